@@ -13,6 +13,7 @@ COUNT     ?= 6
 N         ?= 2000
 SEEDS     ?= 100
 SEQUENCES ?= 1000
+CASES     ?= 200
 BROKER    := embedded
 BUILD     := .build
 
@@ -41,7 +42,7 @@ export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
 
 .DEFAULT_GOAL := help
-.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
+.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
@@ -50,7 +51,7 @@ help: ## list the targets
 check: ## what CI runs: test, lint, surface, race, test-all and newcomer
 	@.ci/run
 
-check-release: test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
+check-release: test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
 
 amqp091-suite: ## the tests of the Go AMQP client, against the embedded broker
 	scripts/amqp091-suite
@@ -126,6 +127,14 @@ drivers: deps ## the tests of the job store with lib/pq and go-sqlite3, which ne
 
 steps-faults: deps ## 1,000 jobs with durable steps through crashes and outages, on both brokers and databases
 	$(GO) -C test test -count=1 -timeout=30m -parallel=2 $(TESTFLAGS) -run '^TestDurableSteps$$' ./combination -durable-jobs 1000
+
+steps-cases: lint-scripts ## CASES (200) random durable tasks in each language, also in compiled TypeScript and beside release 0.5.0
+	$(GO) -C test test -count=1 -timeout=3h -parallel=5 $(TESTFLAGS) ./durable -release -cases $(CASES)
+
+test-sdk-newest: ## the SDKs' own tests and the cases of their fakes, on the newest Python and Node.js; needs micromamba
+	rm -rf $(BUILD)/newest
+	micromamba create --quiet --yes --prefix $(CURDIR)/$(BUILD)/newest --override-channels --channel conda-forge python nodejs
+	export PATH=$(CURDIR)/$(BUILD)/newest/bin:$$PATH && python3 --version && node --version && $(GO) -C test test -count=1 -short ./sdk ./durable
 
 # The race detector takes five times the CPU time, so the default is the packages whose goroutines
 # share memory.

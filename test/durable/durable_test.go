@@ -1,0 +1,120 @@
+package durable
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+var (
+	random  = flag.Int("cases", batch, "the number of random cases for each style and target")
+	release = flag.Bool("release", false, "also test compiled TypeScript, and the program and the SDKs of release 0.5.0")
+)
+
+// batch is how many cases an instance runs at the same time.
+const batch = 50
+
+func TestMain(m *testing.M) {
+	if os.Getenv("MAGNE_PROTO") == "" {
+		os.Exit(instance.Main(m))
+	} else if err := goWorker(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func forStyles(t *testing.T, test func(*testing.T, style)) {
+	t.Parallel()
+	styles := []style{"asyncio", "threads", "node", "go"}
+	if *release {
+		styles = append(styles, "typescript")
+	}
+	for _, s := range styles {
+		t.Run(string(s), func(t *testing.T) {
+			t.Parallel()
+			test(t, s)
+		})
+	}
+}
+
+// writtenCases returns the cases for a style on the target "fake" or "instance".
+func writtenCases(t *testing.T, s style, target string) (cases []*testCase) {
+	for _, c := range instance.Decode[[]*testCase](t, string(must(os.ReadFile(testenv.File(t, "sdk/testdata/durable.json"))))) {
+		for _, key := range []string{target, string(s), string(s) + " " + target} {
+			if want, differs := c.Differs[key]; differs {
+				c.Want = &want
+			}
+		}
+		if !c.Want.Skip && (s.isOrdered() || !c.Ordered) {
+			cases = append(cases, c)
+		}
+	}
+	return cases
+}
+
+func check(t *testing.T, cases []*testCase, kills int) {
+	t.Helper()
+	for _, c := range cases {
+		var err error
+		if c.Want != nil {
+			err = c.checkOutcome()
+		} else {
+			err = c.checkHistory(kills)
+		}
+		if err != nil {
+			t.Errorf("%s: %v\n%s\n%s", c.Name, err, must(json.Marshal(c)), c.text())
+		}
+	}
+}
+
+func TestFakes(t *testing.T) {
+	forStyles(t, func(t *testing.T, s style) {
+		cases := append(writtenCases(t, s, "fake"), randomCases(0, *random, s.isOrdered())...)
+		runOnFake(t, s, cases)
+		check(t, cases, 0)
+	})
+}
+
+func TestInstance(t *testing.T) {
+	testenv.Slow(t)
+	forStyles(t, func(t *testing.T, s style) {
+		d := newDeployment(t, s)
+		d.startCurrent()
+		cases := writtenCases(t, s, "instance")
+		d.run(cases)
+		check(t, cases, 0)
+		for first := 0; first < *random; first += batch {
+			cases = randomCases(first, batch, s.isOrdered())
+			d.run(cases, d.startCurrent, d.killWorker)
+			check(t, cases, 1)
+		}
+	})
+}
+
+// TestUpgrade has only cases that release 0.5.0 runs correctly. The Go worker is always that of this commit.
+func TestUpgrade(t *testing.T) {
+	if !*release {
+		return // it builds that release, so it belongs to `make check-release`
+	}
+	old := instance.Release(t, "9c790561")
+	program := filepath.Join(old, "magne-actors")
+	sdk := filepath.Join(old, "sdk")
+	forStyles(t, func(t *testing.T, s style) {
+		d := newDeployment(t, s)
+		for i, upgradeOne := range []func(){
+			func() { d.start(instance.Program(t), sdk) },
+			func() { d.start(program, testenv.File(t, "sdk")) },
+		} {
+			cases := randomCases(i*batch, batch, false)
+			d.start(program, sdk)
+			d.run(cases, upgradeOne, d.startCurrent, func() { d.start(program, sdk) }, d.startCurrent)
+			check(t, cases, 0)
+		}
+	})
+}

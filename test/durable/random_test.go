@@ -1,0 +1,102 @@
+package durable
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+// generator makes one random case. Only an ordered one has races, and names that branches share.
+type generator struct {
+	*rand.Rand
+	c            testCase
+	ids          int
+	races, loops int // those around the current operation
+}
+
+func randomCases(first, n int, ordered bool) (cases []*testCase) {
+	for i := first; i < first+n; i++ {
+		g := &generator{Rand: rand.New(rand.NewPCG(testenv.Seed(), uint64(i))), c: testCase{Name: fmt.Sprint("random case ", i), Ordered: ordered}}
+		g.c.Ops = []op{g.try(3, ""), g.try(2, ""), {Op: "sleep", Name: "end"}}
+		cases = append(cases, &g.c)
+	}
+	return cases
+}
+
+func (g *generator) id() string {
+	g.ids++
+	return fmt.Sprint(g.ids)
+}
+
+func (g *generator) oneOf(values ...int) int { return values[g.IntN(len(values))] }
+
+func (g *generator) sequence(depth int, branch string) (ops []op) {
+	for range 1 + g.IntN(3) {
+		ops = append(ops, g.operation(depth, branch))
+	}
+	return ops
+}
+
+func (g *generator) try(depth int, branch string) op {
+	return op{Op: "try", ID: g.id(), Body: g.sequence(depth, branch), Catch: []op{{Op: "step", ID: g.id(), Name: branch + "a"}}}
+}
+
+func (g *generator) operation(depth int, branch string) op {
+	if depth == 0 || g.ids > 30 || g.IntN(4) >= depth {
+		return g.leaf(branch)
+	}
+	o := op{Op: "all", ID: g.id()}
+	switch kind := g.IntN(7); {
+	case kind == 0:
+		return g.try(depth-1, branch)
+	case kind == 1:
+		g.loops++
+		defer func() { g.loops-- }()
+		return op{Op: "loop", ID: o.ID, N: 2, Body: g.sequence(depth-1, branch)}
+	case kind == 2 && g.c.Ordered:
+		o.Op = "race"
+		g.races++
+		defer func() { g.races-- }()
+	}
+	for range g.oneOf(2, 3) {
+		if !g.c.Ordered {
+			branch = g.id()
+		}
+		o.Branches = append(o.Branches, g.sequence(depth-1, branch))
+	}
+	return o
+}
+
+func (g *generator) leaf(branch string) op {
+	o := op{Op: "step", ID: g.id(), Name: branch + string(rune('a'+g.IntN(2))), MS: g.oneOf(0, 0, 2, 10, 40)}
+	switch g.IntN(16) {
+	case 0, 1, 2:
+		o.Op = "sleep"
+	case 3, 4:
+		if g.races > 0 { // a loser would take the signals of later waits
+			if g.loops > 0 {
+				break
+			}
+			o.Name = "race" + o.ID
+		}
+		o.Op = "wait"
+		o.Names = []string{o.Name}
+		o.MS = g.oneOf(0, 50, 500)
+		for range g.oneOf(0, 1, 1, 2) {
+			g.c.Signals = append(g.c.Signals, signal{Name: o.Name, MS: g.oneOf(0, 20, 200)})
+		}
+	case 5:
+		o.Fails = g.oneOf(1, 2)
+		o.Attempts = o.Fails // an attempt too many would succeed
+	case 6, 7:
+		o.Fails = g.oneOf(1, 2)
+		o.Slow = g.IntN(2) == 0
+	case 8:
+		o.Size = 20_000
+	case 9:
+		o.Op = []string{"send", "gather"}[g.IntN(2)]
+		o.N = g.oneOf(1, 2)
+	}
+	return o
+}
