@@ -1,7 +1,7 @@
 import os
 from datetime import timedelta
 
-from magne_actors import Worker, current, job
+from magne_actors import StepFailed, WaitTimeout, Worker, current, job
 
 worker = Worker(decode=True)
 
@@ -49,7 +49,7 @@ def order(order_id: int) -> str:
     try:
         name = t.wait_for("approved", timeout=timedelta(days=7), type=str)
         t.step("book", book_carrier, order_id)
-    except Exception:  # nobody has approved it, or every attempt to book has failed
+    except (WaitTimeout, StepFailed):  # nobody has approved it, or every attempt to book has failed
         t.step("refund", refund, payment)
         raise
     parcels = t.gather("parcels", [job(ship, n) for n in (1, 2, 3)], timeout=3600)

@@ -1,6 +1,7 @@
+import asyncio
 from datetime import timedelta
 
-from magne_actors import Jobs, WaitTimeout, Worker, current, job
+from magne_actors import Jobs, StepFailed, WaitTimeout, Worker, current, job
 
 jobs = Jobs(queue="work")
 worker = Worker(jobs=jobs)
@@ -25,7 +26,7 @@ def order(order_id: int) -> str:
     try:
         name = t.wait_for("approved", timeout=timedelta(days=7), type=str)
         t.step("ship", ship, order_id)
-    except Exception:  # nobody has approved it, or every attempt to ship has failed
+    except (WaitTimeout, StepFailed):  # nobody has approved it, or every attempt to ship has failed
         t.step("refund", refund, payment)
         raise
     return f"approved by {name}"
@@ -57,3 +58,9 @@ def subscription(customer: int) -> None:
         t.wait_for("cancel", timedelta(days=30))
     except WaitTimeout:
         t.restart(customer)
+
+
+@worker.task(durable=True)
+async def ship_all(orders: list[int]) -> None:
+    t = current()
+    await asyncio.gather(*(t.astep(f"ship {n}", ship, n) for n in orders))

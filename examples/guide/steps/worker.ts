@@ -1,4 +1,5 @@
-import { Worker, current, job } from 'magne-actors'
+import { open } from 'node:fs/promises'
+import { StepFailed, WaitTimeout, Worker, current, job } from 'magne-actors'
 import { z } from 'zod'
 
 const worker = new Worker()
@@ -15,7 +16,7 @@ worker.task('order', async (orderId: number) => {
     await t.step('ship', () => ship(orderId))
     return `approved by ${name}`
   } catch (error) {
-    await t.step('refund', () => refund(payment))
+    if (error instanceof WaitTimeout || error instanceof StepFailed) await t.step('refund', () => refund(payment))
     throw error
   }
 }, { durable: true })
@@ -25,6 +26,17 @@ worker.task('resize', (width: number) => `${width}.png`)
 worker.task('thumbnails', async (widths: number[]) => {
   const members = await current().gather('resize', widths.map((w) => job('resize', w)), 3600)
   return members.filter((m) => m.state === 'done').map((m) => m.result)
+}, { durable: true })
+
+worker.task('report', async () => {
+  const t = current()
+  t.throwOnSuspend()
+  const file = await open('report.txt', 'a')
+  try {
+    await t.step('write', () => file.appendFile('done\n'))
+  } finally {
+    await file.close()
+  }
 }, { durable: true })
 
 await worker.run()
