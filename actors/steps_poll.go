@@ -165,6 +165,7 @@ func (s *steps) endEarliest(r task.StepRequest, waits []*openWait) (poll durable
 	}
 	slices.SortStableFunc(ended, func(a, b *openWait) int { return cmp.Compare(times[a], times[b]) })
 	poll = durable.Poll{Ended: []string{}, Next: max(next, shortestPoll).Milliseconds() + 1}
+	poll.NeedsSuspension = slices.ContainsFunc(waits, func(w *openWait) bool { return !s.isTimed(w) })
 	for i, w := range ended {
 		if i > 0 && w.Kind == durable.KindWait {
 			break

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -191,11 +192,12 @@ func (d *durableRun) step(ctx context.Context, name string, call func() (json.Ra
 			return value, err
 		}
 		began := time.Now()
+		wasActive := ctx.Err() == nil
 		if value, err = call(); err == nil {
 			value, err = d.runner.RunStep(StepRequest{Op: StepRecord, Name: begin.Name, Value: value})
 			return value, d.note(err)
 		}
-		if err := d.attemptFailed(ctx, begin, err); err != nil {
+		if err := d.attemptFailed(ctx, begin, err, wasActive); err != nil {
 			return nil, err
 		}
 		if d.Order == nil || !hasTime(ctx, time.Since(began)) { // the next run has a new context
@@ -204,14 +206,15 @@ func (d *durableRun) step(ctx context.Context, name string, call func() (json.Ra
 	}
 }
 
-// attemptFailed returns nil if the step is tried again.
-func (d *durableRun) attemptFailed(ctx context.Context, begin StepRequest, err error) error {
+// attemptFailed returns nil if the step is tried again. wasActive says that its context had not ended when it began.
+func (d *durableRun) attemptFailed(ctx context.Context, begin StepRequest, err error, wasActive bool) error {
+	interrupted := wasActive || errors.Is(err, context.Cause(ctx)) || strings.Contains(err.Error(), context.Canceled.Error()) // gRPC keeps only the text
 	switch {
 	case ErrorKind(err) == KindStepError:
 		return d.note(err)
 	case ctx.Err() != nil && d.stopped() != nil: // the suspension has interrupted it, so the attempt does not count
 		return d.stopped()
-	case d.hasFailedSibling(ctx) && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))):
+	case d.hasFailedSibling(ctx) && interrupted:
 		return d.cancel(ctx, begin)
 	}
 	failure, err := d.runner.RunStep(failedAttempt(ctx, begin.Name, err))

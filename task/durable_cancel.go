@@ -93,6 +93,7 @@ const longestReplay = 5 * time.Second
 func (d *durableRun) awaitCancellation(ctx context.Context, r StepRequest) error {
 	select {
 	case <-ctx.Done():
+		<-time.After(recheckEvery) // the failure of an outer group may have come before that of its own
 	case <-time.After(longestReplay):
 	}
 	return fmt.Errorf("%s %q was cancelled in an earlier run; to run it, use `dlq replay --retry-steps`: %w", r.Op, r.Name, context.Canceled)

@@ -32,6 +32,9 @@ const HeaderAfter = "x-magne-after"
 type Poll struct {
 	Ended []string `json:"ended"`   // operations, in the order in which they have ended
 	Next  int64    `json:"next_ms"` // when to ask again
+
+	// NeedsSuspension says that a wait may depend on jobs that are not sent, or on a timer that does not start, before that.
+	NeedsSuspension bool `json:"needs_suspension,omitempty"`
 }
 
 // Operation returns the key of a step or a wait in Start and Poll.

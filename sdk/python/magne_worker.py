@@ -2124,6 +2124,7 @@ class _Scheduler:
         self.next_poll = math.inf
         self.cancelled: Set[str] = set()  # titles
         self.has_left_order = False  # it has waited in vain for a recorded outcome, and does not wait for the others
+        self.needs_suspension = False  # only that sends the unsent jobs, or starts a timer
         self.turn = 0
         self.in_order = True  # the task is continuing from an outcome, and not from work outside steps
         self.has_failed = False  # the task has got an error, after which it may abandon other branches
@@ -2221,7 +2222,7 @@ class _Scheduler:
         await operation.wakeup
 
     def on_cancel(self, operation: _Operation) -> None:
-        if not self.branches.ended:
+        if not self.branches.ended and self.steps.stop is None:  # otherwise the end of the run has caused it
             self.note(operation.label)
             self.cancelled.add(operation.title)
             self.history.passed.add(operation.key)
@@ -2418,6 +2419,7 @@ class _Scheduler:
         self.withdrawn = []
         self.next_poll = math.inf
         response = json.loads(await self.steps.request("poll", "", False, body=withdrawn))
+        self.needs_suspension = response.get("needs_suspension", False)
         if response["ended"]:
             self.next_poll = 0
             self.notify()
@@ -2480,13 +2482,16 @@ class _Scheduler:
             else:
                 self.leave_order()
             return recheck
-        seconds = await self.steps.until_retry(False)
+        backoffs = [wait for wait in self.states[_OPEN] if wait.kind == "step"]
+        may_retry = backoffs and self.time_left(backoffs) == math.inf  # a timeout around a step begins again in the next run
+        seconds = await self.steps.until_retry(False) if may_retry else None
         if seconds is not None:
             self.next_poll = min(self.next_poll, self.loop.time() + seconds)
             return seconds
         # A loop that waits again after each timeout must not keep its worker.
         first_waits = [wait for wait in self.states[_OPEN] if wait.kind != "step" and wait.title not in self.cancelled]
-        return recheck if repeats_timeout or self.time_left(first_waits) <= _GRACE or self.changed.done() else None
+        times_out = not self.needs_suspension and self.time_left(first_waits) <= _GRACE
+        return recheck if repeats_timeout or times_out or self.changed.done() else None
 
     def stop_branches(self) -> bool:
         """Cancel the branches of the innermost gather that has failed, and return whether there was one."""

@@ -6,7 +6,7 @@ import sys
 import unittest
 from unittest import mock
 
-from magne_actors import JobFailed, Retry, WaitTimeout, current
+from magne_actors import JobFailed, Retry, WaitTimeout, current, job
 from test_branches import DAY, Case, discard
 
 
@@ -87,6 +87,31 @@ class Order(Case):
 
         self.finish(order)
         self.assertEqual(self.calls, [False, False])
+
+    def test_a_short_timeout_does_not_keep_members_unsent(self):
+        self.worker.task(name="member")(lambda: 1)
+
+        async def order(t):
+            return (await asyncio.wait_for(t.agather("g", [job("member")], DAY), 60))[0].result
+
+        with self.assertLogs("magne_worker"):
+            self.assertEqual(self.finish(order), 1)
+
+    @unittest.skipIf(sys.version_info < (3, 11), "TaskGroup is new in Python 3.11")
+    def test_what_the_suspension_of_a_thread_has_cancelled_runs_in_the_next_run(self):
+        async def order(t):
+            async def step():
+                await (asyncio.sleep(0) if self.calls else asyncio.Event().wait())
+
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(t.astep("step", step))
+                    group.create_task(asyncio.to_thread(t.sleep, "z", 1))
+            finally:
+                self.calls.append("run")
+
+        self.finish(order)
+        self.assertIn("step step", self.jobs.steps)
 
     def test_a_long_timeout_around_a_wait_is_reported(self):
         with self.assertLogs("magne_worker") as logs:

@@ -48,6 +48,8 @@ func (g *generator) operation(depth int, branch string) op {
 	}
 	o := op{Op: "all", ID: g.id()}
 	switch kind := g.IntN(7); {
+	case kind == 0 && branch != "": // without an order, the error of an inner group may differ from run to run
+		return g.try(0, branch)
 	case kind == 0:
 		return g.try(depth-1, branch)
 	case kind == 1:

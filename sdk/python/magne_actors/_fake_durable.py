@@ -224,7 +224,8 @@ class DurableJob:
         for key in ended:
             self.close(key)
         has_signal = any(map(self.find_signal, self.waits.values()))
-        return _ok({"ended": ended, "next_ms": 1 if has_signal else 250})
+        ends_soon = any(self.end_of(wait) < self.timeline.now + 5 for wait in self.waits.values())  # time passes only between runs here
+        return _ok({"ended": ended, "next_ms": 1 if has_signal else 250, "needs_suspension": self.has_unsent_jobs or ends_soon})
 
     def skip_backoffs(self) -> bool:
         """A short backoff takes no time here."""
