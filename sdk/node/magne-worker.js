@@ -205,6 +205,11 @@ class History {
     return this.order[this.cursor]
   }
 
+  /** @param {string} key */
+  hasReached(key) {
+    return this.passed.has(key) || key === this.expected()
+  }
+
   /** Gives a wait whose list of signals has changed the outcome that it had under its earlier name. @param {Operation} wait */
   adopt(wait) {
     if (this.open.has(wait.key)) return false
@@ -1645,8 +1650,7 @@ class Scheduler {
     const group = this.branches.failedGroup()
     if (!group) return false
     const waits = this.awaited()
-    const { passed, hasOrder } = this.#history
-    const wasStopped = waits.every(({ label, state }) => hasOrder ? passed.has(this.stopped.recorded.get(label) ?? '') : state === 'stopped')
+    const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
       if (!this.#hasCaughtUp() || !this.states.held.size) return false

@@ -1692,6 +1692,9 @@ class _History:
             self.cursor += 1
         return self.order[self.cursor] if self.cursor < len(self.order) else None
 
+    def has_reached(self, key: str) -> bool:
+        return key in self.passed or key == self.expected()
+
     def earlier_key(self, wait: _Operation) -> str:
         """If the wait's list of signals has changed, return the key under which it has ended."""
         if not wait.signals or wait.key in self.positions or wait.key in self.open:
@@ -2500,7 +2503,7 @@ class _Scheduler:
             if self.has_caught_up():  # members must not run after the task has handled the failure
                 may_stop = all(operation.kind != "gather" or operation.state == _STOPPED for operation in operations)
             else:
-                may_stop = all(self.stopped.recorded.get(operation.label) in self.history.passed for operation in operations)
+                may_stop = all(self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations)
             if may_stop:
                 self.in_order = True
                 self.branches.stop(gather)

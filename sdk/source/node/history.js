@@ -69,6 +69,11 @@ class History {
     return this.order[this.cursor]
   }
 
+  /** @param {string} key */
+  hasReached(key) {
+    return this.passed.has(key) || key === this.expected()
+  }
+
   /** Gives a wait whose list of signals has changed the outcome that it had under its earlier name. @param {Operation} wait */
   adopt(wait) {
     if (this.open.has(wait.key)) return false

@@ -374,8 +374,7 @@ class Scheduler {
     const group = this.branches.failedGroup()
     if (!group) return false
     const waits = this.awaited()
-    const { passed, hasOrder } = this.#history
-    const wasStopped = waits.every(({ label, state }) => hasOrder ? passed.has(this.stopped.recorded.get(label) ?? '') : state === 'stopped')
+    const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
       if (!this.#hasCaughtUp() || !this.states.held.size) return false

@@ -62,6 +62,9 @@ class _History:
             self.cursor += 1
         return self.order[self.cursor] if self.cursor < len(self.order) else None
 
+    def has_reached(self, key: str) -> bool:
+        return key in self.passed or key == self.expected()
+
     def earlier_key(self, wait: _Operation) -> str:
         """If the wait's list of signals has changed, return the key under which it has ended."""
         if not wait.signals or wait.key in self.positions or wait.key in self.open:

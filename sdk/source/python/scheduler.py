@@ -430,7 +430,7 @@ class _Scheduler:
             if self.has_caught_up():  # members must not run after the task has handled the failure
                 may_stop = all(operation.kind != "gather" or operation.state == _STOPPED for operation in operations)
             else:
-                may_stop = all(self.stopped.recorded.get(operation.label) in self.history.passed for operation in operations)
+                may_stop = all(self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations)
             if may_stop:
                 self.in_order = True
                 self.branches.stop(gather)
