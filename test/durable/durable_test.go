@@ -2,6 +2,7 @@ package durable
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -64,8 +65,9 @@ func check(t *testing.T, cases []*testCase, kills int) {
 		var err error
 		if c.Want != nil {
 			err = c.checkOutcome()
-		} else {
-			err = c.checkHistory(kills)
+		}
+		if c.Want == nil || c.Ordered {
+			err = errors.Join(err, c.checkHistory(kills))
 		}
 		if err != nil {
 			t.Errorf("%s: %v\n%s\n%s", c.Name, err, must(json.Marshal(c)), c.text())
