@@ -106,7 +106,7 @@ test('branches that the SDK cannot count keep their order', async () => {
   const { jobs, id } = await start(async (t) => {
     const pay = (/** @type {string} */ name) => t.step('pay', () => name)
     const ann = t.sleep('z', 1).then(() => pay('ann'))
-    const bob = t.step('a', () => 1).then(() => t.isRecorded('b') && sleep(20)).then(() => t.step('b', () => 1)).then(() => pay('bob'))
+    const bob = Promise.resolve(t.isRecorded('b') && sleep(20)).then(() => t.step('b', () => 1)).then(() => pay('bob'))
     const paid = [await ann, await bob]
     await t.sleep('end', 1)
     return paid
