@@ -35,7 +35,7 @@ type stepStore interface {
 	Reference(*store.Claim) string
 	Cancelled(*store.Claim) bool
 	SentAgain(*store.Claim) bool
-	LoadRows(ctx context.Context, c *store.Claim, ordered bool) (all []durable.Row, now int64, err error)
+	LoadForRun(ctx context.Context, c *store.Claim, ordered bool) (all []durable.Row, now int64, err error)
 	Arrivals(ctx context.Context, c *store.Claim, members []durable.Row) (all []durable.Row, now int64, err error)
 	RecordRows(context.Context, *store.Claim, []durable.Row) error
 	DeleteRows(context.Context, *store.Claim, []durable.Row) error
@@ -83,8 +83,18 @@ func keyOfRow(r durable.Row) store.StepKey {
 	return store.StepKey{Kind: store.StepKind(r.Kind), Name: r.Name}
 }
 
+// stepRequest is a request with its sequence number, which is 0 unless it comes from a worker process.
+type stepRequest struct {
+	task.StepRequest
+	sequence int
+}
+
 // RunStep implements task.StepRunner.
-func (t *taskContext) RunStep(r task.StepRequest) (value json.RawMessage, err error) {
+func (t *taskContext) RunStep(r task.StepRequest) (json.RawMessage, error) { return t.RunNthStep(r, 0) }
+
+// RunNthStep is RunStep for the nth request of a task in a worker process. Outcomes are recorded in that order.
+func (t *taskContext) RunNthStep(request task.StepRequest, n int) (value json.RawMessage, err error) {
+	r := stepRequest{request, n}
 	if r.Op == durable.OpResults {
 		return t.resultsOfFailedJob()
 	}
@@ -117,7 +127,7 @@ type misuse string
 func (m misuse) Error() string { return string(m) }
 
 // stepsOf returns the run's steps, or why it cannot have any.
-func (t *taskContext) stepsOf(request task.StepRequest) (*steps, error) {
+func (t *taskContext) stepsOf(request stepRequest) (*steps, error) {
 	x := t.run
 	p := t.run.generation.pool
 	unique := p.uniqueOf(x.task.Load().Name) != ""
@@ -142,7 +152,7 @@ func (t *taskContext) stepsOf(request task.StepRequest) (*steps, error) {
 // the several names in a wait.
 const maxRecordedName = 1024
 
-func (s *steps) check(r task.StepRequest) error {
+func (s *steps) check(r stepRequest) error {
 	switch {
 	case r.Op != task.StepRecord && r.Op != task.StepFail && s.task.Err() != nil:
 		return context.Cause(s.task)
@@ -169,7 +179,7 @@ func checkStepNames(names []string) error {
 	return nil
 }
 
-func (s *steps) run(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) run(r stepRequest) (json.RawMessage, error) {
 	if err := s.load(); err != nil {
 		return nil, err
 	}
@@ -237,12 +247,12 @@ func (s *steps) mayRepeat(k store.StepKey) bool {
 }
 
 // numberOf returns the number for the row of a request. The caller holds the mutex.
-func (s *steps) numberOf(r task.StepRequest) int {
-	if r.Sequence == 0 {
+func (s *steps) numberOf(r stepRequest) int {
+	if r.sequence == 0 {
 		return s.nextNumber()
 	}
-	s.numbered = max(s.numbered, s.base+r.Sequence)
-	return s.base + r.Sequence
+	s.numbered = max(s.numbered, s.base+r.sequence)
+	return s.base + r.sequence
 }
 
 // nextNumber returns the number for a new row. The caller holds the mutex.
@@ -257,7 +267,7 @@ func (s *steps) isSuspended() bool { return len(s.waits) > 0 && (s.suspending ||
 
 // begin starts no function in a suspended run. The task may have caught the suspension, and must not do
 // now what belongs after its wait.
-func (s *steps) begin(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) begin(r stepRequest) (json.RawMessage, error) {
 	value, backoff, err := s.reachStep(r)
 	if err != nil || value != nil {
 		return value, err
@@ -277,7 +287,7 @@ func (s *steps) begin(r task.StepRequest) (json.RawMessage, error) {
 }
 
 // reachStep returns the recorded value of a step, or the backoff before its next attempt, or neither.
-func (s *steps) reachStep(r task.StepRequest) (value json.RawMessage, backoff *openWait, err error) {
+func (s *steps) reachStep(r stepRequest) (value json.RawMessage, backoff *openWait, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := store.StepKey{Kind: store.StepFunction, Name: r.Name}
@@ -322,7 +332,7 @@ func (s *steps) fail(name, kind string) error {
 	return nil
 }
 
-func (s *steps) record(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) record(r stepRequest) (json.RawMessage, error) {
 	if err := s.pool.records.CheckStepValue(r.Value); err != nil {
 		return nil, errors.Join(err, s.fail(r.Name, task.KindStepError))
 	}

@@ -44,7 +44,7 @@ type durableRun struct {
 	delayedChildren  bool // a sleep has ended while child jobs or members were unsent
 }
 
-func (s *steps) runDurable(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) runDurable(r stepRequest) (json.RawMessage, error) {
 	if !s.durable.Load() {
 		return nil, misuse("that needs a job that has been durable since its first step")
 	}
@@ -71,7 +71,7 @@ func (s *steps) runDurable(r task.StepRequest) (json.RawMessage, error) {
 }
 
 // takeSignal gives a wait the oldest signal that has one of its names, and records that or its timeout.
-func (s *steps) takeSignal(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) takeSignal(r stepRequest) (json.RawMessage, error) {
 	var names []string
 	if err := json.Unmarshal(r.Value, &names); err != nil || len(names) == 0 {
 		return nil, misuse("it needs the name of a signal")
@@ -114,7 +114,7 @@ func (s *steps) restart(value json.RawMessage) error {
 	round.Taken = s.inbox.Remembered(s.history)
 	s.next = appendJSON(nil, round)
 	clear(s.waits)
-	s.open(task.StepRequest{Op: durable.OpRestart}, store.StepKey{Kind: store.StepSleep, Name: "restart#0"})
+	s.open(stepRequest{StepRequest: task.StepRequest{Op: durable.OpRestart}}, store.StepKey{Kind: store.StepSleep, Name: "restart#0"})
 	s.suspending = true
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 // This file has the step that sends jobs and waits for them.
 
-func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) gather(r stepRequest) (json.RawMessage, error) {
 	if w := s.openWaitOf(r); w != nil && s.durable.Load() && !isOrdered(r) { // this saves encoding the members again
 		if err := s.endIfOver(r, w); err != nil {
 			return nil, err
@@ -64,7 +64,7 @@ func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
 }
 
 // awaitMembers returns the wait of a gather, or nil if it has ended.
-func (s *steps) awaitMembers(r task.StepRequest, number int, keys []store.StepKey, members []childJob) (*openWait, error) {
+func (s *steps) awaitMembers(r stepRequest, number int, keys []store.StepKey, members []childJob) (*openWait, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := store.StepKey{Kind: durable.KindGathered, Name: r.Name}
@@ -117,7 +117,7 @@ func (s *steps) lastMember(keys []store.StepKey) (last durable.Row) {
 // beginGather records how many members a gather has, and returns the number of that row. That also puts
 // the job's claim on disk, without which a crash of the database could leave the members with no record to
 // report to.
-func (s *steps) beginGather(r task.StepRequest, name string, members int) (int, error) {
+func (s *steps) beginGather(r stepRequest, name string, members int) (int, error) {
 	k := store.StepKey{Kind: store.StepGather, Name: name}
 	count := strconv.Itoa(members)
 	s.mu.Lock()

@@ -62,7 +62,7 @@ func (s *steps) loadKnown(declared, ordered bool) error {
 				return cmp.Or(err, errOutcomePending)
 			}
 		}
-		rows, s.now, err = s.pool.records.steps.LoadRows(s.task, s.claim, ordered)
+		rows, s.now, err = s.pool.records.steps.LoadForRun(s.task, s.claim, ordered)
 		return err
 	})
 	s.loaded = time.Now()

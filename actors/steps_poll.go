@@ -18,7 +18,7 @@ import (
 const arrivalsEvery = 250 * time.Millisecond
 
 // endIfOver records the end of a wait, or returns task.ErrSuspended.
-func (s *steps) endIfOver(r task.StepRequest, w *openWait) error {
+func (s *steps) endIfOver(r stepRequest, w *openWait) error {
 	if isOrdered(r) && !w.isBackoff() {
 		return task.ErrSuspended
 	}
@@ -111,7 +111,7 @@ func (s *steps) readArrivals(members []durable.Row) error {
 	})
 }
 
-func (s *steps) poll(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) poll(r stepRequest) (json.RawMessage, error) {
 	var withdrawn []string
 	if err := json.Unmarshal(r.Value, &withdrawn); err != nil {
 		return nil, misuse("it needs a list of operations")
@@ -149,7 +149,7 @@ func (s *steps) activeWaits() (waits []*openWait) {
 
 // endEarliest ends the waits that are over, and returns their rows. A wait for signals ends only if it is the
 // first, because an earlier outcome may make the task cancel it, and its signal would be lost.
-func (s *steps) endEarliest(r task.StepRequest, waits []*openWait) (poll durable.Poll, rows []durable.Row) {
+func (s *steps) endEarliest(r stepRequest, waits []*openWait) (poll durable.Poll, rows []durable.Row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ended []*openWait

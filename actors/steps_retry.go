@@ -32,7 +32,7 @@ func (s *steps) attempts(kind, step string) (n int, open bool) {
 
 // backoffOf returns the wait before the next attempt of a step, or nil. During a graceful shutdown each step has
 // one, so that the next instance runs it. The caller holds the mutex.
-func (s *steps) backoffOf(r task.StepRequest) *openWait {
+func (s *steps) backoffOf(r stepRequest) *openWait {
 	if !s.durable.Load() || durable.IsStoppedStep(r.Name) {
 		return nil
 	}
@@ -61,7 +61,7 @@ func backoffKey(kind store.StepKind, step string, n int) store.StepKey {
 
 // attemptFailed judges the error of a step's function as that of a job. It either makes the step wait for
 // its retry, or records the failure and returns it.
-func (s *steps) attemptFailed(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) attemptFailed(r stepRequest) (json.RawMessage, error) {
 	var a durable.Attempt
 	var own *task.RetryPolicy
 	err := json.Unmarshal(r.Value, &a)
@@ -91,7 +91,7 @@ func (s *steps) attemptFailed(r task.StepRequest) (json.RawMessage, error) {
 	return failure, err
 }
 
-func errorOfAttempt(a *durable.Attempt, r task.StepRequest) error {
+func errorOfAttempt(a *durable.Attempt, r stepRequest) error {
 	err := &process.TaskError{Kind: cmp.Or(a.Kind, "error"), Message: r.Message, Bases: a.Bases}
 	switch {
 	case a.Permanent:
@@ -103,7 +103,7 @@ func errorOfAttempt(a *durable.Attempt, r task.StepRequest) error {
 }
 
 // judgeAttempt returns the verdict on a failed attempt of a step, and the rows to record.
-func (s *steps) judgeAttempt(r task.StepRequest, a *durable.Attempt, policy *Retry) (v verdict, rows []durable.Row, err error) {
+func (s *steps) judgeAttempt(r stepRequest, a *durable.Attempt, policy *Retry) (v verdict, rows []durable.Row, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if rows, err = s.finish(r.Name, cmp.Or(a.Kind, "error")); err != nil {
@@ -125,7 +125,7 @@ func (s *steps) judgeAttempt(r task.StepRequest, a *durable.Attempt, policy *Ret
 	if err := s.use(k); err != nil {
 		return v, nil, err
 	}
-	w := s.open(task.StepRequest{Op: task.StepBegin, Name: r.Name, Timeout: v.after, Sequence: r.Sequence}, k)
+	w := s.open(stepRequest{task.StepRequest{Op: task.StepBegin, Name: r.Name, Timeout: v.after}, r.sequence}, k)
 	w.retry = &v
 	w.polled = s.ordered
 	backoff := durable.Backoff{Delay: v.after, Earlier: retries + snoozes, MaxAttempts: policy.MaxAttempts, UnsentJobs: s.hasUnsentJobs()}

@@ -46,10 +46,10 @@ func (w *openWait) isBrief() bool {
 	return onlyChecks || w.keepsRun
 }
 
-func isOrdered(r task.StepRequest) bool { return r.Message == durable.Ordered }
+func isOrdered(r stepRequest) bool { return r.Message == durable.Ordered }
 
 // open returns the wait of a request, and adds it if it is new. The caller holds the mutex.
-func (s *steps) open(r task.StepRequest, k store.StepKey) *openWait {
+func (s *steps) open(r stepRequest, k store.StepKey) *openWait {
 	operation := durable.Operation(r.Op, r.Name)
 	w := s.waits[operation]
 	if w == nil {
@@ -65,7 +65,7 @@ func (s *steps) open(r task.StepRequest, k store.StepKey) *openWait {
 }
 
 // openWaitOf returns the wait that a request asks about again, or nil.
-func (s *steps) openWaitOf(r task.StepRequest) *openWait {
+func (s *steps) openWaitOf(r stepRequest) *openWait {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.waits[durable.Operation(r.Op, r.Name)]
@@ -82,7 +82,7 @@ func (s *steps) continueStored(w *openWait, row durable.Row) {
 }
 
 // wait is a sleep or a wait for signals. It returns the value of its row.
-func (s *steps) wait(r task.StepRequest, signals []string) (json.RawMessage, error) {
+func (s *steps) wait(r stepRequest, signals []string) (json.RawMessage, error) {
 	k := store.StepKey{Kind: store.StepKind(r.Op), Name: r.Name}
 	var w *openWait
 	s.mu.Lock()
@@ -104,7 +104,7 @@ func (s *steps) wait(r task.StepRequest, signals []string) (json.RawMessage, err
 }
 
 // waitForFirstSignal is the wait of a task that is not durable. The signal itself fills its row.
-func (s *steps) waitForFirstSignal(r task.StepRequest) (json.RawMessage, error) {
+func (s *steps) waitForFirstSignal(r stepRequest) (json.RawMessage, error) {
 	value, err := s.wait(r, nil)
 	if err == nil && value == nil {
 		return nil, task.ErrWaitTimeout

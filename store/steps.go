@@ -111,7 +111,7 @@ func (c *Claim) Key() string { return c.key }
 //
 // It serves magne-actors itself; applications do not need it.
 func (s *Store) LoadSteps(ctx context.Context, c *Claim) ([]Step, error) {
-	rows, now, err := runtime{s}.LoadRows(ctx, c, false)
+	rows, now, err := runtime{s}.LoadRows(ctx, c)
 	return stepsOf(rows, now), err
 }
 

@@ -61,10 +61,15 @@ func (s *Store) readRows(ctx context.Context, value, where string, args ...any) 
 const notAmongBranches = `(name NOT LIKE 'sleep:%' OR NOT EXISTS (SELECT 1 FROM magne_step o WHERE o.job = $1 AND o.name <> magne_step.name AND
   (o.value IS NULL OR o.name LIKE 'member:%' AND o.claim = magne_step.claim OR o.number > magne_step.number AND o.name NOT LIKE 'sent:%')))`
 
-// LoadRows returns the rows of a claimed job and the database's time, after it has recorded the timeouts
+// LoadRows is LoadForRun without an order.
+func (s runtime) LoadRows(ctx context.Context, c *Claim) (all []durable.Row, now int64, err error) {
+	return s.LoadForRun(ctx, c, false)
+}
+
+// LoadForRun returns the rows of a claimed job and the database's time, after it has recorded the timeouts
 // that are due. Whether a wait for a queue of signals has timed out is left to the caller. With ordered, so is
 // a sleep whose place among the job's outcomes has to be recorded. The time is 0 if there are no rows.
-func (s runtime) LoadRows(ctx context.Context, c *Claim, ordered bool) (all []durable.Row, now int64, err error) {
+func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []durable.Row, now int64, err error) {
 	switch {
 	case !s.has(jobschema.Steps):
 		return nil, 0, ErrNoStepTables

@@ -246,9 +246,6 @@ type StepRequest struct {
 	Timeout time.Duration
 	Value   json.RawMessage
 	Message string // for StepFail: the kind of the error
-
-	// Sequence counts the requests of a worker process for one task, from 1. Their outcomes are recorded in that order.
-	Sequence int
 }
 
 // StepRunner carries out the steps of a running task. It is safe for concurrent use.

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -20,6 +21,11 @@ func (p *pipeline) onRequestFrame(f *mwp.Frame) {
 	p.do(effRequest{p.worker, f, c})
 }
 
+// orderedRunner is a task.StepRunner that records outcomes in the order of their requests.
+type orderedRunner interface {
+	RunNthStep(r task.StepRequest, n int) (json.RawMessage, error)
+}
+
 // request carries out a request in the background, because it waits for the job store. The requests of a
 // task take effect in the order in which the worker has sent them. Only results are recorded concurrently.
 func (c *child) request(e effRequest) {
@@ -27,7 +33,8 @@ func (c *child) request(e effRequest) {
 	before := e.call.lastRequest
 	done := make(chan struct{})
 	e.call.requests++
-	r := task.StepRequest{Sequence: e.call.requests, Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message)}
+	sequence := e.call.requests
+	r := task.StepRequest{Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message)}
 	if r.Op != task.StepRecord {
 		e.call.lastRequest = done
 	}
@@ -50,6 +57,8 @@ func (c *child) request(e effRequest) {
 		}
 		if r.Op != task.StepRecord && r.Op != task.StepFail && cancelled != "" {
 			respond(nil, fmt.Errorf("%s %q is refused, because the task is cancelled (%s)", r.Op, r.Name, cancelled))
+		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(orderedRunner); ok {
+			respond(runner.RunNthStep(r, sequence))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(task.StepRunner); ok {
 			respond(runner.RunStep(r))
 		} else {
