@@ -21,7 +21,8 @@ type Options struct {
 // returns an error immediately if it cannot listen, for example because another process is listening
 // there. docs/reference/control-api.md describes the API.
 func Serve(ctx context.Context, path string, s *actors.System, o Options) error {
-	source := operator.Source(s)
+	var source control.Source
+	operator.Connect(&source, s)
 	source.Events = new(control.Events)
 	defer s.Watch(source.Events.Add)()
 	if b := o.Broker; b != nil {

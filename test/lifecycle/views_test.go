@@ -55,7 +55,8 @@ type views struct {
 func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
 	system := instances[0].System()
 	v := &views{m: instances[0]}
-	source := operator.Source(system)
+	var source control.Source
+	operator.Connect(&source, system)
 	source.Work = func() control.Work { return v.work }
 	for _, m := range instances {
 		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))

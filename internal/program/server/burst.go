@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -21,12 +23,13 @@ const (
 // untilEmpty configures `run --burst`: the instance exits once the broker has reported each queue as
 // empty.
 func untilEmpty(f *config.File, o *actors.Options) {
+	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
 	names := make([]string, len(f.Pools))
 	for i := range f.Pools {
 		names[i] = f.Pools[i].BrokerQueue().Name
 	}
 	p := health.NewProber(health.ProberOptions{
-		Dial: askerOf(f, o.Dialer), Queues: func() []string { return names }, Fresh: burstFresh, MaxRest: time.Second,
+		Dial: monitor.AskerOf(queuesOf(f), dialer), Queues: func() []string { return names }, Fresh: burstFresh, MaxRest: time.Second,
 	})
 	o.Services = append(o.Services, actors.Service{ID: burstID, Kind: treenode.Control, Run: p.Run})
 	for i := range o.Pools { // a parked pool would never finish

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -65,7 +66,7 @@ func (d *drift) check(reloaded bool) {
 	found := slices.Concat(d.ofFile, d.overrides())
 	shown := found
 	if !reloaded {
-		shown = missing(found, missing(found, d.seen))
+		shown = monitor.Missing(found, monitor.Missing(found, d.seen))
 	}
 	d.seen = found
 	d.shown.Store(&shown)

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 )
 
@@ -57,8 +58,6 @@ func tcpOf(f *config.File) control.TCP {
 
 // runActors runs the system with its control API until it has stopped.
 func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP) error {
-	in.source.Events = new(control.Events)
-	in.options.Observe = in.source.Events.Add
 	in.options.HostOptions = hostOptions(ctx, in.log)
 	host, err := initHost(in.options.HostOptions)
 	if err != nil {
@@ -69,7 +68,6 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 		defer host.Close()
 	}
 	introduce(&in.options.Fleet)
-	in.watch.attach(&in.source, &in.options)
 	in.api = newServers(ctx)
 	in.serveControl(socket, tcp, func(id string, run func(ctx context.Context) error) {
 		in.options.Services = append(in.options.Services, actors.Service{ID: id, Kind: treenode.Control, Run: run})
@@ -85,9 +83,8 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	in.outboxes.system = in.system
 	in.remotes.use(in.system, in.signals.stop)
 	in.reloads = newReloader(in)
-	in.watch.drift = in.reloads.drift.warnings
-	in.watch.drops.QueueOf = in.reloads.queueOf
-	in.offer(in.system)
+	defer in.watch.Attach(monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.reloads.drift.warnings}, &in.source)()
+	in.source.Operator = in.operator(in.reloads.diff, in.do)
 	if in.summarize != nil {
 		running, stop := context.WithCancel(ctx)
 		defer stop()
@@ -120,18 +117,6 @@ func (in *instance) signalled(dump io.Writer) signalled {
 func isControl(id string) bool { return id == controlID || id == tcpID }
 
 var errOwnEnd = errors.New("the control API cannot restart itself")
-
-// offer connects the control API to the System.
-func (in *instance) offer(s *actors.System) {
-	src := &in.source
-	of := operator.Source(s)
-	src.Fleet = of.Fleet
-	src.Jobs = of.Jobs
-	src.Tree = of.Tree
-	src.Inspect = of.Inspect
-	src.Tasks = of.Tasks
-	src.Operator = in.operator(in.reloads.diff, in.do)
-}
 
 // operator returns a handler for an operator's commands. It handles reloads itself, and passes the
 // commands for the pools to do.

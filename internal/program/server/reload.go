@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/osproc"
@@ -412,4 +413,16 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 		return r.system.AddPool(ctx, p)
 	}
 	return err
+}
+
+// queueOf returns how a running pool declares its queue. Any goroutine may call it.
+func (r *reloader) queueOf(pool string) (broker.Queue, bool) {
+	if f := (*r.running.Load())[pool]; f != nil {
+		for i := range f.Pools {
+			if f.Pools[i].Name == pool {
+				return f.Pools[i].BrokerQueue(), true
+			}
+		}
+	}
+	return broker.Queue{}, false
 }

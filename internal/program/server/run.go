@@ -166,7 +166,7 @@ func runOne(ctx context.Context, in *instance, own *ownBroker, burst bool, socke
 	if in.watch, err = newWatch(ctx, f, o, log); err != nil {
 		return err
 	}
-	in.watch.judge.NoFile = in.file == "-" && in.app != nil
+	in.watch.Judge.NoFile = in.file == "-" && in.app != nil
 	return stopped(runActors(ctx, in, socket, tcp))
 }
 

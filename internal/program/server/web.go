@@ -1,29 +1,20 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
-	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/fleet"
-	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
 )
 
 // webID is the node that serves the web UI if that has its own address.
 const webID = "control:web"
-
-// lengthsFresh is how long the web UI reuses its counts of dead letters and delayed jobs. There are
-// about a hundred delay queues to ask about.
-const lengthsFresh = 15 * time.Second
 
 // serveControl passes the servers of the control API and the web UI to serve.
 func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id string, run func(context.Context) error)) {
@@ -63,37 +54,13 @@ func gateOf(f *config.File) *web.Gate {
 	return g
 }
 
-// askFleet calls ask with a client on a connection of its own, as the commands do.
-func askFleet[R any](ctx context.Context, dialer amqp.Dialer, ask func(*fleet.Client) (R, error)) (result R, err error) {
-	c, err := fleet.Dial(ctx, dialer)
-	if err != nil {
-		return result, err
-	}
-	defer c.Close(ctx)
-	return ask(c)
-}
-
 func (in *instance) newPage() http.Handler {
 	f := in.config
 	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration always creates this type
-	dialer.ConnectionName = "magne-actors page"
-	o := web.Options{
-		Source: in.source, Messages: messages.Service{Dialer: dialer, WithoutStore: !in.config.HasStore()}, Logger: in.log,
-		Broker: f.Broker.Address(), HideBodies: f.Control.Web != nil && !f.Control.Web.Bodies,
-		Lengths: health.ProberOptions{Dial: askerOf(f, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
-	}
-	host, _ := os.Hostname() // the header then has no name
-	o.Instance = cmp.Or(f.Fleet.Name, host)
-	o.Trees = func(ctx context.Context) (*fleet.Replies, error) {
-		return askFleet(ctx, dialer, func(c *fleet.Client) (*fleet.Replies, error) { return c.All(ctx, fleet.Command{Op: fleet.OpTree}) })
-	}
-	o.Leader = func(ctx context.Context, cmd fleet.Command) (fleet.Answer, error) {
-		return askFleet(ctx, dialer, func(c *fleet.Client) (fleet.Answer, error) { return c.Leader(ctx, cmd) })
-	}
-	if jobs := in.options.Store; jobs != nil {
-		o.CountJobs = jobs.Count
-	}
-	p := web.New(o)
+	p := monitor.NewPage(in.source, monitor.PageOptions{
+		Dialer: dialer, Queues: queuesOf(f), Store: in.options.Store, Logger: in.log,
+		Instance: f.Fleet.Name, Broker: f.Broker.Address(), HideBodies: f.Control.Web != nil && !f.Control.Web.Bodies,
+	})
 	// Goroutines: counts messages while a view is open; ends with the control API's servers.
 	in.api.all.Go(func() { _ = p.Run(in.api.life) })
 	return p

@@ -23,7 +23,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	_, err = operator.Source(s).Operator.Do(context.Background(), control.Command{Verb: "cancel", On: "17"})
+	_, err = operator.Do(context.Background(), s, control.Command{Verb: "cancel", On: "17"})
 	fmt.Println(err)
 	// Output: actors: cancel "17": no such job runs: no such child
 }

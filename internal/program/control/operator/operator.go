@@ -8,16 +8,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
-// Source returns the control.Source that inspects and changes s.
-func Source(s *actors.System) control.Source {
-	src := control.Source{
-		Tree: s.Tree, Inspect: s.Inspect, Fleet: s.Fleet().Status, Tasks: func() []control.Task { return tasks(s) },
-		Operator: control.OperatorFunc(func(ctx context.Context, o control.Command) (control.Result, error) { return Do(ctx, s, o) }),
-	}
+// Connect sets the fields with which src inspects and changes s.
+func Connect(src *control.Source, s *actors.System) {
+	src.Tree = s.Tree
+	src.Inspect = s.Inspect
+	src.Fleet = s.Fleet().Status
+	src.Tasks = func() []control.Task { return tasks(s) }
+	src.Operator = control.OperatorFunc(func(ctx context.Context, o control.Command) (control.Result, error) { return Do(ctx, s, o) })
 	if jobs := s.Store(); jobs != nil {
 		src.Jobs = jobs
 	}
-	return src
 }
 
 // Do applies an operator's command to a System. It returns control.ErrNotOffered for commands that

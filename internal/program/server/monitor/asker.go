@@ -1,32 +1,25 @@
-package server
+package monitor
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
-// askerOf returns the function with which the prober connects to the broker.
-func askerOf(f *config.File, d broker.Dialer) func(context.Context) (health.Asker, error) {
+// AskerOf returns the function with which the prober connects to the broker.
+func AskerOf(queues []broker.Queue, dialer amqp.Dialer) func(context.Context) (health.Asker, error) {
 	own := map[string]bool{}
-	for i := range f.Pools {
-		q := f.Pools[i].BrokerQueue()
+	for _, q := range queues {
 		own[q.Name] = q.Declare == broker.DeclareCreate
 	}
 	return func(ctx context.Context) (health.Asker, error) {
-		dialer, ok := d.(amqp.Dialer)
-		if !ok {
-			return nil, fmt.Errorf("a broker of type %T cannot report queue lengths", d)
-		}
 		admin, err := dialer.Admin(ctx)
 		if err != nil {
 			return nil, err

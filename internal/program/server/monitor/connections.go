@@ -1,4 +1,4 @@
-package server
+package monitor
 
 import (
 	"context"
@@ -23,25 +23,25 @@ const limitPause = 30 * time.Second
 var errOffline = errors.New("the instance is not connected")
 
 // offline reports whether the pools have no session with the broker.
-func (w *watch) offline() bool {
-	n := w.system.Inspect("broker")
+func (m *Monitor) offline() bool {
+	n := m.system.Inspect("broker")
 	return n == nil || n.State != treenode.Connected
 }
 
 // waiting reports whether a pool's messages are waiting in the delay queues or for the end of an alarm.
-func (w *watch) waiting() bool {
-	return slices.ContainsFunc(w.system.Stats(), func(s actors.PoolStats) bool {
+func (m *Monitor) waiting() bool {
+	return slices.ContainsFunc(m.system.Stats(), func(s actors.PoolStats) bool {
 		return s.Deferred+s.Retrying > s.RetryingHere || s.Liveness.State == actors.LiveBlocked
 	})
 }
 
 // afterDelivery wraps the prober's dial function, so that it connects only after the pools have, and
 // does not take the last connection.
-func (w *watch) afterDelivery(d amqp.Dialer, dial func(context.Context) (health.Asker, error)) func(context.Context) (health.Asker, error) {
+func (m *Monitor) afterDelivery(d amqp.Dialer, dial func(context.Context) (health.Asker, error)) func(context.Context) (health.Asker, error) {
 	var refusal error
 	var refusedAt time.Time
 	return func(ctx context.Context) (health.Asker, error) {
-		if w.offline() {
+		if m.offline() {
 			return nil, errOffline
 		}
 		if time.Since(refusedAt) < limitPause {
@@ -57,19 +57,19 @@ func (w *watch) afterDelivery(d amqp.Dialer, dial func(context.Context) (health.
 			refusal = err
 			refusedAt = time.Now()
 		}
-		return yieldingAsker{a, w}, err
+		return yieldingAsker{a, m}, err
 	}
 }
 
 // yieldingAsker fails when the pools need its connection, which makes the prober close it.
 type yieldingAsker struct {
 	health.Asker
-	w *watch
+	m *Monitor
 }
 
 // Queue implements health.Asker.
 func (a yieldingAsker) Queue(ctx context.Context, name string) (health.Queue, error) {
-	if a.w.atLimit {
+	if a.m.atLimit {
 		return health.Queue{}, errOffline
 	}
 	return a.Asker.Queue(ctx, name)

@@ -1,4 +1,4 @@
-package server
+package monitor
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (d *dropWatch) warnings() []supervisor.Warning {
 
 // deathsIn returns the function for health.Drops.Read. Reading needs a second connection, so it does not
 // use the prober's, which would keep that one open.
-func (w *watch) deathsIn(ctx context.Context, dialer amqp.Dialer) func(queue string) ([]health.Death, error) {
+func (m *Monitor) deathsIn(ctx context.Context, dialer amqp.Dialer) func(queue string) ([]health.Death, error) {
 	return func(queue string) ([]health.Death, error) {
 		// A shutdown cuts the connection only after a moment. The messages then return without being
 		// republished, which counts towards their delivery limit.
@@ -47,10 +47,10 @@ func (w *watch) deathsIn(ctx context.Context, dialer amqp.Dialer) func(queue str
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, cancel) })()
 		deaths, err := readDeaths(reading, dialer, queue)
 		if err != nil {
-			w.log.Info("cannot read the dead-letter queue to see whether the broker expires or drops jobs", "queue", queue, "err", err)
+			m.log.Info("cannot read the dead-letter queue to see whether the broker expires or drops jobs", "queue", queue, "err", err)
 			return nil, err
 		}
-		w.log.Info("read the dead-letter queue, because it has gained messages from elsewhere", "queue", queue, "moved_by_broker", len(deaths))
+		m.log.Info("read the dead-letter queue, because it has gained messages from elsewhere", "queue", queue, "moved_by_broker", len(deaths))
 		return deaths, nil
 	}
 }
@@ -81,16 +81,4 @@ func readDeaths(ctx context.Context, dialer amqp.Dialer, queue string) (deaths [
 		err = t.KeepOrder(ctx)
 	}
 	return deaths, errors.Join(err, t.Close())
-}
-
-// queueOf returns how a running pool declares its queue. Any goroutine may call it.
-func (r *reloader) queueOf(pool string) (broker.Queue, bool) {
-	if f := (*r.running.Load())[pool]; f != nil {
-		for i := range f.Pools {
-			if f.Pools[i].Name == pool {
-				return f.Pools[i].BrokerQueue(), true
-			}
-		}
-	}
-	return broker.Queue{}, false
 }
