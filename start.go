@@ -18,6 +18,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
+	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -53,7 +54,7 @@ type Options struct {
 // Runtime.
 func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, runtime.GOMAXPROCS(0))
-	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o.Logger = logtap.Wrap(cmp.Or(o.Logger, slog.Default()))
 	r := &Runtime{refused: make(chan error, 1), opened: make(chan struct{})}
 	system, sent, err := o.systemOptions(r, roles)
 	if err != nil {

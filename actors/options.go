@@ -87,6 +87,9 @@ type Options struct {
 	// answers requests on the queue store.Queue, and joins the fleet to check that all instances use
 	// the same store.
 	Store *store.Store
+	// HideBodies is control.web.bodies: false. It keeps arguments and results out of the web UI of
+	// package control.
+	HideBodies bool
 
 	// Outboxes are databases whose table magne_outbox the System publishes.
 	Outboxes []Outbox

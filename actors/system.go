@@ -13,6 +13,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/spans"
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -56,6 +58,7 @@ type System struct {
 // validation errors.
 func New(o Options) (*System, error) {
 	o = o.withDefaults()
+	o.Logger = logtap.Wrap(o.Logger)
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
@@ -103,6 +106,16 @@ func New(o Options) (*System, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// Options returns the options with their defaults, and the current pools. Only magne-actors itself can call it.
+func (s *System) Options(durable.Access) Options {
+	o := s.opts
+	o.Pools = nil
+	for _, p := range s.pools.all() {
+		o.Pools = append(o.Pools, p.Pool)
+	}
+	return o
 }
 
 // Ready is closed when all pools are consuming for the first time. Their queues then exist, so

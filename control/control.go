@@ -1,45 +1,72 @@
 package control
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/operator"
+	"github.com/magne-actors/magne-actors/internal/program/server/library"
+	"github.com/magne-actors/magne-actors/internal/program/server/web"
 )
 
-// Options are the optional settings of [Serve].
+// Options are the optional settings of [Serve] and [New].
 type Options struct {
 	Broker *embedded.Broker // the embedded broker of this process, or nil
-	Logger *slog.Logger     // nil disables logging
+	Logger *slog.Logger     // for warnings and users' actions; default: the System's logger
+
+	// StuckAfter and ProbeInterval are control.stuck_after and control.probe_interval of magne.yaml.
+	// The default is one minute, and a negative value turns the check off.
+	StuckAfter, ProbeInterval time.Duration
 }
 
-// Serve serves the control API on the unix socket at path until ctx ends, and then returns nil. It
-// returns an error immediately if it cannot listen, for example because another process is listening
+// Serve checks the health of s, and serves the control API and the web UI on the unix socket at path until
+// ctx ends. It then returns nil. If path is empty, it uses the same socket as `magne-actors run`, so that
+// commands in the program's directory need no --socket.
+//
+// It returns an error immediately if it cannot listen, for example because another process is listening
 // there. docs/reference/control-api.md describes the API.
 func Serve(ctx context.Context, path string, s *actors.System, o Options) error {
-	var source control.Source
-	operator.Connect(&source, s)
-	source.Events = new(control.Events)
-	defer s.Watch(source.Events.Add)()
-	if b := o.Broker; b != nil {
-		source.Broker = func() any { return b.Status() }
-		source.DialBroker = b.Dial
-		source.Configuration = func() (*control.Configuration, error) { return configuration(s) }
+	c, err := New(s, o)
+	if err != nil {
+		return err
 	}
-	return control.Serve(ctx, path, source, o.Logger)
+	defer c.server.Close()
+	return c.Serve(ctx, path)
 }
 
-// configuration generates a minimal magne.yaml that lists the pools' queues, for the commands that
-// work on the broker. It is encoded as JSON, which is valid YAML.
-func configuration(s *actors.System) (*control.Configuration, error) {
-	pools := map[string]any{}
-	for _, p := range s.Stats() {
-		pools[p.Pool] = map[string]string{"queue": p.Queue}
+// Server is for a program that also serves the web UI or the metrics itself. They work while
+// [Server.Serve] is running.
+type Server struct{ server *library.Server }
+
+// New returns a Server for s. It does not block.
+func New(s *actors.System, o Options) (*Server, error) {
+	server, err := library.New(s, library.Options{
+		Broker: o.Broker, Logger: o.Logger,
+		StuckAfter: max(0, cmp.Or(o.StuckAfter, time.Minute)), ProbeInterval: max(0, cmp.Or(o.ProbeInterval, time.Minute)),
+	})
+	if err != nil {
+		return nil, err
 	}
-	text, err := json.Marshal(map[string]any{"version": 1, "pools": pools})
-	return &control.Configuration{File: "/magne.yaml", Text: text, Environment: []string{}, SocketOnly: true}, err
+	return &Server{server}, nil
 }
+
+// Serve blocks and serves like the function [Serve].
+func (s *Server) Serve(ctx context.Context, path string) error { return s.server.Serve(ctx, path, nil) }
+
+// UI returns the web UI as a handler for that path of the program's own HTTP server, such as
+// "/admin/jobs/". It does not authenticate, and lets users see and change everything, so put it behind the
+// program's login. It rejects cross-origin posts.
+func (s *Server) UI(path string) http.Handler { return web.Mount(s.server, path, false) }
+
+// ReadOnlyUI is like [Server.UI], but refuses all changes.
+func (s *Server) ReadOnlyUI(path string) http.Handler { return web.Mount(s.server, path, true) }
+
+// Metrics returns a collector to use in place of metrics.New. It also has the queue lengths and the
+// pools' conditions.
+func (s *Server) Metrics() prometheus.Collector { return s.server.Metrics() }

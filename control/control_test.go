@@ -34,7 +34,7 @@ func TestServe(t *testing.T) {
 	if _, err := c.Do(ctx, client.Command{Verb: "scale", On: "hello", Workers: 3}); err != nil || m.System().Stats()[0].Size != 3 {
 		t.Errorf("scale: %v, %+v", err, m.System().Stats())
 	}
-	if conf, err := c.Configuration(ctx); err != nil || string(conf.Text) != `{"pools":{"hello":{"queue":"hello"}},"version":1}` {
+	if conf, err := c.Configuration(ctx); err != nil || !conf.SocketOnly {
 		t.Errorf("configuration: %+v, %v", conf, err)
 	}
 	if _, err := c.Do(ctx, client.Command{Verb: "reload"}); !errors.Is(err, client.ErrNotOffered) {

@@ -1,11 +1,13 @@
-// Package control lets the magne-actors commands inspect and control a Go program that embeds the
-// runtime: tree, why, top, ps, status, tasks, events, pause, scale, restart, cancel.
+// Package control gives a Go program that embeds the runtime the health check, the commands and the web
+// UI of `magne-actors run`. Package instance includes it.
 //
-//	go control.Serve(ctx, "/run/shop/control.sock", m.System(), control.Options{Broker: m.Broker()})
+//	go control.Serve(ctx, "", m.System(), control.Options{Broker: m.Broker()})
 //
-//	$ magne-actors why --socket /run/shop/control.sock
+//	$ magne-actors status
+//	$ magne-actors ui
 //
-// With an embedded broker, the commands queue, dlq and delayed work through the same socket.
+// [Server.UI] mounts the web UI in the program's own HTTP server.
 //
-// Anyone who can open the socket can read and change everything. It has mode 0600.
+// Anyone who can open the socket can read and change everything, and gets the broker's credentials. It
+// has mode 0600.
 package control

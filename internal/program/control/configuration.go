@@ -14,6 +14,12 @@ type Configuration struct {
 	Environment []string `json:"environment"` // in the form of os.Environ
 	BrokerOnly  bool     `json:"broker_only"` // the instance has no pools
 	SocketOnly  bool     `json:"socket_only"` // the embedded broker is reachable only through the control socket
+
+	// Library means that the instance is a Go program. Text is then generated, and lacks its limits and
+	// the databases that it has opened itself.
+	Library bool `json:"library,omitempty"`
+	// TunnelURL, if not empty, is the URL with which to log in to the broker through the control socket.
+	TunnelURL string `json:"tunnel_url,omitempty"`
 }
 
 func (h *handlers) configuration(w http.ResponseWriter, _ *http.Request) {

@@ -42,7 +42,7 @@ type Source struct {
 	// nil if there is no embedded broker.
 	Broker func() any
 	// DialBroker connects to the embedded broker with all permissions, so ServeTCP does not offer it.
-	// It is nil if there is no embedded broker.
+	// Without an embedded broker it is nil, unless the Configuration has a TunnelURL.
 	DialBroker func(context.Context) (net.Conn, error)
 	// Configuration returns the instance's configuration. That contains secrets, so ServeTCP does not
 	// offer it.

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"sync"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -21,9 +20,8 @@ func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id s
 	made := sync.OnceValue(in.newPage) // created on the first request, so that it costs nothing if nobody opens it
 	in.source.Page = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { made().ServeHTTP(w, r) })
 	gate := gateOf(in.config)
-	tokens := newTokenSource(in.config, in.log)
-	tcp.Tokens = tokens.current
-	gate.Tokens = tokens.current
+	tcp.Tokens = monitor.Tokens(in.config, in.log)
+	gate.Tokens = tcp.Tokens
 	if gate.Address != "" && gate.Address == tcp.Address {
 		tcp.Page = gate.Before(in.source.Page)
 		tcp.PagePrefix = gate.Prefix()
@@ -43,15 +41,10 @@ func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id s
 
 // gateOf returns the web UI's authentication for TCP. Its address is empty if the web UI is not served there.
 func gateOf(f *config.File) *web.Gate {
-	c := &f.Control
-	if isReplica() || c.WebAddress() == "" {
+	if isReplica() {
 		return &web.Gate{}
 	}
-	g := &web.Gate{Address: c.WebAddress(), TLS: c.TLS.ServerTLS(), Hosts: c.Web.Hosts, Token: c.Token.Reveal(), ReadToken: c.ReadToken.Reveal()}
-	if c.Web.URL != "" {
-		g.Public, _ = url.Parse(c.Web.URL) // the configuration has validated it
-	}
-	return g
+	return monitor.GateOf(f)
 }
 
 func (in *instance) newPage() http.Handler {

@@ -62,8 +62,8 @@ func Project() Rules {
 		},
 		Importers: map[string][]string{
 			// The program is built on actors, so no library may depend on it. The packages
-			// control and metrics offer parts of the program to applications.
-			"internal/program": {"cmd", "control", "metrics", "internal/test", testModule},
+			// control, instance and metrics offer parts of the program to applications.
+			"internal/program": {"cmd", "control", "instance", "metrics", "internal/test", testModule},
 		},
 		ThirdParty: []ThirdParty{
 			{Path: "github.com/asynkron/protoactor-go", Packages: []string{"actors", "supervisor"}},

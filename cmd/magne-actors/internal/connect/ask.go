@@ -48,6 +48,8 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	f.asked = true
 	f.Socket = socket
 	f.only = c.SocketOnly
+	f.tunnel = c.TunnelURL
+	f.Library = c.Library
 	for _, kv := range os.Environ() { // the caller may want to log in as another broker user
 		if strings.HasPrefix(kv, "MAGNE_BROKER_") {
 			c.Environment = append(c.Environment, kv)

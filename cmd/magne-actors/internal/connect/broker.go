@@ -29,12 +29,15 @@ type BrokerFlags struct {
 	// AskWithoutFile makes a command that needs a whole configuration fetch it from a running instance,
 	// but only if the default file does not exist, as with `magne-actors celery`.
 	AskWithoutFile bool
+	// Library is set if the configuration came from a Go program; see control.Configuration.
+	Library bool
 
 	mayAsk bool // the configuration may be fetched from a running instance
 	orEnv  bool // without a file and an instance, MAGNE_BROKER_URL is enough
 	given  func(flag string) bool
-	asked  bool // the configuration came from the instance at Socket
-	only   bool // the broker has no listener and is reachable only through Socket
+	asked  bool   // the configuration came from the instance at Socket
+	only   bool   // the broker has no listener and is reachable only through Socket
+	tunnel string // see control.Configuration.TunnelURL
 }
 
 // AddBrokerFlags adds --config, --url, --socket and --timeout. timeout is the default of --timeout.
@@ -135,6 +138,9 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 			q.Dialer.URL = "amqp://guest:guest@" + b.Embedded.Listen + "/"
 			q.Dialer.NetDial = control.Client{Socket: f.Socket}.DialBroker
 		}
+		if f.tunnel != "" {
+			q.Dialer = amqp.Dialer{URL: f.tunnel, NetDial: control.Client{Socket: f.Socket}.DialBroker}
+		}
 	}
 	q.Dialer.ConnectionName = "magne-actors queue"
 	return q, nil
@@ -145,6 +151,9 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 func (q *Broker) FileName(ctx context.Context) string {
 	if !q.Flags.asked {
 		return display.FileName(q.Flags.File)
+	}
+	if q.Flags.Library {
+		return ""
 	}
 	status, err := control.Client{Socket: q.Flags.Socket}.Status(ctx)
 	if err == nil && status.WithoutFile() {

@@ -28,7 +28,7 @@ import (
 // purge empties a queue. It skips the search for deferred messages if the queue cannot have any.
 func purge(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
 	own := poolOfQueue(q, name)
-	noneDeferred := own != nil && !mayDefer(q.File, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
+	noneDeferred := own != nil && !mayDefer(q, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
 	return clientOn(ctx, q).Purge(ctx, name, !noneDeferred)
 }
 
@@ -41,13 +41,13 @@ func clientOn(ctx context.Context, q *connect.Broker) *messages.Client {
 
 // mayDefer reports whether a pool may defer jobs. The code of a worker program can declare limits that
 // the file does not show.
-func mayDefer(f *config.File, p *config.Pool) bool {
-	for name := range f.Throttles {
+func mayDefer(q *connect.Broker, p *config.Pool) bool {
+	for name := range q.File.Throttles {
 		if strings.HasPrefix(name, actors.TaskThrottle) {
 			return true
 		}
 	}
-	return p.Fair.By != "" || p.Mode == "process"
+	return p.Fair.By != "" || p.Mode == "process" || q.Flags.Library
 }
 
 func newQueuePurgeCmd(e *term.Env) *cobra.Command {
@@ -151,7 +151,7 @@ func askAbout(ctx context.Context, q *connect.Broker, answers *bufio.Reader, ver
 	if err != nil {
 		return err
 	}
-	if own := poolOfQueue(q, name); verb == "purge" && own != nil && mayDefer(q.File, own) {
+	if own := poolOfQueue(q, name); verb == "purge" && own != nil && mayDefer(q, own) {
 		fmt.Fprintln(q.Env.Stderr, "Messages that a limit or fair queuing has deferred are removed too, and are not in this count.")
 	} else if own != nil && own.Store {
 		fmt.Fprintln(q.Env.Stderr, "Jobs that wait for a limit in the job store are removed too, and are not in this count.")

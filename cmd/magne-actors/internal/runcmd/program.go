@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -21,6 +19,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/server/web"
 )
 
 // programArgs validates the arguments of run.
@@ -50,7 +49,7 @@ type program struct {
 
 // runProgram runs the worker program that args name, or only prints its configuration.
 func runProgram(ctx context.Context, e *term.Env, args []string, onlyPrint bool, o server.Options) (err error) {
-	p := &program{env: e, web: webAddress(firstWebPort)}
+	p := &program{env: e, web: web.LocalAddress(web.FirstPort)}
 	if p.command, err = framework.CommandOf(ctx, args[0], args[1:]); err != nil {
 		return err
 	}
@@ -58,7 +57,7 @@ func runProgram(ctx context.Context, e *term.Env, args []string, onlyPrint bool,
 		if err := checkSurroundings(); err != nil {
 			return err
 		}
-		address, release := reserveWebAddress(ctx, firstWebPort)
+		address, release := web.ReserveAddress(ctx, web.FirstPort)
 		defer release()
 		p.web = address
 	}
@@ -112,31 +111,4 @@ func checkSurroundings() error {
 			"set it to the database that all instances share, such as postgres://user:password@host/database; sqlite:PATH works on one machine")
 	}
 	return nil
-}
-
-// firstWebPort is the usual port of the web UI.
-const firstWebPort = 9671
-
-func webAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
-// reserveWebAddress returns the first free address for the web UI, so that several instances can run on
-// one machine. If it finds none, the instance reports that the first one is in use.
-//
-// The web UI listens only after the program has been loaded. Holding the UDP port with the same number
-// keeps an instance that starts meanwhile from choosing the same address.
-func reserveWebAddress(ctx context.Context, firstPort int) (address string, release func()) {
-	var network net.ListenConfig
-	for port := firstPort; port < firstPort+20; port++ {
-		reservation, err := network.ListenPacket(ctx, "udp", webAddress(port))
-		if err != nil {
-			continue
-		}
-		release = func() { _ = reservation.Close() }
-		l, err := network.Listen(ctx, "tcp", webAddress(port))
-		if err == nil && l.Close() == nil {
-			return webAddress(port), release
-		}
-		release()
-	}
-	return webAddress(firstPort), func() {}
 }

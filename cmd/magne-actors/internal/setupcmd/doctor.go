@@ -156,7 +156,9 @@ func settings(e *term.Env, file string) (*doctor.Settings, error) {
 // fact, not returned as an error.
 func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	x.facts.Control = controlOf(ctx, x.File)
-	x.facts.AskDatabases(ctx, x.File)
+	if !x.Flags.Library || x.File.Store.URL != "" { // the URL of a Go program's own *sql.DB is unknown
+		x.facts.AskDatabases(ctx, x.File)
+	}
 	address := doctor.Address{Address: x.Where(), Path: "broker.url"}
 	switch b := x.File.Broker; {
 	case x.facts.Embedded:

@@ -59,6 +59,8 @@ type Judge struct {
 	// NoFile means that the instance runs a Celery or Dramatiq application without a configuration
 	// file, so remedies must not refer to one.
 	NoFile bool
+	// Library means that the instance is a Go program, so remedies name its options.
+	Library bool
 
 	mu    sync.Mutex
 	pools map[string]*history
@@ -126,6 +128,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 	w := figures(&p, s, h, &in.Answer)
 	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile, brokerError: v.brokerError}
 	f.tlsFailed = v.tlsFailed
+	f.library = j.Library
 	if router := nodes["router:"+s.Pool]; router != nil {
 		f.crashSignal = router.CrashSignal
 	}

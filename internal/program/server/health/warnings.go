@@ -53,6 +53,7 @@ type facts struct {
 	now         time.Time
 	stuckAfter  time.Duration
 	noFile      bool   // see Judge.NoFile
+	library     bool   // see Judge.Library
 	failureText string // the result of failure
 	brokerError string // why there is no connection to the broker
 	tlsFailed   bool   // that is because of a certificate or the TLS settings
@@ -138,6 +139,9 @@ func (f *facts) hanging() (cause, remedy string) {
 		cause += " A job usually takes " + Span(w.Usual) + "."
 	}
 	remedy = "`magne-actors tasks` lists the running jobs and `magne-actors cancel ID` ends one. If jobs may take this long, "
+	if f.library {
+		return cause, remedy + "give the Job a Timeout, or let it report progress."
+	}
 	if f.noFile {
 		return cause, remedy + "give them a time_limit, or restart with a higher MAGNE_CONTROL_STUCK_AFTER (now " + Span(f.stuckAfter) + ")."
 	}

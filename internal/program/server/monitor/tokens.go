@@ -1,12 +1,14 @@
-package server
+package monitor
 
 import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"net/url"
 	"sync"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/program/server/web"
 )
 
 // tokenSource gives the control API and the web UI their tokens. It reads token files for each
@@ -50,4 +52,22 @@ func (t *tokenSource) current() (token, read string) {
 		t.log.Error("cannot use a token file: the previous token stays valid until the file is corrected", "err", err)
 	}
 	return t.token.Reveal(), t.read.Reveal()
+}
+
+// Tokens returns the function that gives the current tokens of a configuration.
+func Tokens(f *config.File, log *slog.Logger) func() (token, read string) {
+	return newTokenSource(f, log).current
+}
+
+// GateOf returns the web UI's authentication for TCP. Its address is empty if the web UI is not served there.
+func GateOf(f *config.File) *web.Gate {
+	c := &f.Control
+	if c.WebAddress() == "" {
+		return &web.Gate{}
+	}
+	g := &web.Gate{Address: c.WebAddress(), TLS: c.TLS.ServerTLS(), Hosts: c.Web.Hosts, Token: c.Token.Reveal(), ReadToken: c.ReadToken.Reveal()}
+	if c.Web.URL != "" {
+		g.Public, _ = url.Parse(c.Web.URL) // the configuration has validated it
+	}
+	return g
 }

@@ -1,12 +1,12 @@
-package runcmd
+package web
 
 import "testing"
 
 func TestInstancesThatStartTogetherGetDifferentWebAddresses(t *testing.T) {
 	const firstPort = 19671
-	first, release := reserveWebAddress(t.Context(), firstPort)
+	first, release := ReserveAddress(t.Context(), firstPort)
 	defer release()
-	second, release := reserveWebAddress(t.Context(), firstPort)
+	second, release := ReserveAddress(t.Context(), firstPort)
 	defer release()
 	if first == second {
 		t.Errorf("both got %s, want different addresses", first)

@@ -1,0 +1,140 @@
+package instance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"os/signal"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/logtap"
+	"github.com/magne-actors/magne-actors/internal/program/server/library"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// Instance is a [magne.Runtime] with a job store, a control socket and the web UI.
+type Instance struct {
+	*magne.Runtime
+	server  *library.Server
+	cleanup []func() // Stop calls them in reverse order
+}
+
+// Run is [Start], followed by a graceful shutdown at SIGTERM, SIGINT or the end of ctx. It blocks until
+// that is complete. A second signal ends the program immediately.
+func Run(ctx context.Context, o magne.Options, roles ...magne.Role) error {
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	in, err := Start(ctx, o, roles...)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-in.Done():
+	}
+	stop()
+	return in.Stop(context.WithoutCancel(ctx))
+}
+
+// Start blocks like [magne.Start]. The fields URL, Dir and Store of o take precedence over the environment
+// and the defaults. Start does not handle signals.
+func Start(ctx context.Context, o magne.Options, roles ...magne.Role) (*Instance, error) {
+	o.Logger = logtap.Wrap(cmp.Or(o.Logger, slog.Default()))
+	in := &Instance{}
+	if err := in.start(ctx, &o, roles); err != nil {
+		return nil, fmt.Errorf("instance: %w", errors.Join(err, in.Stop(context.WithoutCancel(ctx))))
+	}
+	return in, nil
+}
+
+func (in *Instance) start(ctx context.Context, o *magne.Options, roles []magne.Role) error {
+	f, err := in.settings(ctx, o)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(apply(f, o), checkAddresses(ctx, f)); err != nil {
+		return err
+	}
+	with := library.Options{StuckAfter: f.Control.StuckAfter, ProbeInterval: f.Control.ProbeInterval}
+	if o.Store == nil {
+		with.StoreURL = f.StoreURL().Reveal()
+		if o.Store, err = in.openStore(ctx, f, o.Logger); err != nil {
+			return err
+		}
+	}
+	if in.Runtime, err = magne.Start(ctx, *o, roles...); err != nil {
+		return err
+	}
+	if in.System() == nil {
+		return errors.New("this process runs no jobs: use magne.Start in a program that only sends them")
+	}
+	with.Broker = in.Broker()
+	if in.server, err = library.New(in.System(), with); err != nil { //nolint:contextcheck // each request has its own context
+		return err
+	}
+	in.serve(ctx, f, o.Logger)
+	return nil
+}
+
+func (in *Instance) openStore(ctx context.Context, f *config.File, log *slog.Logger) (*store.Store, error) {
+	db, err := database.Open(f.StoreURL().Reveal(), database.Options{CurrentURL: f.CurrentURL("store.url")})
+	if err != nil {
+		return nil, err
+	}
+	in.cleanup = append(in.cleanup, func() { _ = db.Close() }) // all writes have been committed or given up
+	return store.Open(ctx, db, f.StoreOptions(log))
+}
+
+// serve starts to serve the control socket and the web UI, until the jobs have stopped.
+func (in *Instance) serve(ctx context.Context, f *config.File, log *slog.Logger) {
+	var gate *web.Gate
+	if f.Control.WebAddress() != "" {
+		gate = monitor.GateOf(f)
+		gate.Tokens = monitor.Tokens(f, log)
+		log.Info("serving the web UI; to see errors and make changes, run `magne-actors ui`", "url", gate.URL())
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var serving sync.WaitGroup
+	in.cleanup = append(in.cleanup, in.server.Close, serving.Wait, cancel)
+	// Goroutines: the servers; Stop ends them and waits.
+	serving.Go(func() {
+		if err := in.server.Serve(ctx, "", gate); err != nil {
+			log.Error("the control socket, the web UI and the health check have stopped until the program is restarted; jobs still run", "err", err)
+		}
+	})
+}
+
+// Stop blocks like [magne.Runtime.Stop], and then closes the servers and the database that Start has opened.
+func (in *Instance) Stop(ctx context.Context) (err error) {
+	if in.Runtime != nil {
+		err = in.Runtime.Stop(ctx)
+	}
+	for _, f := range slices.Backward(in.cleanup) {
+		f()
+	}
+	return err
+}
+
+// UI returns the web UI as a handler for that path of the program's own HTTP server, such as
+// "/admin/jobs/". It does not authenticate, and lets users see and change everything, so put it behind the
+// program's login. It rejects cross-origin posts.
+func (in *Instance) UI(path string) http.Handler { return web.Mount(in.server, path, false) }
+
+// ReadOnlyUI is like [Instance.UI], but refuses all changes.
+func (in *Instance) ReadOnlyUI(path string) http.Handler { return web.Mount(in.server, path, true) }
+
+// Metrics returns a collector to use in place of metrics.New. It also has the queue lengths and the
+// pools' conditions.
+func (in *Instance) Metrics() prometheus.Collector { return in.server.Metrics() }
