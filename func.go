@@ -35,6 +35,7 @@ func (f Func[A, R]) role() role { return Job[A](f).role() }
 func (f Func[A, R]) Do(do func(context.Context, A) (R, error)) Role {
 	r := f.role()
 	r.handler = task.FuncResult(do)
+	r.checkKeys = Job[A](f).checkKeys
 	return r
 }
 

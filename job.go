@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -65,6 +66,7 @@ type role struct {
 	lenient     bool                          // Job.IgnoreUnknownFields
 	handler     task.Handler                  // nil if this process only sends the job
 	schedule    func() (task.Schedule, error) // nil if the job is not scheduled
+	checkKeys   func(*slog.Logger) error      // nil without a handler
 }
 
 func (j Job[A]) role() role {
@@ -84,6 +86,7 @@ func (j Job[A]) queue() string { return cmp.Or(j.Queue, j.Name) }
 func (j Job[A]) Do(f func(context.Context, A) error) Role {
 	r := j.role()
 	r.handler = task.Func(f)
+	r.checkKeys = j.checkKeys
 	return r
 }
 
@@ -94,6 +97,7 @@ func (j Job[A]) OnFailure(f func(context.Context, A, task.Failure) error) Role {
 	j.Queue = j.queue() // by default it is the name, which changes next
 	j.Name += task.FailureHookSuffix
 	j.Unique = ""
+	j.Per = ""
 	r := j.Do(func(ctx context.Context, a A) error { return f(ctx, a, task.FailureOf(task.Current(ctx))) }).role()
 	r.policy = task.Policy{}
 	return r
@@ -117,7 +121,7 @@ func (j Job[A]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id st
 func (j Job[A]) With(a A, opts ...Option) Chain[any] {
 	s := newSending(j.role(), opts)
 	var err error
-	if s.message.Args, s.message.Kwargs, err = task.Arguments(a); err != nil {
+	if s.message.Args, s.message.Kwargs, err = j.arguments(a); err != nil {
 		s.errs = append(s.errs, err)
 	}
 	return Chain[any]{[]sending{s}}

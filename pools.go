@@ -23,6 +23,7 @@ func (o *Options) poolsOf(handled []role) (pools []actors.Pool, err error) {
 		if r.concurrency < 0 || r.timeout < 0 {
 			errs = append(errs, fmt.Errorf("job %q: Concurrency (%d) and Timeout (%v) must not be negative", r.name, r.concurrency, r.timeout))
 		}
+		errs = append(errs, r.checkKeys(o.Logger))
 		r.concurrency = cmp.Or(r.concurrency, o.Concurrency)
 		r.timeout = cmp.Or(r.timeout, o.Timeout)
 		if byQueue[r.queue] == nil {

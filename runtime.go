@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -28,6 +29,14 @@ type Runtime struct {
 	err     error              // the result of system.Run, set before done is closed
 	opened  chan struct{}      // closed by Start when sender is set, or the start has failed
 	refused chan error         // capacity 1: the first error with which the broker refused a queue
+
+	recorder recorder // if not nil, it gets all jobs, and no other field is set
+}
+
+// recorder is a magnetest.Recorder.
+type recorder interface {
+	Sender
+	Caller
 }
 
 // open starts the embedded broker, the system and the publisher, in that order. Stop cleans up
@@ -121,8 +130,11 @@ type runtimeKey struct{}
 
 // From returns the Runtime that runs the handler whose context is ctx, or nil outside a handler.
 // Handlers can run before [Start] has returned, so they must not use the variable that receives its
-// result.
+// result. With the context of a magnetest.Recorder, the Runtime can only send and call, on that Recorder.
 func From(ctx context.Context) *Runtime {
+	if to, ok := ctx.Value(job.RecorderKey{}).(recorder); ok {
+		return &Runtime{recorder: to}
+	}
 	r, _ := ctx.Value(runtimeKey{}).(*Runtime)
 	return r
 }
@@ -135,6 +147,9 @@ func (r *Runtime) baseContext() context.Context {
 func (r *Runtime) awaitOpen(ctx context.Context) error {
 	if r == nil {
 		return errors.New("the Runtime is nil: in a handler, use magne.From with the handler's context")
+	}
+	if r.recorder != nil {
+		return nil
 	}
 	select {
 	case <-r.opened:
@@ -156,6 +171,9 @@ func (r *Runtime) Send(ctx context.Context, queue string, m *task.Message, opts 
 	if err := r.awaitOpen(ctx); err != nil {
 		return err
 	}
+	if r.recorder != nil {
+		return r.recorder.Send(ctx, queue, m, opts...)
+	}
 	return r.sender.Send(ctx, queue, m, opts...)
 }
 
@@ -163,6 +181,9 @@ func (r *Runtime) Send(ctx context.Context, queue string, m *task.Message, opts 
 func (r *Runtime) Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error) {
 	if err := r.awaitOpen(ctx); err != nil {
 		return nil, err
+	}
+	if r.recorder != nil {
+		return r.recorder.Call(ctx, queue, m, opts...)
 	}
 	return r.sender.Call(ctx, queue, m, opts...)
 }

@@ -46,7 +46,7 @@ func (s Schedule) headerMap() (headers map[string]string) {
 func (j Job[A]) On(s Schedule, a A) Role {
 	r := j.role()
 	r.schedule = func() (task.Schedule, error) {
-		args, kwargs, err := task.Arguments(a)
+		args, kwargs, err := j.arguments(a)
 		return task.Schedule{
 			Name: s.Name, Task: j.Name, Queue: j.queue(), Args: args, Kwargs: kwargs,
 			Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.SkipMissed,

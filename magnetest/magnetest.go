@@ -61,9 +61,10 @@ func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts .
 }
 
 // Context returns a context for calling a handler directly in a test. Jobs that the handler sends
-// through magne.OnSuccess or task.Send are recorded immediately. Durable steps run without a job store:
+// through magne.From, magne.OnSuccess or task.Send are recorded immediately. Durable steps run without a job store:
 // sleeps are skipped, a gather runs the [Stub] of each member, and signals come from [Recorder.Signal].
 func (r *Recorder) Context(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, job.RecorderKey{}, r)
 	ctx = context.WithValue(ctx, task.StepsKey{}, &stepRunner{ctx: ctx, recorder: r})
 	return context.WithValue(ctx, task.SendKey{}, sender(func(j task.Job) (string, error) {
 		parent := task.Current(ctx)
