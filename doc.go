@@ -32,7 +32,8 @@
 //
 // Related packages:
 //
-//   - metrics, control: add Prometheus metrics and the `magne-actors tree`, why and top commands to
+//   - instance: Start with a data directory, job records, the commands and the web UI
+//   - metrics, control: add Prometheus metrics, the health check, the commands and the web UI to
 //     your own program; magnetest: tests without a broker, or with an in-memory one
 //   - actors: the underlying runtime, with all its options; supervisor: OTP-style supervision trees
 //   - task: messages, handlers, the mux, outcome errors; task/codec: message formats; task/builtin

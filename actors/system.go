@@ -13,7 +13,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/spans"
@@ -106,16 +105,6 @@ func New(o Options) (*System, error) {
 		return nil, err
 	}
 	return s, nil
-}
-
-// Options returns the options with their defaults, and the current pools. Only magne-actors itself can call it.
-func (s *System) Options(durable.Access) Options {
-	o := s.opts
-	o.Pools = nil
-	for _, p := range s.pools.all() {
-		o.Pools = append(o.Pools, p.Pool)
-	}
-	return o
 }
 
 // Ready is closed when all pools are consuming for the first time. Their queues then exist, so

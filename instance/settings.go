@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
 	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/internal/version"
 )
 
 // settings reads the environment with the parser of magne.yaml, so that the variables mean the same as
@@ -76,6 +77,7 @@ func apply(f *config.File, o *magne.Options) error {
 		if !f.Broker.IsEmbedded() {
 			system.Dialer = dialer
 		}
+		system.Fleet.Version = version.Current()
 		system.Shutdown = f.Shutdown
 		system.HideBodies = f.Control.Web != nil && !f.Control.Web.Bodies
 		if configure != nil {

@@ -31,7 +31,7 @@ func TestGoServiceIsDiagnosedAndRepaired(t *testing.T) {
 				cmd.Env = append(cmd.Env, "MAGNE_BROKER_URL="+url, "MAGNE_STORE_URL=sqlite:jobs.db")
 			}
 			s := goService{instance.Follow(t, cmd), t, cmd.Dir}
-			s.await("status", 1, "DEGRADED", "orders: ", "the payment service is down")
+			s.await("status", 0, "WARNING", "tasks_failing", "orders: Failing", "the payment service is down")
 			s.await("dlq list orders", 0, "25")
 
 			v := visit{Browser: browser.Start(t), t: t, app: &instance.App{Dir: cmd.Dir}}
@@ -46,7 +46,7 @@ func TestGoServiceIsDiagnosedAndRepaired(t *testing.T) {
 			}
 			v.Sees("the payment service is down")
 			v.Click("Dead letters")
-			v.does("Replay all 25", "Replay 25")
+			v.does("Replay all 25", "Replay 25 jobs")
 			testenv.Eventually(t, "all jobs succeed", func() (bool, any) { return strings.Count(s.Stdout.String(), "charged") == 25, s.Stdout })
 			s.await("status", 0, "HEALTHY")
 			s.tryCommands(kind)
@@ -82,7 +82,7 @@ func (s goService) tryCommands(kind string) {
 	s.await("delayed list", 0, "later")
 	s.await("queue list", 0, "orders")
 	s.await("schedule list", 0, "leap")
-	s.await("topology check", 0)
+	s.await("topology plan", 0)
 	s.await("doctor", 0)
 	s.await("reload", 1, "a Go program has its settings in its code")
 	if kind == "embedded" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -130,7 +131,7 @@ func FindEmbedded(ctx context.Context, f *config.File, status any) (socket strin
 	for _, socket := range []string{instance.Socket, SoloSocket(f.Broker.Embedded.Dir)} {
 		var who brokerStatus
 		err := control.Client{Socket: socket}.Broker(ctx, &who)
-		if err == nil && who.Dir != dir {
+		if err == nil && who.Dir != dir && !isLibrary(ctx, f, socket) {
 			err = fmt.Errorf("control: socket %q: %w with the directory %s", socket, control.ErrNoBroker, dir)
 		}
 		if err == nil {
@@ -139,6 +140,16 @@ func FindEmbedded(ctx context.Context, f *config.File, status any) (socket strin
 		errs = append(errs, err)
 	}
 	return "", errors.Join(errs...)
+}
+
+// isLibrary reports whether the command has no configuration file and the socket is that of a Go program,
+// which chooses its data directory in its code.
+func isLibrary(ctx context.Context, f *config.File, socket string) bool {
+	if _, err := os.Stat(f.Path()); err == nil {
+		return false
+	}
+	c, err := control.Client{Socket: socket}.Configuration(ctx)
+	return err == nil && c.Library
 }
 
 // Vhost returns the virtual host in the broker's URL.

@@ -82,6 +82,11 @@ func (l *runner) nothingDiffers(ctx context.Context) string {
 
 // reloadFailed is like invalid, but does not suggest correcting a file that does not exist.
 func (l *runner) reloadFailed(ctx context.Context, err error) error {
+	if errors.Is(err, control.ErrNotOffered) {
+		if c, _ := l.client.Configuration(ctx); c != nil && c.Library {
+			return exit.Failed(exit.CodeError, errors.New("a Go program has its settings in its code"), "change the code, and restart the program")
+		}
+	}
 	refused, ok := errors.AsType[*control.InvalidError](err)
 	if !ok || !l.withoutFile(ctx) {
 		return l.invalid(err, "")

@@ -23,9 +23,6 @@ type watermarks struct{ high, low int64 }
 
 // do carries out an operator's command.
 func (s *Server) do(ctx context.Context, c control.Command) (control.Result, error) {
-	if c.Verb == "reload" || c.Verb == "diff" {
-		return control.Result{}, fmt.Errorf("%w: a Go program has its settings in its code, so change that and restart it", control.ErrNotOffered)
-	}
 	before := s.system.Stats()
 	r, err := operator.Do(ctx, s.system, c)
 	i := slices.IndexFunc(before, func(p actors.PoolStats) bool { return p.Pool == c.On })

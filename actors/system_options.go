@@ -1,0 +1,15 @@
+package actors
+
+import (
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// Options returns the options with their defaults, and the current pools. Only magne-actors itself can call it.
+func (s *System) Options(durable.Access) Options {
+	o := s.opts
+	o.Pools = nil
+	for _, p := range s.pools.all() {
+		o.Pools = append(o.Pools, p.Pool)
+	}
+	return o
+}
