@@ -1,6 +1,10 @@
 package actors
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+)
 
 const (
 	remedyStoreOutage   = "Check that the database is running, accepts the login and has free disk space. Nothing is lost, and the pool continues by itself."
@@ -17,6 +21,9 @@ type postgresError interface {
 
 // storeRemedy says what to do about the error that has made the store unavailable.
 func storeRemedy(err error) string {
+	if remedy := dbfault.StoreRemedy(err); remedy != "" {
+		return remedy
+	}
 	server, ok := errors.AsType[postgresError](err)
 	if !ok {
 		return remedyStoreOutage

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/internal/database/failover"
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -81,12 +82,30 @@ func (s runtime) PendingMigrations(ctx context.Context) (missing string, allowed
 	return features(pending), allowed, err
 }
 
-// checkWritable notices a read-only server even while there is nothing to write.
+// checkWritable notices a read-only server, a new default isolation level and a deleted file, even while
+// there is nothing to write.
 func (s *Store) checkWritable(ctx context.Context) error {
 	if !s.dialect.Load().postgres {
-		return nil
+		return s.checkFile(ctx)
 	}
-	return s.read(ctx, statement{sql: "SELECT 1 WHERE " + failover.ReadOnly, row: func(*sql.Rows) error { return failover.ErrReadOnly }})
+	var readOnly, serializes bool
+	err := s.read(ctx, statement{sql: "SELECT " + failover.ReadOnly + ", " + pooler.Serializes, row: func(r *sql.Rows) error { return r.Scan(&readOnly, &serializes) }})
+	if serializes {
+		s.db.UseReadCommitted()
+	}
+	if readOnly {
+		return failover.ErrReadOnly
+	}
+	return err
+}
+
+// checkFile returns an error if an SQLite file that the program has opened was deleted or replaced. It is
+// called after each durable write, so that no message is acked whose job exists only in a deleted file.
+func (s *Store) checkFile(ctx context.Context) error {
+	if file, ok := s.db.Driver().(ownFile); ok {
+		return file.CheckFile(ctx)
+	}
+	return nil
 }
 
 // mayCreate is true in PostgreSQL if the user may create tables.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/pooler"
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
 
 // dialect holds the differences between the two databases.
@@ -89,7 +90,7 @@ func (d *dialect) arguments(st statement) []any {
 func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 	var text string
 	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&text)
-	if err != nil && !strings.Contains(err.Error(), "no such function") {
+	if err != nil && !sqlstate.IsFromSQLite(err) {
 		return nil, err
 	}
 	if err == nil {
@@ -102,8 +103,9 @@ func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 		} else if text != "UTF8" {
 			return nil, fmt.Errorf("the database has the encoding %s: use one that was created with ENCODING 'UTF8'", text)
 		}
-		return postgres(), nil
+		return postgres(), db.CheckIsolation(ctx)
 	}
+	db.UseBusyTimeout()
 	// json_each formats a row as text again for each column. jsonb_each, of SQLite 3.51, saves a third of
 	// the CPU time of a write.
 	d := sqlite("jsonb_each")

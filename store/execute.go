@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
 // This file runs statements. session.go has the connection on which SQLite's writes run.
@@ -19,7 +21,7 @@ type statement struct {
 }
 
 // sender sends the text of a statement to the database.
-type sender func(ctx context.Context, text string, args ...any) (*sql.Rows, error)
+type sender func(ctx context.Context, text string, args ...any) (*pooler.Rows, error)
 
 func (s *Store) query(ctx context.Context, send sender, st statement) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
@@ -29,18 +31,21 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 		return err
 	}
 	rows, err := send(ctx, d.text(st), d.arguments(st)...)
+	if errors.Is(err, pooler.ErrNoConnection) {
+		return err
+	}
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		if st.row != nil {
-			if err := st.row(rows); err != nil {
+			if err := st.row(rows.Rows); err != nil {
 				return err
 			}
 		}
 	}
-	return cmp.Or(rows.Err(), rows.Close())
+	return rows.Close()
 }
 
 func (s *Store) read(ctx context.Context, st statement) error {
@@ -76,9 +81,12 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 	defer s.writing.release()
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
-	err := s.session.transact(ctx, s.db.DB, s.dialect.Load().synchronous, func(tx *sql.Tx) error {
+	err := s.session.transact(ctx, s.db, s.dialect.Load().synchronous, func(tx *sql.Tx) error {
+		send := func(ctx context.Context, text string, args ...any) (*pooler.Rows, error) {
+			return pooler.PlainRows(tx.QueryContext(ctx, text, args...))
+		}
 		for _, text := range statements {
-			if err := s.query(ctx, tx.QueryContext, statement{sql: text, args: args}); err != nil {
+			if err := s.query(ctx, send, statement{sql: text, args: args}); err != nil {
 				return err
 			}
 		}
@@ -87,7 +95,7 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}
-	return err
+	return cmp.Or(s.checkFile(ctx), err)
 }
 
 // lock is a mutex for which a caller can stop waiting. It has the capacity 1.
@@ -119,14 +127,17 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 		}
 		return s.query(ctx, send, st)
 	}
-	err = s.query(ctx, func(ctx context.Context, text string, args ...any) (*sql.Rows, error) {
-		if err := s.session.open(ctx, s.db.DB, d.synchronous, durable); err != nil {
+	err = s.query(ctx, func(ctx context.Context, text string, args ...any) (*pooler.Rows, error) {
+		if err := s.session.open(ctx, s.db, d.synchronous, durable); err != nil {
 			return nil, err
 		}
-		return s.session.query(ctx, text, args)
+		return pooler.PlainRows(s.session.query(ctx, text, args))
 	}, st)
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
+	}
+	if durable {
+		return cmp.Or(s.checkFile(ctx), err)
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -81,7 +82,7 @@ func (s *Store) prepare(ctx context.Context) error {
 func (s *Store) ensureTables(ctx context.Context, d *dialect) (id string, err error) {
 	needed := jobschema.All()[:s.latestMigration()+1]
 	id, missing := s.checkSchema(ctx, needed)
-	if missing == nil || errors.Is(missing, ErrNewerSchema) {
+	if missing == nil || errors.Is(missing, ErrNewerSchema) || dbfault.IsDamaged(missing) {
 		return id, missing
 	}
 	if err := s.db.PingContext(ctx); err != nil {
@@ -177,12 +178,17 @@ func (s *Store) apply(ctx context.Context, d *dialect, migrations []jobschema.Mi
 	if d.postgres {
 		// IF NOT EXISTS fails if another instance is creating the same table. And while a statement
 		// waits for its lock on a table, all other writes wait too.
-		statements = []string{"SELECT pg_advisory_xact_lock(469853302373)", "SET LOCAL lock_timeout = '500ms'"}
+		statements = []string{"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SELECT pg_advisory_xact_lock(469853302373)", "SET LOCAL lock_timeout = '500ms'"}
 	}
 	for _, m := range migrations {
 		statements = append(statements, m.Statements(d.postgres)...)
 	}
-	tx, err := s.db.BeginTx(ctx, nil)
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
 // This file keeps one connection to SQLite for all writes. Its statements stay prepared, and its cache
@@ -20,6 +22,12 @@ const (
 	normal = 1
 )
 
+// ownFile is implemented by the driver of an SQLite database that the package database has opened.
+type ownFile interface {
+	CheckFile(ctx context.Context) error
+	LimitGrowth(ctx context.Context, conn *sql.Conn) (limited bool, err error)
+}
+
 // session is the connection for writes. The zero value has none.
 type session struct {
 	keep bool // it may stay open after a statement, because Run will close it
@@ -29,10 +37,11 @@ type session struct {
 	prepared map[string]*sql.Stmt
 	usual    int  // the connection's own value of PRAGMA synchronous; see dialect.synchronous
 	lowered  bool // it has the value normal instead
+	limited  bool // LimitGrowth has set a limit on it
 }
 
 // open takes a connection if necessary, and sets whether its commits wait for the disk.
-func (c *session) open(ctx context.Context, db *sql.DB, usual int, durable bool) error {
+func (c *session) open(ctx context.Context, db *pooler.DB, usual int, durable bool) error {
 	if c.conn == nil {
 		conn, err := db.Conn(ctx)
 		if err != nil {
@@ -41,6 +50,13 @@ func (c *session) open(ctx context.Context, db *sql.DB, usual int, durable bool)
 		*c = session{keep: c.keep, conn: conn, prepared: map[string]*sql.Stmt{}, usual: usual}
 		if size := db.Stats().MaxOpenConnections; c.keep && (size == 0 || size > smallPool) {
 			c.ends = time.Now().Add(sessionLife)
+		}
+	}
+	if file, ok := db.Driver().(ownFile); ok {
+		limited, err := file.LimitGrowth(ctx, c.conn)
+		c.limited = c.limited || limited
+		if err != nil {
+			return err
 		}
 	}
 	return c.lower(ctx, !durable && usual > normal)
@@ -76,7 +92,7 @@ func (c *session) query(ctx context.Context, text string, args []any) (*sql.Rows
 }
 
 // transact runs write in a durable transaction.
-func (c *session) transact(ctx context.Context, db *sql.DB, usual int, write func(*sql.Tx) error) error {
+func (c *session) transact(ctx context.Context, db *pooler.DB, usual int, write func(*sql.Tx) error) error {
 	if err := c.open(ctx, db, usual, true); err != nil {
 		return err
 	}
@@ -101,7 +117,7 @@ func (c *session) close(ctx context.Context) {
 	for _, st := range c.prepared {
 		_ = st.Close() // it can only repeat the statement's last error
 	}
-	if c.lower(ctx, false) != nil {
+	if c.limited || c.lower(ctx, false) != nil {
 		_ = c.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = c.conn.Close() // it fails if the connection was discarded

@@ -79,6 +79,15 @@ func New(db *sql.DB, o Options) (*Store, error) {
 
 // Open returns a Store on an SQLite or PostgreSQL database, and creates its tables if necessary. It
 // blocks until the database has answered or ctx ends.
+//
+// Give the store its own sql.DB, even if the application uses the same database. While the application's
+// queries hold all connections of a shared one, no job starts.
+//
+//	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+//	db, err := sql.Open("sqlite", "jobs.db?_pragma=journal_mode(WAL)")
+//
+// An SQLite database should be a file, and is much faster with write-ahead logging. The store sets a busy
+// timeout of 5 s on each connection that it uses and that has none.
 func Open(ctx context.Context, db *sql.DB, o Options) (*Store, error) {
 	s, err := New(db, o)
 	if err == nil {
@@ -118,7 +127,7 @@ func (s *Store) fail(ctx context.Context, err error) {
 		return
 	}
 	next := &Outage{Err: err, Since: time.Now()}
-	if errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, pooler.ErrNoConnection) {
 		next.Err = fmt.Errorf("the database has not answered within %v: %w", statementTimeout, err)
 	}
 	if old := s.outage.Load(); old != nil {

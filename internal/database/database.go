@@ -3,11 +3,7 @@ package database
 import (
 	"database/sql"
 	"fmt"
-	"net/url"
-	"path/filepath"
 	"time"
-
-	"modernc.org/sqlite"
 
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
 )
@@ -29,7 +25,7 @@ type Options struct {
 // Open returns a connection pool for postgres://... or sqlite:PATH. It does not connect.
 //
 // An SQLite database uses write-ahead logging, syncs every commit, waits up to 5 s for a lock,
-// and begins transactions with BEGIN IMMEDIATE. Its directory must exist.
+// and begins transactions with BEGIN IMMEDIATE. Its directory must exist. Only its owner can read a new file.
 func Open(rawURL string, o Options) (*sql.DB, error) {
 	u, err := dburl.Parse(rawURL)
 	if err != nil {
@@ -47,28 +43,5 @@ func Open(rawURL string, o Options) (*sql.DB, error) {
 	db.SetMaxOpenConns(maxConnections)
 	db.SetMaxIdleConns(maxConnections)
 	db.SetConnMaxIdleTime(time.Minute)
-	return db, nil
-}
-
-func openSQLite(path string, o Options) (*sql.DB, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return nil, err
-	}
-	settings := url.Values{"_busy_timeout": {"5000"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}}
-	if o.Existing {
-		settings.Set("mode", "rw")
-	} else {
-		settings.Set("_journal_mode", "WAL")
-	}
-	connector, err := sqlite.NewConnector("file:" + url.PathEscape(filepath.ToSlash(path)) + "?" + settings.Encode())
-	if err != nil {
-		return nil, err
-	}
-	db := sql.OpenDB(connector)
-	if o.Existing {
-		// The application may delete or replace its file. An open connection would keep reading the old one.
-		db.SetConnMaxLifetime(2 * time.Second)
-	}
 	return db, nil
 }

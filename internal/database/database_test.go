@@ -75,3 +75,25 @@ func TestConnectErrorNamesEachCauseOnce(t *testing.T) {
 		t.Errorf("got %q, want one line that says refused once", err)
 	}
 }
+
+func TestShouldShrink(t *testing.T) {
+	for _, c := range []struct {
+		free, used, unused int64
+		want               bool
+	}{{6, 1, 80, true}, {6, 4, 80, false}, {6, 1, 2, false}, {40, 1, 80, false}} {
+		if got := shouldShrink(c.free<<20, c.used<<20, c.unused<<20); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestHostaddrReplacesOnlyTheLookup(t *testing.T) {
+	config, err := postgresConfig("postgres://localhost/jobs?hostaddr=127.0.0.7&sslmode=verify-full&schema=public")
+	if err != nil {
+		t.Fatal(err)
+	}
+	addresses, err := config.LookupFunc(t.Context(), config.Host)
+	if strings.Join(addresses, " ") != "127.0.0.7" || config.TLSConfig.ServerName != "localhost" || len(config.RuntimeParams) != 1 {
+		t.Errorf("got %v, %v, the TLS name %q and the parameters %v", addresses, err, config.TLSConfig.ServerName, config.RuntimeParams)
+	}
+}

@@ -54,16 +54,8 @@ func postgresConfig(rawURL string) (*pgx.ConnConfig, error) {
 		}
 		return nil, errors.New("the URL or a PG... environment variable has an invalid value: check the port and the parameters, such as sslmode")
 	}
-	if config.RuntimeParams["gssencmode"] == "require" {
-		return nil, errors.New("gssencmode=require is not supported: use TLS, with sslmode=verify-full")
-	}
-	// pgx would send these options of other clients to the server, which refuses them. Go turns on TCP
-	// keepalives by itself.
-	for _, name := range []string{
-		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout", "gssencmode", "gsslib", "gssdelegation",
-		"sslcompression", "fallback_application_name", "load_balance_hosts", "prepared_statement_cache_size",
-	} {
-		delete(config.RuntimeParams, name)
+	if err := adaptParameters(config); err != nil {
+		return nil, err
 	}
 	if !choosesMode(rawURL) {
 		config.DefaultQueryExecMode = pgx.QueryExecModeExec // a pooler in transaction mode loses prepared statements
@@ -89,11 +81,13 @@ func (c postgresConnector) Driver() driver.Driver {
 	return postgresDriver{c.Connector.Driver(), c.mayPrepare}
 }
 
-// postgresDriver implements pooler.Preparer.
+// postgresDriver implements pooler.Preparer and pooler.Configured.
 type postgresDriver struct {
 	driver.Driver
 	mayPrepare bool
 }
+
+func (postgresDriver) Configured() {}
 
 func (d postgresDriver) MayPrepare() bool { return d.mayPrepare }
 

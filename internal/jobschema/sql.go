@@ -46,22 +46,6 @@ func (m Migration) Statements(postgres bool) (all []string) {
 	return all
 }
 
-// Script returns the SQL of all migrations for an administrator. It is safe to repeat. For SQLite it
-// therefore leaves out the added columns, which an instance can always add by itself.
-func Script(postgres bool) string {
-	var b strings.Builder
-	for _, m := range All() {
-		for _, c := range m.Columns {
-			// While ALTER TABLE waits for its lock, all jobs wait too. After 1 s, autovacuum gives way.
-			if postgres {
-				fmt.Fprintf(&b, "DO $$ BEGIN SET LOCAL lock_timeout = '2s'; %s; END $$;\n", c.add(postgres))
-			}
-		}
-		b.WriteString(placeholders(postgres).Replace(m.Create))
-	}
-	return b.String()
-}
-
 // Tables returns the tables that the migrations create and that the instances write.
 func Tables(migrations []Migration) (all []string) {
 	for _, m := range migrations {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/failover"
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -137,6 +139,12 @@ func Explain(err error) (cause, remedy string) {
 		if strings.HasPrefix(code, known.code) || code == "" && known.text != "" && strings.Contains(text, known.text) {
 			return known.cause + " (" + text + ")", known.remedy
 		}
+	}
+	if dbfault.IsUnknownParameter(err) {
+		return "the database refused the connection (" + text + ")", dbfault.RemedyParameter
+	}
+	if errors.Is(err, pooler.ErrNoConnection) {
+		return text, "Check that the program's own queries leave a connection free, and that the database can be reached."
 	}
 	if errors.Is(err, failover.ErrReadOnly) {
 		return text, "Use the primary server."

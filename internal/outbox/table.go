@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/database/failover"
 	"github.com/magne-actors/magne-actors/internal/database/pooler"
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
 
 // Version is the version of the table and of its rows. A table for a later version has another
@@ -55,19 +56,23 @@ func Open(ctx context.Context, database *sql.DB) (*Table, error) {
 	_, err := db.ExecContext(ctx, "SELECT version()")
 	switch {
 	case err == nil:
+		if err := db.CheckIsolation(ctx); err != nil {
+			return nil, err
+		}
 		return &Table{db, strings.NewReplacer(
 			"{now}", "CAST(extract(epoch FROM statement_timestamp()) * 1000 AS BIGINT)",
-			"{read-only}", failover.ReadOnly,
+			"{read-only}", failover.ReadOnly, "{serializes}", pooler.Serializes,
 			"{size}", "octet_length(job)", "{lock}", "FOR UPDATE SKIP LOCKED", "{each}", "json_array_elements(CAST(CAST($1 AS TEXT) AS JSON))",
 		)}, nil
-	case strings.Contains(err.Error(), "no such function"):
+	case sqlstate.IsFromSQLite(err):
+		db.UseBusyTimeout()
 		size := "octet_length(job)"
 		if _, err := db.ExecContext(ctx, "SELECT octet_length('')"); err != nil {
 			size = "length(CAST(job AS BLOB))" // for SQLite before 3.43; slower, because it reads each job
 		}
 		return &Table{db, strings.NewReplacer(
 			"{now}", "CAST((julianday('now') - 2440587.5) * 86400000 AS BIGINT)",
-			"{read-only}", "false", "{size}", size, "{lock}", "", "{each}", "json_each($1)",
+			"{read-only}", "false", "{serializes}", "false", "{size}", size, "{lock}", "", "{each}", "json_each($1)",
 		)}, nil
 	}
 	return nil, err
@@ -80,7 +85,7 @@ func (t *Table) query(ctx context.Context, statement string, args ...any) (all [
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // Err reports a failure
+	defer func() { _ = rows.Close() }() // after an error
 	for rows.Next() {
 		var r Row
 		var due, now int64
@@ -91,7 +96,10 @@ func (t *Table) query(ctx context.Context, statement string, args ...any) (all [
 		r.Due = local(max(due, r.created), now)
 		all = append(all, r)
 	}
-	return all, rows.Err()
+	if err := rows.Close(); err != nil {
+		return nil, err
+	}
+	return all, nil
 }
 
 // local converts a time from the database's clock, which showed now, to this machine's.
@@ -111,8 +119,11 @@ func (t *Table) List(ctx context.Context, onlyFailed bool, limit int) ([]Row, er
 func (t *Table) claim(ctx context.Context, lease time.Duration) ([]Row, error) {
 	// Read first, because in SQLite even an update of no rows locks out the application's writes.
 	// A former primary would never show the new rows, so a read-only server is an error even without rows.
-	var found, readOnly bool
-	err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS (SELECT 1 FROM magne_outbox WHERE due <= {now}), {read-only}")).Scan(&found, &readOnly)
+	var found, readOnly, serializes bool
+	err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS (SELECT 1 FROM magne_outbox WHERE due <= {now}), {read-only}, {serializes}")).Scan(&found, &readOnly, &serializes)
+	if serializes { // the default may change while the relay runs
+		t.db.UseReadCommitted()
+	}
 	if readOnly {
 		return nil, failover.ErrReadOnly
 	}

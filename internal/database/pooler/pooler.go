@@ -1,6 +1,7 @@
 package pooler
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,6 +20,7 @@ type DB struct {
 	options atomic.Pointer[options] // nil until the database has been reached
 	// unpreparedUntil is the Unix time until which QueryPrepared does not prepare its statements.
 	unpreparedUntil atomic.Int64
+	overrides       overrides
 }
 
 // options go before the arguments of a statement. prepared is nil if no statement may be prepared.
@@ -37,16 +39,21 @@ func (db *DB) ExecContext(ctx context.Context, query string, args ...any) (sql.R
 	if err != nil {
 		return nil, err
 	}
-	return db.DB.ExecContext(ctx, query, args...)
+	var result sql.Result
+	e, err := db.start(ctx, func(to executor) (err error) {
+		result, err = to.ExecContext(ctx, query, args...)
+		return err
+	})
+	return result, e.finish(err)
 }
 
 // QueryContext is like the method of sql.DB.
-func (db *DB) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+func (db *DB) QueryContext(ctx context.Context, query string, args ...any) (*Rows, error) {
 	args, err := db.withOptions(ctx, args)
 	if err != nil {
 		return nil, err
 	}
-	return db.DB.QueryContext(ctx, query, args...)
+	return db.query(ctx, query, args)
 }
 
 // retryPreparedAfter is how long statements are not prepared after an error that may have any cause.
@@ -58,7 +65,7 @@ const retryPreparedAfter = time.Minute
 // If a pooler has lost the statement or has it already, nothing was executed. It is then repeated
 // unprepared, and no later one is prepared. Other poolers report that differently, so any other error
 // suspends preparing for a while.
-func (db *DB) QueryPrepared(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+func (db *DB) QueryPrepared(ctx context.Context, query string, args ...any) (*Rows, error) {
 	o, err := db.loadOptions(ctx)
 	if err != nil {
 		return nil, err
@@ -66,7 +73,7 @@ func (db *DB) QueryPrepared(ctx context.Context, query string, args ...any) (*sq
 	if o.prepared == nil || time.Now().Unix() < db.unpreparedUntil.Load() {
 		return db.QueryContext(ctx, query, args...)
 	}
-	rows, err := db.DB.QueryContext(ctx, query, slices.Concat(o.prepared, args)...)
+	rows, err := db.query(ctx, query, slices.Concat(o.prepared, args))
 	if isFromPooler(err) {
 		db.unpreparedUntil.Store(math.MaxInt64)
 		return db.QueryContext(ctx, query, args...)
@@ -87,19 +94,27 @@ func isFromPooler(err error) bool {
 }
 
 // Row is the result of QueryRowContext.
-type Row interface{ Scan(dest ...any) error }
+type Row struct {
+	rows *Rows
+	err  error
+}
 
-type failedRow struct{ err error }
-
-func (r failedRow) Scan(...any) error { return r.err }
+// Scan is like the method of sql.Row.
+func (r Row) Scan(dest ...any) error {
+	if r.err != nil {
+		return r.err
+	}
+	err := sql.ErrNoRows
+	if r.rows.Next() {
+		err = r.rows.Scan(dest...)
+	}
+	return cmp.Or(r.rows.Close(), err)
+}
 
 // QueryRowContext is like the method of sql.DB.
 func (db *DB) QueryRowContext(ctx context.Context, query string, args ...any) Row {
-	args, err := db.withOptions(ctx, args)
-	if err != nil {
-		return failedRow{err}
-	}
-	return db.DB.QueryRowContext(ctx, query, args...)
+	rows, err := db.QueryContext(ctx, query, args...)
+	return Row{rows, err}
 }
 
 func (db *DB) withOptions(ctx context.Context, args []any) ([]any, error) {

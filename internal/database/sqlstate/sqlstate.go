@@ -28,3 +28,11 @@ type fieldError interface {
 	error
 	Get(field byte) string
 }
+
+// IsFromSQLite reports whether err is SQLite's reply to a call of a function that only PostgreSQL has.
+func IsFromSQLite(err error) bool {
+	if err == nil {
+		return false
+	}
+	return strings.Contains(err.Error(), "no such function") || strings.Contains(err.Error(), "database is locked")
+}

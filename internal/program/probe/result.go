@@ -57,7 +57,8 @@ func (r *Result) PublishWarning() supervisor.Warning {
 		w.Cause = "The broker does not accept a test message on a new connection: " + r.PublishError + ". Sending jobs, retries and dead letters may fail too."
 		w.Remedy = "Check the broker's log, its limit on connections, and the user's password."
 	case r.Embedded:
-		w.Remedy = "Free disk space or let the pools work off the backlog; `magne-actors broker status` shows the queues. Publishing then continues by itself."
+		w.Remedy = "Free disk space, and publishing continues by itself. Finishing or purging queued jobs frees space too; `magne-actors broker status` shows the queues. " +
+			"If job records fill the disk, restart with a lower store.keep."
 	default:
 		w.Remedy = "Free memory or disk space on the node that `rabbitmq-diagnostics alarms` names, or change vm_memory_high_watermark or disk_free_limit. " +
 			"Publishing then continues by itself."

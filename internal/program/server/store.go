@@ -3,7 +3,9 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/database/dburl"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -29,13 +33,27 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	if o.Store, err = store.New(db, f.StoreOptions(log)); err == nil {
 		preparing, cancel := context.WithTimeout(ctx, firstAnswer(o))
 		defer cancel()
-		err = permanent(o.Store.Prepare(preparing))
+		if err = o.Store.Prepare(preparing); err != nil {
+			err = permanent(fmt.Errorf("%s: %w", o.Store.Options().Name, err))
+		}
 	}
 	if err != nil {
 		closeStore()
 		return nil, err
 	}
+	if f.Store.URL == "" {
+		u, _ := dburl.Parse(f.StoreURL().Reveal()) // Open has checked it
+		makePrivate(u.Path)
+		warnIfStoreIsLost(u.Path, o, log)
+	}
 	return closeStore, nil
+}
+
+// makePrivate corrects the mode of a default database that an earlier release has created.
+func makePrivate(path string) {
+	for _, name := range database.Files(path) {
+		_ = os.Chmod(name, 0o600) // some file systems have no modes
+	}
 }
 
 // firstAnswer returns how long the start waits for the store. Pools whose records only describe their jobs
@@ -57,7 +75,7 @@ func permanent(err error) error {
 	}](err); ok {
 		state = e.SQLState()
 	}
-	const cannotOpen, notADatabase = 14, 26 // SQLite's result codes
+	const cannotOpen = 14 // SQLite's result code
 	file, isSQLite := errors.AsType[interface {
 		error
 		Code() int
@@ -67,7 +85,9 @@ func permanent(err error) error {
 		return exit.Failed(exit.CodeError, err, "run the release that has upgraded the database, or set store.url to another database")
 	case strings.HasPrefix(state, "28"), state == "3D000":
 		return exit.Failed(exit.CodeError, err, "check the user, password and database in store.url")
-	case isSQLite && (file.Code()&0xff == cannotOpen || file.Code()&0xff == notADatabase):
+	case dbfault.IsDamaged(err):
+		return exit.Failed(exit.CodeError, err, "the file is damaged, unless store.url names another kind of file.\n  %s", dbfault.StoreRemedy(err))
+	case isSQLite && file.Code()&0xff == cannotOpen, errors.Is(err, database.ErrCannotCreate):
 		return exit.Failed(exit.CodeError, err, "store.url must name an SQLite file in a directory that exists and that this user may write to")
 	}
 	return nil

@@ -44,7 +44,7 @@ func Project() Rules {
 			"internal/version":    nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/version", "task"},
-			"store":               {"internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
+			"store":               {"internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
 			"internal/durable":    nil,
 			"internal/jobschema":  nil,
 			"task":                {"internal/clip", "internal/durable", "internal/rawjson"},

@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -64,7 +65,7 @@ func newOutboxSchemaCmd(e *term.Env) *cobra.Command {
 			}
 			args = []string{dialectOf(f)}
 		}
-		s := outboxSchema{args[0], outbox.Version, outbox.PostgresSchema}
+		s := outboxSchema{args[0], outbox.Version, jobschema.AvoidLocks(outbox.PostgresSchema)}
 		if s.Dialect == "sqlite" {
 			s.SQL = outbox.SQLiteSchema
 		}

@@ -125,7 +125,7 @@ func (p *published) failure(sent, first error) error {
 			"no queue received them: check the name, or start `magne-actors run` to declare the pools' queues. For the exchange "+topology.EntryExchange+"\n  run `magne-actors topology apply` to bind the queue, and again after the queue was deleted")
 	case errors.Is(sent, errStalled):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d confirmed, %s: %w", p.Confirmed, said, sent),
-			"check the broker with `rabbitmqctl status`; the confirmed messages are in the queue")
+			"`magne-actors status` says why the broker accepts no messages, and what to do; the confirmed messages are in the queue")
 	case errors.Is(first, sendqueue.ErrSpool):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%s: %w", said, first),
 			"neither the broker nor the spool accepted them: check the spool's directory and its disk, or the broker, and try again")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
@@ -24,6 +26,7 @@ type Store struct {
 
 	Missing    string // the features whose tables or columns it lacks
 	MayMigrate bool   // whether an instance can add those
+	Unchecked  bool   // the SQLite file is too large to check for damage in time
 }
 
 func (s *Store) ask(ctx context.Context, file *config.File) error {
@@ -49,6 +52,14 @@ func (s *Store) ask(ctx context.Context, file *config.File) error {
 	if err == nil && s.Exists {
 		s.Missing, s.MayMigrate, err = records.Runtime(durable.Access{}).PendingMigrations(ctx)
 	}
+	if err != nil || s.URL.Path == "" {
+		return err
+	}
+	err = database.CheckIntegrity(ctx, db)
+	if err != nil && ctx.Err() != nil {
+		s.Unchecked = true
+		return nil
+	}
 	return err
 }
 
@@ -62,8 +73,8 @@ func (o *findings) store(f *Facts) {
 	case errors.Is(s.Err, store.ErrNewerSchema):
 		o.add(Error, "store", path, "run the release that has upgraded the database, or set store.url to another database", "the job store at %s cannot be used: %v", s.URL, s.Err)
 	case s.Err != nil:
-		o.add(Error, "store", path, "check that the database is running, that store.url is correct, and that its user may create and change the store's tables",
-			"the job store at %s cannot be used: %s", s.URL, strings.Join(strings.Fields(s.Err.Error()), " "))
+		remedy := cmp.Or(dbfault.StoreRemedy(s.Err), "check that the database is running, that store.url is correct, and that its user may create and change the store's tables")
+		o.add(Error, "store", path, remedy, "the job store at %s cannot be used: %s", s.URL, strings.Join(strings.Fields(s.Err.Error()), " "))
 	case s.Missing != "" && s.MayMigrate:
 		o.add(Info, "store", path, "", "the job store at %s can be used; the next instance adds the tables or columns for: %s", s.URL, s.Missing)
 	case s.Missing != "":
@@ -73,6 +84,9 @@ func (o *findings) store(f *Facts) {
 		o.add(Info, "store", path, "", "the job store at %s can be used", s.URL)
 	default:
 		o.add(Info, "store", path, "", "the job store at %s has no tables yet; the first instance creates them", s.URL)
+	}
+	if s.Unchecked {
+		o.add(Unknown, "store", path, "run `sqlite3 FILE 'PRAGMA quick_check'`", "the job store at %s could not be checked for damage within %v", s.URL, databaseTimeout)
 	}
 	if s.URL.Path != "" && f.Remote && !f.Embedded {
 		o.add(Warning, "store", path, "use PostgreSQL if instances run on more than one machine",

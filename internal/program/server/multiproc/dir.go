@@ -58,7 +58,7 @@ func makeDir(base string) (*Dir, error) {
 // locked, so that removeStale cannot mistake the directory for an abandoned one.
 func (d *Dir) hold() (err error) {
 	name := filepath.Join(d.Path, lockName)
-	if d.lock, err = os.Create(name + ".new"); err != nil {
+	if d.lock, err = os.OpenFile(name+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return err
 	}
 	if err := flock(d.lock); err != nil {

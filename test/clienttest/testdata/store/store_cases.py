@@ -184,7 +184,10 @@ class Outbox(unittest.IsolatedAsyncioTestCase):
     def test_migration_equals_the_schema(self):
         schemas = importlib.import_module("magne_actors.django.migrations.0001_outbox").SCHEMAS
         for vendor, dialect in ("postgresql", "postgres"), ("sqlite", "sqlite"):
-            self.assertEqual(schemas[vendor], subprocess.check_output([os.environ["PROGRAM"], "outbox", "schema", dialect], text=True))
+            printed = subprocess.check_output([os.environ["PROGRAM"], "outbox", "schema", dialect], text=True)
+            self.assertEqual(printed.count("CREATE"), schemas[vendor].count("CREATE"))
+            for statement in schemas[vendor].split(";\n"):
+                self.assertIn(statement, printed)
 
 
 class Tracing(unittest.TestCase):

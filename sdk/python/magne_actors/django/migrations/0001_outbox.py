@@ -1,4 +1,4 @@
-"""Creates the table magne_outbox. The statements must equal the output of `magne-actors outbox schema`."""
+"""Creates the table magne_outbox. The statements must be those that `magne-actors outbox schema` prints."""
 
 from typing import Any
 

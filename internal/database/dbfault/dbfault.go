@@ -1,0 +1,61 @@
+package dbfault
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
+)
+
+// The errors for an SQLite file that is no longer the one that was opened, or fails its integrity check.
+var (
+	ErrDeleted  = errors.New("its file was deleted or moved")
+	ErrNotSaved = errors.New("its records could not be saved")
+	ErrReplaced = errors.New("its file was replaced")
+	ErrLogGone  = errors.New("its -wal or -shm file was deleted or replaced")
+	ErrDamaged  = errors.New("its file is damaged")
+)
+
+// RemedyParameter is the advice for an error for which [IsUnknownParameter] is true.
+const RemedyParameter = "Remove the parameter that the error names from the database's URL, and restart the instance."
+
+// StoreRemedy says what to do about an error of the job store, or returns "" if it does not know the error.
+func StoreRemedy(err error) string {
+	switch {
+	case errors.Is(err, ErrNotSaved):
+		return "Do not stop the instance yet, because it has the only copy of the records and suspended jobs. Put the files back, or remove the cause of the error: it keeps trying to save them."
+	case errors.Is(err, ErrDeleted), errors.Is(err, ErrLogGone):
+		return "Restart the instance. It has saved the records and suspended jobs, and continues with them."
+	case errors.Is(err, ErrReplaced):
+		return "Restart the instance to use the new file. Jobs that are suspended only in the old file then do not continue."
+	case IsDamaged(err):
+		return "Stop the instance, and move the file, with its -wal and -shm files, to another directory. " +
+			"Restore a backup, or copy what is readable with `sqlite3 MOVED_FILE '.clone FILE'`, and start again. " +
+			"Queued jobs are safe. Records and suspended jobs that you cannot recover are lost."
+	case isFull(err):
+		return "Free disk space, and the pool continues by itself. Or restart with a lower store.keep, such as MAGNE_STORE_KEEP=1s, " +
+			"until the queues are empty. That loses no job, but deletes the records and results of finished jobs, and the signals for jobs that have not started."
+	case IsUnknownParameter(err):
+		return RemedyParameter
+	case errors.Is(err, pooler.ErrNoConnection):
+		return "If the program's own queries use the same *sql.DB or pgxpool, open a separate one for the store. Otherwise check that the database can be reached."
+	}
+	return ""
+}
+
+// IsDamaged reports whether an SQLite file is corrupt, or is not a database.
+func IsDamaged(err error) bool {
+	return errors.Is(err, ErrDamaged) || mentions(err, "disk image is malformed") || mentions(err, "malformed database schema") || mentions(err, "file is not a database")
+}
+
+func isFull(err error) bool { return mentions(err, "database or disk is full") }
+
+// IsUnknownParameter reports whether PostgreSQL or PgBouncer has refused a parameter of the URL.
+func IsUnknownParameter(err error) bool {
+	byServer := sqlstate.Is(err, "42704") && mentions(err, "parameter")
+	return byServer || mentions(err, "unsupported startup parameter")
+}
+
+// mentions looks at the text, because SQLite's drivers have no common way to report a code.
+func mentions(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }

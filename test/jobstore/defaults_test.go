@@ -1,0 +1,93 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/outbox"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// This file tests databases, URLs and handles that were set up for an application and not for the store.
+
+func testPostgresDefaults(t *testing.T, url string, admin *sql.DB) {
+	for _, driver := range []string{"pgx", "postgres"} {
+		t.Run("serializable with "+driver, func(t *testing.T) {
+			testSerializable(t, openWith(t, driver, url+newSchema(t, admin)+"&default_transaction_isolation=serializable"))
+		})
+	}
+	t.Run("the schema is applied again", func(t *testing.T) {
+		db := open(t, url+newSchema(t, admin))
+		script := store.Schema(true) + instance.Command(t, nil, "outbox", "schema", "postgres").Want(t, 0).Stdout
+		exec(t, db, script)
+		vacuum := must(db.BeginTx(t.Context(), nil))(t)
+		defer func() { _ = vacuum.Rollback() }()
+		must(vacuum.ExecContext(t.Context(), "ANALYZE magne_job, magne_suspended, magne_outbox"))(t)
+		must(db.ExecContext(limited(t), script))(t)
+		want(t, "indexes", rows(t, db, "pg_indexes WHERE schemaname = current_schema() AND indexname IN ('magne_job_task', 'magne_outbox_due')"), 2)
+	})
+	t.Run("the parameters of other clients", func(t *testing.T) {
+		exec(t, admin, `CREATE SCHEMA "Shop"`)
+		must(store.Open(t.Context(), open(t, url+"&schema=Shop&pgbouncer=true&connection_limit=1&pool_timeout=5&pool_max_conns=4"), store.Options{}))(t)
+		want(t, "rows", rows(t, admin, `"Shop".magne_meta`), 1)
+		exec(t, open(t, url+"&schema=public"), "SELECT 1")
+
+		_, err := store.Open(t.Context(), open(t, url+"&colour=red"), store.Options{})
+		wantError(t, err, "colour")
+		want(t, "the store's remedy", dbfault.StoreRemedy(err), dbfault.RemedyParameter)
+		_, remedy := outbox.Explain(err)
+		want(t, "the outbox's remedy", remedy, dbfault.RemedyParameter)
+	})
+	t.Run("the application holds all connections", func(t *testing.T) {
+		pool := must(pgxpool.New(t.Context(), url+newSchema(t, admin)+"&pool_max_conns=1"))(t)
+		defer pool.Close()
+		db := stdlib.OpenDBFromPool(pool)
+		defer db.Close()
+		s := must(store.Open(t.Context(), db, store.Options{}))(t)
+		defer must(pool.Acquire(t.Context()))(t).Release()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := s.Get(ctx, "a")
+		instance.Contains(t, dbfault.StoreRemedy(err), "open a separate one")
+	})
+}
+
+// testSerializable relies on PostgreSQL keeping the predicate locks of serializable transactions, which are
+// what aborts others, for as long as an older one is open.
+func testSerializable(t *testing.T, db *sql.DB) {
+	application := must(db.BeginTx(t.Context(), nil))(t)
+	defer func() { _ = application.Rollback() }()
+	must(application.ExecContext(t.Context(), "SELECT 1"))(t)
+	testOutbox(t, db, outbox.PostgresSchema)
+	const locks = "pg_locks JOIN pg_class c ON c.oid = relation WHERE mode = 'SIReadLock' AND relnamespace = current_schema()::regnamespace"
+	want(t, "predicate locks", rows(t, db, locks), 0)
+	want(t, "the connections keep their default", rows(t, db, "pg_settings WHERE name = 'transaction_isolation' AND setting = 'serializable'"), 1)
+}
+
+func TestSQLiteWithoutSettings(t *testing.T) {
+	t.Parallel()
+	s := running(t, openWith(t, "sqlite", filepath.Join(t.TempDir(), "jobs.db")), store.Options{})
+	var all sync.WaitGroup
+	for worker := range 4 {
+		all.Go(func() {
+			for i := range 10 {
+				id := strconv.Itoa(10*worker + i)
+				_, err := s.Cancel(t.Context(), id)
+				want(t, "cancel", err, nil)
+				_, err = s.Get(t.Context(), id)
+				want(t, "status", err, nil)
+			}
+		})
+	}
+	all.Wait()
+}

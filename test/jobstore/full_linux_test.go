@@ -1,0 +1,58 @@
+package jobstore
+
+import (
+	"os"
+	osexec "os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// TestFullDisk runs itself again in a mount namespace, where it can mount a small disk.
+func TestFullDisk(t *testing.T) {
+	t.Parallel()
+	dir := os.Getenv("SMALL_DISK")
+	if dir == "" {
+		dir = t.TempDir()
+		if err := osexec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "small", dir).Run(); err != nil {
+			t.Skip("cannot mount a file system: ", err)
+		}
+		again := osexec.CommandContext(t.Context(), "unshare", "-rm", os.Args[0], "-test.run=^TestFullDisk$")
+		again.Env = append(os.Environ(), "SMALL_DISK="+dir)
+		if out, err := again.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	want(t, "mount", syscall.Mount("small", dir, "tmpfs", 0, "size=16m"), nil)
+	path := filepath.Join(dir, "jobs.db")
+	db := open(t, "sqlite:"+path)
+	s := running(t, db, store.Options{})
+	result := []byte(strconv.Quote(strings.Repeat("x", 60_000)))
+	for i := 0; s.Outage() == nil; i++ {
+		if c, _, err := s.Claim(t.Context(), store.Job{ID: strconv.Itoa(i), Queue: "q"}); err == nil {
+			s.Finish(c, store.Outcome{State: store.Done, Result: result}, func(bool) {})
+		}
+	}
+	testenv.Eventually(t, "the store is full", func() bool {
+		o := s.Outage()
+		if o != nil {
+			instance.Contains(t, dbfault.StoreRemedy(o.Err), "lower store.keep")
+		}
+		return o != nil
+	})
+
+	running(t, db, store.Options{Keep: time.Millisecond})
+	testenv.Eventually(t, "the store works and has freed disk space", func() (bool, any) {
+		size := must(os.Stat(path))(t).Size()
+		return s.Outage() == nil && size < 6<<20, size
+	})
+}
