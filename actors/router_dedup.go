@@ -17,19 +17,20 @@ import (
 // results stores the outcomes of a pool's runs, so that a redelivered message need not run again.
 // Only the router uses it, and a restarted router inherits it.
 type results struct {
-	memory   *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
-	timeouts map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
-	marks    map[uint64]trial.Mark                      // the last mark that this process has given to a job, by its crashKey
-	latest   *subscription                              // the subscription that delivered most recently
-	seed     maphash.Seed                               // seed for hashing message contents
+	memory      *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
+	timeouts    map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
+	cancelledAt map[uint64]time.Duration                   // the age of a message when the broker last cancelled its consumer, by the same hash
+	marks       map[uint64]trial.Mark                      // the last mark that this process has given to a job, by its crashKey
+	latest      *subscription                              // the subscription that delivered most recently
+	seed        maphash.Seed                               // seed for hashing message contents
 }
 
 func newResults(high int) *results {
 	return &results{
 		memory:   redelivery.NewMemory[*ending, *subscription](redelivery.RecentFor(high), nil),
-		timeouts: map[uint64]int{},
-		marks:    map[uint64]trial.Mark{},
-		seed:     maphash.MakeSeed(),
+		timeouts: map[uint64]int{}, cancelledAt: map[uint64]time.Duration{},
+		marks: map[uint64]trial.Mark{},
+		seed:  maphash.MakeSeed(),
 	}
 }
 

@@ -150,3 +150,27 @@ func TestAJobThatOutlastsTheConsumerTimeout(t *testing.T) {
 		})
 	}
 }
+
+// RabbitMQ 4.3 cancels the consumer at its timeout, as it does when a node fails.
+func TestCancellationsAtTheSameAgeAreConsumerTimeouts(t *testing.T) {
+	for growth, wantDead := range map[time.Duration]int{0: 1, time.Minute: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var runs atomic.Int64
+			r := start(t, Pool{Mux: counted(10*time.Minute, &runs, nil)})
+			r.broker.Put("work", named(""))
+			for i := range 2 {
+				r.until("the job runs", func() bool { return int(runs.Load()) > i })
+				wait(2*time.Minute + time.Duration(i)*growth)
+				r.broker.Deny(errors.New("down")) // as if another instance had the message for an hour
+				r.broker.CutSessionsFor(broker.ErrCancelled)
+				wait(time.Hour)
+				r.broker.Deny(nil)
+			}
+			wait(time.Hour)
+			if dead := r.broker.Ready("dead"); len(dead) != wantDead || int(runs.Load()) != 3-wantDead {
+				t.Errorf("growth %v: got %d runs and the dead letters %v", growth, runs.Load(), dead)
+			}
+			r.expect(r.finish())
+		})
+	}
+}

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"errors"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 )
@@ -23,8 +24,15 @@ var errAckTimeout = errors.New("the job keeps running for longer than the broker
 
 // noteTimeout is called when x loses the delivery d. It notes whether x has caused a consumer timeout.
 func (r *router) noteTimeout(x *run, d delivery) {
-	if x.timedOut || x.task.Load() == nil || !r.hasTimedOut(d) {
+	if x.timedOut || x.task.Load() == nil {
 		return
+	}
+	count := 1
+	if !r.hasTimedOut(d) {
+		if !r.noteCancel(x, d) {
+			return
+		}
+		count = 2 // the earlier cancellation was a timeout too
 	}
 	x.timedOut = true
 	r.pool.log.Warn("a job has outlasted the broker's consumer_timeout, so another instance may run it too: raise that timeout and broker.ack_timeout",
@@ -33,7 +41,24 @@ func (r *router) noteTimeout(x *run, d delivery) {
 	if len(timeouts) >= maxTimedOut {
 		clear(timeouts)
 	}
-	timeouts[r.pool.results.sum(x)]++
+	timeouts[r.pool.results.sum(x)] += count
+}
+
+// noteCancel reports whether the broker has cancelled the consumer of x twice at about the same age of its
+// delivery. That shows a timeout below the configured one on RabbitMQ 4.3, which gives no reason for a cancellation.
+func (r *router) noteCancel(x *run, d delivery) (repeated bool) {
+	age := d.age()
+	if broker.FaultOf(d.from.consumer.Err()) != broker.FaultCancelled || age < time.Second || !r.isAmongOldest(d) {
+		return false
+	}
+	ages := r.pool.results.cancelledAt
+	if len(ages) >= maxTimedOut {
+		clear(ages)
+	}
+	sum := r.pool.results.sum(x)
+	earlier := ages[sum]
+	ages[sum] = age
+	return x.message.Redelivered && (age-earlier).Abs() <= age/10
 }
 
 // hasTimedOut reports whether the broker has ended the consumer of d because of the age of d. The error
@@ -43,6 +68,11 @@ func (r *router) hasTimedOut(d delivery) bool {
 	if fault := broker.FaultOf(s.consumer.Err()); fault != broker.FaultAckTimeout { // RabbitMQ 4.3 cancels the consumer instead
 		return fault == broker.FaultCancelled && r.pool.ackTimeout > 0 && d.age() >= r.pool.ackTimeout
 	}
+	return r.isAmongOldest(d)
+}
+
+func (r *router) isAmongOldest(d delivery) bool {
+	s := d.from
 	if s.oldest == 0 {
 		r.ledger.each(func(x *run) {
 			for _, other := range x.deliveries {
