@@ -307,7 +307,7 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.timeout.hard", kind: duration, def: "0s", lo: "0s", hi: "720h",
-			doc: "The time limit; 0s means no limit. At the limit, the attempt has failed and the task's context is cancelled. A worker process gets dump_signal and then SIGTERM. " +
+			doc: "The time limit; 0s means no limit. At the limit, the attempt has failed and the task's context is cancelled. A worker process gets dump_signal, or else up to kill_after for the task to clean up, and then SIGTERM. " +
 				"After kill_after it is killed, with everything that it started. If it is running other jobs, those finish first.",
 		},
 		{
@@ -316,7 +316,7 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.timeout.kill_after", kind: duration, reload: ActionRestart, def: "2s", lo: "1ms", hi: "24h", modes: withProcess(), only: "resize",
-			doc: "The time between SIGTERM and SIGKILL.",
+			doc: "The time between SIGTERM and SIGKILL. A task that is first cancelled at the hard limit also has this long to clean up, but at most 5s.",
 		},
 		{
 			path: "pools.<pool>.timeout.dump_signal", kind: text, def: "none", enum: []string{"none", "QUIT", "ABRT", "USR1", "USR2"}, modes: withProcess(), only: "resize",

@@ -39,6 +39,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		StartTimeout: p.StartTimeout, DrainTimeout: drain, Watchdog: p.Watchdog,
 		Timeout: process.Timeout{
 			Soft: p.Timeout.Soft, Hard: p.Timeout.Hard, KillAfter: p.Timeout.KillAfter, DumpSignal: dumpSignal(p.Timeout.DumpSignal),
+			CleanUp: p.Mode == modeProcess && !p.passesOn(), // Celery and Dramatiq would record or retry a cancelled task themselves
 		},
 		Recycle: process.Recycle{
 			MaxTasks: p.Recycle.MaxTasks, MaxRSS: int64(p.Recycle.MaxRSS), MaxRSSHard: int64(p.Recycle.MaxRSSHard),

@@ -97,7 +97,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 				},
 				Secrets: []string{"hunter2"}, Concurrency: 3, Pipeline: 4,
 				StartTimeout: 20 * time.Second, DrainTimeout: 9 * time.Second, Watchdog: 7 * time.Second,
-				Timeout: process.Timeout{Soft: 5 * time.Second, Hard: 6 * time.Second, KillAfter: time.Second, DumpSignal: syscall.SIGABRT},
+				Timeout: process.Timeout{Soft: 5 * time.Second, Hard: 6 * time.Second, KillAfter: time.Second, DumpSignal: syscall.SIGABRT, CleanUp: true},
 				Recycle: process.Recycle{MaxTasks: 1000, MaxRSS: 300 << 20, MaxRSSHard: 450 << 20, Lifetime: time.Hour, Jitter: 0.2, Strict: true},
 				MaxBody: 16 << 20, MaxLost: 4, Log: process.Log{MaxLine: 1 << 10, Rate: 0.5, Burst: 10, Parse: process.ParseText, Tail: 5},
 			},

@@ -73,6 +73,9 @@ type Timeout struct {
 	// DumpSignal, if not 0, is sent before SIGTERM to make the worker print its stacks to its log:
 	// SIGQUIT for Go and Java, SIGABRT for Python's faulthandler.
 	DumpSignal syscall.Signal
+	// CleanUp cancels a task that reaches Hard without having been cancelled, and delays SIGTERM until it has
+	// ended, by at most KillAfter or 5 s. The attempt fails even so. It has no effect with a DumpSignal.
+	CleanUp bool
 }
 
 // Recycle sets the limits at which a worker is replaced. The new worker starts first, and the old one

@@ -56,7 +56,7 @@ const (
 	spawning phase = iota // the process has not started yet
 	booting               // the process has not sent its hello frame yet
 	ready
-	dumping // it is printing its stacks; SIGTERM follows
+	dumping // it is printing its stacks, or its task is cleaning up; SIGTERM follows
 	ended   // SIGTERM or SIGKILL was sent, and only its exit is still to come
 )
 
@@ -126,6 +126,12 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	c := w.tasks.find(f.ID)
 	if f.Type == mwp.Decline {
 		w.declined(c)
+		return false
+	}
+	if c == w.overdue.cleaning { // it fails when the process has exited, whatever it has replied
+		if w.phase == dumping {
+			w.term()
+		}
 		return false
 	}
 	w.done++

@@ -25,6 +25,8 @@ type overdueState struct {
 	// blocked the whole process, so the others are not at fault until the worker has responded.
 	recent []*call
 	last   *call // the last task that was the first in recent
+
+	cleaning *call // the task that awaitCleanup has cancelled, or nil
 }
 
 // checkOverdue handles the tasks that have just become overdue, and stops the worker when waiting no
@@ -66,7 +68,29 @@ func (w *worker) stopForOverdue() {
 	for _, c := range o.recent {
 		c.excused = c != w.culprit
 	}
+	if w.mayCleanUp() {
+		w.awaitCleanup()
+		return
+	}
 	w.force(w.culprit.overdueCause())
+}
+
+// mayCleanUp reports whether the overdue task should be cancelled before its worker is stopped. A stack dump
+// must show where the task hangs, and the worker must not start a task from its pipe afterwards.
+func (w *worker) mayCleanUp() bool {
+	wanted := w.opts.Timeout.CleanUp && w.opts.Timeout.DumpSignal == 0
+	nothingFollows := len(w.tasks.open) == 1 || w.tasks.packets
+	return wanted && nothingFollows && w.tasks.canCancel && w.culprit.cancelled == ""
+}
+
+// awaitCleanup cancels the overdue task. The worker gets SIGTERM when it replies, or when its time is up.
+func (w *worker) awaitCleanup() {
+	w.setCause(WhyTimeout, nil)
+	w.do(effDump{w.key, 0})
+	w.tasks.cancel(w.culprit, cancelTimeout)
+	w.overdue.cleaning = w.culprit
+	w.phase = dumping
+	w.until = deadlines{dump: w.now.Add(min(w.opts.Timeout.KillAfter, cancelTime))}
 }
 
 // overdueCause returns the Why constant and the details for an overdue task.
