@@ -236,6 +236,8 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 	generation := in.pending.generation
 	credit := in.pending.credit
 	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done, Ordered: m.pool.keepsOrder()}
+	source.MaxBody = m.pool.MaxBody
+	source.NoAckTimeout = !b.ackTimeout.on()
 	source.Republish = &broker.Republish{Limit: m.pool.deliveryLimit(), Failed: func(n int, err error) {
 		m.pool.crashes.republishFailed()
 		m.pool.log.Warn("cannot republish messages, so they are requeued in place, which counts towards the queue's delivery limit", "messages", n, "err", err)

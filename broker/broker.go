@@ -109,6 +109,13 @@ type Source struct {
 	// requeued, oldest first. For that it may delay settlements for a second after a Requeue, and for
 	// a few seconds while Cancel waits for the broker.
 	Ordered bool
+
+	// MaxBody, if not 0, is the size in bytes above which the consumer will reject a message. The embedded
+	// broker delivers such messages one at a time, so that they cannot use up the consumer's memory.
+	MaxBody int
+
+	// NoAckTimeout exempts the consumer from the embedded broker's default consumer timeout.
+	NoAckTimeout bool
 }
 
 // Republish makes a consumer replace repeatedly requeued messages with copies, so that they do not

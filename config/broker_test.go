@@ -83,3 +83,17 @@ func TestClientURL(t *testing.T) {
 		t.Errorf("dialer: got %s as %q, TLS %v, %v", got.URL, got.Product, got.TLS, err)
 	}
 }
+
+func TestOwnPoolsHaveAConsumerTimeoutOnlyIfItIsSet(t *testing.T) {
+	for setting, limited := range map[string]bool{"dir: d": false, "consumer_timeout: 30m": true} {
+		text := "version: 1\nshutdown: 3h\nbroker: {embedded: {" + setting + "}}\npools: {work: {timeout: 3h, tasks: {a: {builtin: echo}}}}"
+		f, err := config.ParseBroker(strings.NewReader(text), "b.yaml", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := f.Options(nil, nil)
+		if err != nil || (o.AckTimeout > 0) != limited {
+			t.Errorf("%s: got %v, %v", setting, o.AckTimeout, err)
+		}
+	}
+}

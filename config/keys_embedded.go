@@ -21,7 +21,8 @@ func embeddedKeys() []key {
 		},
 		{
 			path: at + ".consumer_timeout", kind: duration, def: "30m", lo: "0s", hi: "8760h",
-			doc: "If a delivery stays unacked for this long, its channel is closed and the message is redelivered. 0s means never.",
+			doc: "If a delivery stays unacked for this long, its channel is closed and the message is redelivered. 0s means never. " +
+				"The pools of the broker's own instance have this limit only if you set it.",
 		},
 		{
 			path: at + ".heartbeat", kind: duration, def: "60s", lo: "0s", hi: "1h",

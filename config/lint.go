@@ -75,7 +75,7 @@ func (l *linter) times(p *Pool) {
 	if l.file.Broker.IsEmbedded() {
 		who = "the embedded broker"
 		key = "broker.embedded.consumer_timeout"
-		limit = l.file.Broker.Embedded.ConsumerTimeout
+		limit = l.file.ownConsumerTimeout()
 	}
 	hard := p.Timeout.Hard
 	if hard >= limit && limit > 0 {

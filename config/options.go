@@ -71,9 +71,19 @@ func (r *reader) lacksTasks(p *Pool) bool {
 func (f *File) ackTimeout() time.Duration {
 	limit := f.Broker.AckTimeout
 	if f.Broker.IsEmbedded() {
-		limit = f.Broker.Embedded.ConsumerTimeout
+		limit = f.ownConsumerTimeout()
 	}
 	return orNone(limit)
+}
+
+// ownConsumerTimeout returns the embedded broker's time limit for the pools of its own instance, or 0. By
+// default they have none, because a redelivered job would only return to the same instance.
+func (f *File) ownConsumerTimeout() time.Duration {
+	limit := f.Broker.Embedded.ConsumerTimeout
+	if limit == actors.DefaultAckTimeout && !f.read.given("broker.embedded.consumer_timeout") {
+		return 0
+	}
+	return limit
 }
 
 // Dialer makes the dialer for the file's broker. It reads the files of broker.tls.

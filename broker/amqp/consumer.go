@@ -31,7 +31,8 @@ const (
 type consumer struct {
 	s        *session
 	queue    string
-	name     string // prefix of the channels' consumer tags
+	name     string        // prefix of the channels' consumer tags
+	args     amqp091.Table // of basic.consume
 	channels []*consumerChannel
 	out      chan *broker.Delivery // closed when all pumps have exited
 	settler  *settler
@@ -104,7 +105,7 @@ func spread(credit, span int) []int {
 
 func newConsumer(s *session, src broker.Source) *consumer {
 	c := &consumer{
-		s: s, queue: src.Queue.Name,
+		s: s, queue: src.Queue.Name, args: s.connection.consumerArguments(src),
 		name: fmt.Sprintf("%s-%d", s.d.ConnectionName, s.consumerCount.Add(1)),
 		// The buffer holds the whole prefetch count, so the pumps never wait for the reader.
 		out:     make(chan *broker.Delivery, src.Credit),
@@ -194,7 +195,7 @@ func (l *consumerChannel) open() error {
 
 func (c *consumer) subscribe(l *consumerChannel) error {
 	box := l.conn.in.expect(l.tag)
-	ended, err := l.ch.Consume(c.queue, l.tag, false, false, false, false, nil)
+	ended, err := l.ch.Consume(c.queue, l.tag, false, false, false, false, c.args)
 	if err != nil {
 		l.conn.in.forget(l.tag)
 		return err

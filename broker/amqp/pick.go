@@ -14,11 +14,7 @@ const (
 )
 
 // Picks reports whether the broker can select messages by id, see [Admin.Pick].
-func (a *Admin) Picks() bool {
-	capabilities, _ := a.connection.Properties["capabilities"].(amqp091.Table)
-	able, _ := capabilities[pickCapability].(bool)
-	return able
-}
+func (a *Admin) Picks() bool { return a.connection.isEmbedded() }
 
 // Pick is like Take, but reads only the messages with the given message ids. Other messages stay
 // available to consumers. It requires a broker for which [Admin.Picks] is true.

@@ -59,7 +59,7 @@ func (c *consumer) renewChannel(l *consumerChannel, prefetch int) error {
 	old := l.tag
 	tag := fmt.Sprintf("%s-%d.%d", c.name, l.index, c.renewals)
 	l.conn.in.share(tag, old)
-	ended, err := l.ch.Consume(c.queue, tag, false, false, false, false, nil)
+	ended, err := l.ch.Consume(c.queue, tag, false, false, false, false, c.args)
 	if err != nil {
 		l.conn.in.forget(tag)
 		return err

@@ -51,6 +51,7 @@ func Open(o Options) (*Broker, error) {
 		conns: map[*conn]struct{}{}, listeners: map[net.Listener]struct{}{},
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
+	ownDir := isOwnDir(o.Dir)
 	b.engine, err = engine.Open(engine.Options{
 		Dir: o.Dir, Fsync: o.Fsync, BodyMemory: o.BodyMemory,
 		Limits:          engine.Limits{Queues: o.Limits.Queues, TransientBytes: o.Limits.TransientBytes},
@@ -61,6 +62,9 @@ func Open(o Options) (*Broker, error) {
 	if err != nil {
 		b.cancel()
 		return nil, err
+	}
+	if ownDir {
+		ignoreInGit(o.Dir)
 	}
 	o.Faults.attach(b)
 	// Goroutines: the consumer timeout loop. It ends at Close, which waits for it.

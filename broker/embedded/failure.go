@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
@@ -17,18 +18,23 @@ type failure struct {
 	code          uint16
 	text          string // explanation, without the code's name that wire.ReplyText adds
 	class, method uint16 // ids of the method that failed; 0 if no method caused the error
-	expected      bool   // a passive declaration found nothing, which is logged only at debug level
+	expected      bool   // a client has looked for something that is missing, which is logged only at debug level
 }
 
 func (f *failure) Error() string { return wire.ReplyText(f.code, f.text) }
 
 func (f *failure) hard() bool { return wire.HardError(f.code) }
 
+// namesDelayExchange reports whether a delay exchange is missing. The SDKs declare those after this error.
+func (f *failure) namesDelayExchange() bool {
+	return strings.HasPrefix(f.text, "no exchange 'magne.v1.delay.")
+}
+
 // withMethod records m as the method that failed, unless one is already recorded.
 func (f *failure) withMethod(m wire.Method) *failure {
 	if f.class == 0 {
 		f.class, f.method = wire.ID(m)
-		f.expected = f.code == wire.CodeNotFound && isPassive(m)
+		f.expected = f.code == wire.CodeNotFound && (isPassive(m) || f.namesDelayExchange())
 	}
 	return f
 }

@@ -179,5 +179,9 @@ func (ch *Channel) Overdue() (timeout time.Duration, late bool) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	oldest := ch.unacked.oldest()
-	return timeout, oldest != nil && ch.e.now()-oldest.at > timeout.Microseconds()
+	if oldest == nil {
+		return timeout, false
+	}
+	exempt := oldest.c != nil && oldest.c.noTimeout
+	return timeout, !exempt && ch.e.now()-oldest.at > timeout.Microseconds()
 }

@@ -36,7 +36,8 @@ func (ch *Channel) Consume(s ConsumeSpec, started func(tag string)) error {
 	}
 	c := &consumer{
 		tag: s.Tag, ch: ch, q: q, noAck: s.NoAck, exclusive: s.Exclusive,
-		priority: args.Priority, prefetch: prefetch,
+		priority: args.Priority, prefetch: prefetch, maxBody: args.MaxBody,
+		noTimeout: args.NoTimeout && ch.e.options.ConsumerTimeout == DefaultConsumerTimeout,
 	}
 	return q.addConsumer(c, started)
 }

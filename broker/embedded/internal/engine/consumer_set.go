@@ -13,12 +13,15 @@ type consumer struct {
 	noAck     bool
 	exclusive bool
 	priority  int64
-	prefetch  int // maximum number of unacked deliveries; 0 is unlimited
+	prefetch  int   // maximum number of unacked deliveries; 0 is unlimited
+	maxBody   int64 // see isOversized
+	noTimeout bool  // the consumer timeout does not apply
 
-	// The queue's lock protects the next three fields.
-	unacked int
-	blocked bool // cannot take messages, so it is out of the round-robin
-	removed bool // has been removed from the queue's consumerSet
+	// The queue's lock protects the next four fields.
+	unacked      int
+	hasOversized bool // one of the unacked messages is oversized
+	blocked      bool // cannot take messages, so it is out of the round-robin
+	removed      bool // has been removed from the queue's consumerSet
 
 	waiting bool // is listed in ch.waiting; protected by the channel's lock
 }
@@ -27,6 +30,9 @@ type consumer struct {
 func (c *consumer) hasCredit() bool {
 	return c.noAck || c.prefetch == 0 || c.unacked < c.prefetch
 }
+
+// isOversized reports whether the consumer has asked to get messages of this size one at a time.
+func (c *consumer) isOversized(ent *entry) bool { return c.maxBody > 0 && int64(ent.size) > c.maxBody }
 
 // consumerSet holds a queue's consumers and chooses which one gets the next message. As in RabbitMQ,
 // the consumers with the highest priority are served round-robin. A consumer that cannot take a

@@ -39,6 +39,10 @@ func (q *Queue) dispatch(now int64, f justPublished) {
 			}
 			continue
 		}
+		if c.hasOversized && c.isOversized(ent) {
+			q.consumers.block(c)
+			continue
+		}
 		switch c.ch.deliver(c, queuedMessage{pq, seq, ent, msg}, now) {
 		case delivered:
 			q.markDelivered(pq, seq, ent, c)
@@ -58,6 +62,9 @@ func (q *Queue) markDelivered(pq *priorityQueue, seq uint64, ent *entry, c *cons
 		return
 	}
 	c.unacked++
+	if c.isOversized(ent) {
+		c.hasOversized = true
+	}
 	q.recordDelivery(pq, seq, ent)
 	q.take(pq, seq, ent, stateUnacked)
 }

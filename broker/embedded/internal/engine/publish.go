@@ -12,6 +12,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
+// maxCachedBody is the size of the largest stored body that also stays in memory. A few larger ones would fill
+// the cache, even as dead letters that nobody reads.
+const maxCachedBody = 4 << 20
+
 // Publish routes a message to its queues. user is the logged-in user, which the user-id property must
 // match.
 //
@@ -190,7 +194,8 @@ func (e *Engine) enqueueLocked(in *inbound, queues []*Queue, w *confirm, evenIfU
 		return refused, err
 	}
 	in.msg.transient = stored < len(accepting)
-	in.keep = in.msg.transient || e.memory.all.Load() < e.options.BodyMemory
+	cached := len(in.msg.body) <= maxCachedBody && e.memory.all.Load() < e.options.BodyMemory
+	in.keep = in.msg.transient || cached
 	for _, q := range accepting {
 		at := store.Loc{}
 		if stored > 0 && q.stores(in) {

@@ -99,11 +99,14 @@ func (q *Queue) settleAll(items []unackedDelivery, how outcome, now int64) {
 func (q *Queue) settle(items []unackedDelivery, how outcome) {
 	for i := range items {
 		p := &items[i]
+		ent := p.pq.at(p.seq)
 		if p.c != nil {
 			p.c.unacked--
+			if p.c.isOversized(ent) {
+				p.c.hasOversized = false
+			}
 			q.consumers.unblock(p.c)
 		}
-		ent := p.pq.at(p.seq)
 		switch how {
 		case accept:
 			q.finish(p.pq, p.seq, ent, stateGone)

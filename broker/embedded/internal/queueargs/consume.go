@@ -14,6 +14,10 @@ import (
 // Consumer holds the parsed arguments of basic.consume.
 type Consumer struct {
 	Priority int64 // consumers with a higher priority get messages first
+
+	// RabbitMQ has no arguments for these.
+	MaxBody   int64 // at most one larger message is unacked at a time; 0 means no limit
+	NoTimeout bool  // the default consumer timeout does not apply
 }
 
 // Consume validates and parses the arguments of basic.consume for a queue of the given type.
@@ -37,7 +41,9 @@ func Consume(queueName, queueType string, args wire.Table) (Consumer, error) {
 		}
 	}
 	n, _ := wire.Integer(args["x-priority"])
-	return Consumer{Priority: n}, nil
+	maxBody, _ := wire.Integer(args["x-magne-max-body"])
+	noTimeout, _ := args["x-magne-no-timeout"].(bool)
+	return Consumer{Priority: n, MaxBody: maxBody, NoTimeout: noTimeout}, nil
 }
 
 // Expiration parses the expiration property of a message, which is a decimal number of milliseconds.
