@@ -18,6 +18,8 @@ type dialect struct {
 	postgres          bool
 	// synchronous is SQLite's setting of that name if claims may lower it, and otherwise 0.
 	synchronous int
+	// exclusive is true for SQLite without write-ahead logging, where a write locks out all reads.
+	exclusive bool
 }
 
 func postgres() *dialect {
@@ -113,6 +115,7 @@ func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 		d = sqlite("json_each")
 	}
 	if err := db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&text); err != nil || text != "wal" {
+		d.exclusive = true
 		return d, err // without a write-ahead log, a commit that is not synced can corrupt the file
 	}
 	return d, db.QueryRowContext(ctx, "PRAGMA synchronous").Scan(&d.synchronous)

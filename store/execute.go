@@ -49,6 +49,12 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 }
 
 func (s *Store) read(ctx context.Context, st statement) error {
+	if d := s.dialect.Load(); d != nil && d.exclusive { // SQLite only polls for its lock, and misses the gaps between writes
+		if err := s.writing.acquire(ctx); err != nil {
+			return err
+		}
+		defer s.writing.release()
+	}
 	return s.query(ctx, s.db.QueryContext, st)
 }
 

@@ -76,9 +76,13 @@ func testSerializable(t *testing.T, db *sql.DB) {
 
 func TestSQLiteWithoutSettings(t *testing.T) {
 	t.Parallel()
-	s := running(t, openWith(t, "sqlite", filepath.Join(t.TempDir(), "jobs.db")), store.Options{})
+	path := filepath.Join(t.TempDir(), "jobs.db")
+	var stores []*store.Store
+	for range 2 {
+		stores = append(stores, running(t, openWith(t, "sqlite", path), store.Options{}))
+	}
 	var all sync.WaitGroup
-	for worker := range 4 {
+	for worker, s := range stores {
 		all.Go(func() {
 			for i := range 10 {
 				id := strconv.Itoa(10*worker + i)
