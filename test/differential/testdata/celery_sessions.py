@@ -43,6 +43,17 @@ def wait_until_active(*ids):
     wait(f"{ids} to be active", lambda: active() >= set(ids))
 
 
+def wait_until_idle():
+    """Wait until the worker has acked its jobs. Celery's main process does that in its event loop, which SIGTERM ends."""
+
+    def has_none(kind):
+        replies = getattr(app.control.inspect(timeout=5, limit=1), kind)()
+        return replies and not any(replies.values())
+
+    for kind in "reserved", "active", "active":  # the last reply comes from a later turn of that loop
+        wait(f"no job to be {kind}", lambda: has_none(kind))
+
+
 def sigterm_during_shutdown(w, begin):
     early.apply_async(("", "stopping"), task_id="long")
     wait_for("began long")
@@ -355,6 +366,7 @@ def outage(w):
     wait_for(*(f"followed {name}" for name in names))
     say.delay("last")
     wait_for("last")
+    wait_until_idle()
     w.signal("SIGTERM")
     status = w.exit_status()
     for name in names:
