@@ -133,11 +133,13 @@ func (b *brokerActor) tellOffline(err error) {
 	}
 }
 
-// onDrain cancels all consumers. Their pumps requeue the buffered deliveries. The session stays open
-// so that running tasks can be acked.
+// onDrain cancels the consumers of jobs. Their pumps requeue the buffered deliveries. The session stays
+// open so that running tasks can be acked.
 func (b *brokerActor) onDrain() {
 	for _, in := range b.intakes {
-		b.drain(in)
+		if in.pool.isDraining() {
+			b.drain(in)
+		}
 	}
 }
 

@@ -99,6 +99,11 @@ func noteError(c *broker.Publication, v *verdict) {
 	if v.kind != "" {
 		c.Headers[job.HeaderKind] = v.kind
 	}
+	if v.unknownSince > 0 {
+		c.Headers[job.HeaderUnknownSince] = v.unknownSince
+	} else {
+		delete(c.Headers, job.HeaderUnknownSince)
+	}
 	if v.snoozes > 0 {
 		c.Headers[job.HeaderSnoozes] = int64(v.snoozes)
 	}
@@ -186,7 +191,7 @@ func isOwnHeader(name string) bool {
 	switch name {
 	case job.HeaderAttempt, job.HeaderReason, job.HeaderError, job.HeaderFirstSeen, job.HeaderNode, job.HeaderQueue, job.HeaderLost, job.HeaderLostAmong, job.HeaderCrashReport, job.HeaderTraceback,
 		job.HeaderSnoozes, job.HeaderInterruptions, job.HeaderKind, delayqueue.HeaderETA, delayqueue.HeaderQueue, delayqueue.HeaderCopies, job.HeaderReplays, job.HeaderReplayedAt, job.HeaderBulkReplay, job.HeaderRetrySteps, job.HeaderStripped,
-		delayqueue.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires, job.HeaderMemberOf, job.HeaderMember, job.HeaderSuspended, job.HeaderRecord, job.HeaderRepeats:
+		delayqueue.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires, job.HeaderMemberOf, job.HeaderMember, job.HeaderSuspended, job.HeaderRecord, job.HeaderRepeats, job.HeaderUnknownSince:
 		return true
 	}
 	return false

@@ -22,6 +22,9 @@ import (
 // Options configures a System. Dialer and at least one pool are needed; the
 // zero value of every other field is a usable default.
 type Options struct {
+	// RequestsOnly allows a System without Pools, which only answers the requests to its Store.
+	RequestsOnly bool
+
 	Dialer broker.Dialer
 	Pools  []Pool
 
@@ -163,6 +166,9 @@ type Pool struct {
 	// ProcessOf, if not empty, names another pool whose worker process runs the jobs of this pool too.
 	// This pool then starts no process. Both must have a Size with Max 1, the same Share and Running 1.
 	ProcessOf string
+	// UnknownTaskWait is how long a job whose task the pool lacks is tried again, without using up
+	// attempts, before it becomes a dead letter. A call never waits. It is for mode Process only.
+	UnknownTaskWait time.Duration
 
 	// High and Low are the watermarks. When High deliveries are accepted and not yet settled, the
 	// pool accepts no more until the count has fallen to Low. High is also the consumer's prefetch
@@ -296,6 +302,9 @@ type Size struct {
 	// Running, if not 0, is the most tasks that the pools with this Share run at the same time. The
 	// pools take turns. Unlike a Throttle, it applies to this System only.
 	Running int
+	// SharedProcesses gives the first worker no process of its own. While it has jobs, it uses one of the
+	// processes that all such pools with equal process options share.
+	SharedProcesses bool
 }
 
 // DefaultMaxBody is the default of Pool.MaxBody in bytes. RabbitMQ's own limit is 16 MiB since 4.0,
@@ -400,7 +409,7 @@ func (o Options) validate() error {
 	if o.Dialer == nil {
 		errs = append(errs, errors.New("actors: Options.Dialer is missing"))
 	}
-	if len(o.Pools) == 0 {
+	if len(o.Pools) == 0 && !o.RequestsOnly {
 		errs = append(errs, errors.New("actors: Options.Pools is empty: there is nothing to consume"))
 	}
 	errs = append(errs, checkOutboxes(o.Outboxes)...)

@@ -39,6 +39,8 @@ type pool struct {
 	policies poolPolicies
 	delays   poolDelays
 	outcomes outcomes
+
+	undeployed undeployedTasks
 }
 
 // poolConfig does not change once the pool has started.
@@ -67,6 +69,9 @@ type poolConfig struct {
 	records     *jobStore // nil unless the pool keeps records or answers requests about them
 
 	taskThrottles *configuredThrottles
+
+	shared   *sharedProcesses // nil without Size.SharedProcesses
+	jobsWait chan struct{}    // wakes the autoscaler of such a pool; its capacity is 1
 }
 
 // poolControl is written by operator commands, the pool's supervisors and the System's services.
@@ -166,7 +171,10 @@ func slotsOf(p *pool) int {
 }
 
 // isSerial reports whether the pool runs one task at a time, and so keeps the order of its queue.
-func (p *pool) isSerial() bool { return p.workerSlots() == 1 && p.size.Load() == 1 }
+func (p *pool) isSerial() bool {
+	mayGrow := p.shared != nil && slotsOf(p) > 1
+	return p.workerSlots() == 1 && p.size.Load() == 1 && !mayGrow
+}
 
 // shutdownState records that the System is shutting down. It outlives a restarting actor.
 type shutdownState struct{ draining atomic.Bool }
@@ -229,6 +237,7 @@ func newPool(o Pool, log *slog.Logger) *pool {
 	}}
 	p.results = newResults(o.High)
 	p.drained = make(chan struct{})
+	p.jobsWait = make(chan struct{}, 1)
 	p.throttle.pool = p
 	p.crashes = new(crashEvidence)
 	p.policies.current.Store(new(policySet))
@@ -284,6 +293,7 @@ type workerRow struct {
 
 	slot    *process.Slot    // mode process
 	oneshot *process.Oneshot // mode oneshot
+	borrows *pool            // its pool, if the worker uses a shared process instead of slot
 
 	// Only the router uses these fields. A new router resets them.
 	up    bool
@@ -292,10 +302,28 @@ type workerRow struct {
 	stuck int   // slots that abandoned tasks still occupy
 }
 
+func (w *workerRow) usesProcess() bool { return w.slot != nil || w.borrows != nil }
+
+// process returns the worker's own process or the shared one that has its jobs, or nil.
+func (w *workerRow) process() *process.Slot {
+	if p := w.borrows; p != nil {
+		return p.shared.usedBy(p)
+	}
+	return w.slot
+}
+
+// capacity is for a worker that uses a process.
+func (w *workerRow) capacity() process.Capacity {
+	if p := w.borrows; p != nil {
+		return p.shared.capacityFor(p)
+	}
+	return w.slot.Capacity()
+}
+
 // runs returns how many tasks the worker is running, not counting those that wait for its process.
 func (w *workerRow) runs() int64 {
-	if w.slot != nil {
-		return min(int64(w.slot.Running()), w.mailboxFill.Load()) // the process may be running the job of another pool
+	if slot := w.process(); slot != nil {
+		return min(int64(slot.Running()), w.mailboxFill.Load()) // the process may be running the job of another pool
 	}
 	return w.running.Load()
 }
@@ -303,10 +331,10 @@ func (w *workerRow) runs() int64 {
 // mailboxSize returns the most jobs that the router assigns to the worker at a time. A worker
 // process reports its own capacity, which is 0 until it is ready and grows while tasks are short.
 func (w *workerRow) mailboxSize(slots int) int {
-	if w.slot == nil {
+	if !w.usesProcess() {
 		return slots
 	}
-	c := w.slot.Capacity()
+	c := w.capacity()
 	return min(c.Running, slots) + c.Queued
 }
 

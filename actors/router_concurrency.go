@@ -17,7 +17,7 @@ func (d *dispatcher) followWorkers(running int) {
 		return
 	}
 	for _, w := range p.workers.all() {
-		running = max(running, w.slot.Capacity().Running)
+		running = max(running, w.capacity().Running)
 	}
 	before := p.workerSlots()
 	p.announced.Store(int64(running))

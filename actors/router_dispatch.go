@@ -103,9 +103,11 @@ func (d *dispatcher) onAble(m *capacityChanged) {
 
 func (d *dispatcher) open(i int) {
 	w := d.worker(i)
-	if w.slot != nil {
-		// Read from the slot: it may have reported a change before the worker was up.
-		c := w.slot.Capacity()
+	if w.usesProcess() {
+		c := w.capacity() // it may have reported a change before the worker was up
+		if w.borrows != nil && c.Running == 0 {
+			return
+		}
 		d.followWorkers(c.Running)
 		d.mailboxes.SetCapacity(i, c.Running, c.Queued)
 	}
@@ -258,6 +260,9 @@ func (d *dispatcher) count() {
 	}
 	d.pool.suspects.Store(int64(d.suspects.n + d.poison.n))
 	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
+	if d.pool.shared != nil && d.ledger.count[waiting] > 0 {
+		wake(d.pool.jobsWait)
+	}
 }
 
 // take occupies a place in the mailbox of worker i, even if the worker is down.

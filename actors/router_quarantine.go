@@ -32,8 +32,8 @@ func (d *dispatcher) viewWorkers() {
 	for i, w := range rows {
 		// Abandoned tasks that are still running also make a worker busy.
 		view := quarantine.Worker{Up: w.up, Busy: max(d.mailboxes.Depth(i), int(w.running.Load()))}
-		if w.slot != nil {
-			view.Slots = w.slot.Capacity().Running
+		if w.usesProcess() {
+			view.Slots = w.capacity().Running
 		}
 		d.view = append(d.view, view)
 	}

@@ -105,6 +105,9 @@ func (r *resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan
 // usable is false while the jobs could not be published, and so are better left to other instances. A
 // store that differs from that of the fleet must not add jobs either.
 func (r *resumer) usable() bool {
+	if r.records.system.opts.RequestsOnly { // it would take the backlogs of pools that are about to start for abandoned
+		return false
+	}
 	if r.records.system.stop.draining.Load() { // a job that it reserves just before it exits would wait for 10 s
 		return false
 	}

@@ -110,7 +110,7 @@ func suspendedMessage(d *broker.Delivery, now time.Time) *broker.Delivery {
 	c := copyOf(d)
 	for _, name := range []string{
 		job.HeaderAttempt, job.HeaderSnoozes, job.HeaderError, job.HeaderKind, job.HeaderTraceback, job.HeaderCrashReport, job.HeaderLost,
-		job.HeaderLostAmong, job.HeaderInterruptions, job.HeaderFirstSeen, job.HeaderExpires, delayqueue.HeaderQueue,
+		job.HeaderLostAmong, job.HeaderInterruptions, job.HeaderFirstSeen, job.HeaderExpires, job.HeaderUnknownSince, delayqueue.HeaderQueue,
 	} {
 		delete(c.Headers, name)
 	}

@@ -72,6 +72,15 @@ func newJobStore(s *System) *jobStore {
 // Store returns Options.Store, which may be nil.
 func (s *System) Store() *store.Store { return s.opts.Store }
 
+// requests returns the pool that answers requests about jobs, or nil. j may be nil.
+func (j *jobStore) requests() *pool {
+	if j == nil {
+		return nil
+	}
+	p, _ := j.system.pools.find(store.Queue) // a burst has none
+	return p
+}
+
 // checkStore returns an error if a pool needs a store that the System lacks.
 func (s *System) checkStore(p *Pool) error {
 	if (p.Store || p.RecordOnly) && s.records == nil {

@@ -41,6 +41,7 @@ type System struct {
 	stop        shutdownState
 	delayQueues delayqueue.Declarer
 	shares      credit.Shares
+	groups      int // how many groups of shared processes have been created; guarded by changes
 	crashes     crashEvidence
 	abort       chan struct{}             // closed by Abort
 	aborted     atomic.Pointer[time.Time] // when Abort was first called
@@ -94,6 +95,7 @@ func New(o Options) (*System, error) {
 		if err != nil {
 			return nil, err
 		}
+		s.share(q, pools)
 		pools = append(pools, q)
 	}
 	s.pools.put(pools)
@@ -129,7 +131,9 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.node = s.node
 	p.system = s.system
 	p.broker = &s.broker
-	p.stop = &s.stop
+	if s.records == nil || o.Name != store.Queue { // a shutdown drains the pool for requests separately
+		p.stop = &s.stop
+	}
 	p.notify = s.opts.Observe
 	p.burst = s.opts.Burst
 	p.status = &s.status

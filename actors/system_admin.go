@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
@@ -37,12 +38,14 @@ func (t changeLock) unlock() { <-t }
 // their waiting jobs move to others. If the high watermark was equal to the pool's total slots, or is
 // a multiple of them under adaptive prefetch, both watermarks change in proportion. The size survives
 // a restart of the pool. A parked pool is not scaled, and the error wraps supervisor.ErrNotRunning.
+//
+// For a pool with Size.SharedProcesses, Scale only sets Size.Max.
 func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	p, err := s.pools.find(name)
 	if err != nil {
 		return err
 	}
-	if p.Size != nil {
+	if p.Size != nil && !p.Size.SharedProcesses {
 		return fmt.Errorf("actors: scale %s: it is autoscaled from %d to %d workers: change size in the configuration", p.Name, p.Size.Min, p.Size.Max)
 	}
 	if err := checkWorkers(&p.Pool, workers); err != nil {
@@ -54,8 +57,14 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	defer s.changes.unlock()
 	l := p.limits.Load()
 	each := p.workerSlots()
-	if slots := int(p.size.Load()) * each; l.base == slots || l.rise > 0 && p.Fair == "" && l.base%slots == 0 {
+	if slots := slotsOf(p); l.base == slots || l.rise > 0 && p.Fair == "" && l.base%slots == 0 {
 		newLimits(min(l.base/slots*workers*each, MaxHigh), l.rise, workers*each).set(p)
+	}
+	if p.Size != nil {
+		size := *p.sizing.Load()
+		size.Max = workers
+		p.sizing.Store(&size)
+		return nil
 	}
 	p.workers.grow(workers, p.freshWorker) // in one step: adding 100,000 rows one at a time takes minutes
 	err = p.scale(ctx, workers)
@@ -223,9 +232,17 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 		p.results = old.results
 		p.results.memory.Resize(redelivery.RecentFor(p.High))
 	}
+	isNewGroup := s.share(p, s.pools.all())
 	s.pools.put(append(slices.Clone(s.pools.all()), p))
-	if err := s.addChild(ctx, p.child()); err != nil {
+	if isNewGroup {
+		err = p.shared.start(ctx)
+	}
+	if err == nil {
+		err = s.addChild(ctx, p.child())
+	}
+	if err != nil {
 		s.pools.put(without(s.pools.all(), p))
+		_ = p.shared.stopIfUnused(ctx) // it may not have started
 		s.tellBroker(&forgetPool{p})
 		p.throttle.close()
 		p.policies.close()
@@ -288,7 +305,7 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	p.policies.close()
 	s.tellBroker(&forgetPool{p})
 	s.pools.put(without(s.pools.all(), p))
-	if err != nil {
+	if err = errors.Join(err, p.shared.stopIfUnused(ctx)); err != nil {
 		return fmt.Errorf("actors: remove pool %q: %w", p.Name, err)
 	}
 	return nil
@@ -328,7 +345,7 @@ func (s *System) ReplacePool(ctx context.Context, o Pool) error {
 		return err
 	}
 	defer s.changes.unlock()
-	if p.canUpdateInPlace(o) {
+	if p.canUpdateInPlace(o) && s.keepsGroup(p, o) {
 		return s.updateInPlace(ctx, p, o)
 	}
 	suspended := p.suspended.Load()
@@ -352,11 +369,19 @@ func (s *System) ReplacePool(ctx context.Context, o Pool) error {
 // slot returns the process slot with that node id.
 func (s *System) slot(id string) (*process.Slot, error) {
 	for _, p := range s.pools.all() {
+		for i, shared := range p.shared.all() {
+			if p.shared.slotID(i) == id {
+				return shared.Slot, nil
+			}
+		}
 		for i, w := range p.workers.all() {
 			switch {
 			case p.workerID(i) != id:
-			case w.slot != nil:
-				return w.slot, nil
+			case w.usesProcess():
+				if slot := w.process(); slot != nil {
+					return slot, nil
+				}
+				return nil, fmt.Errorf("actors: %q has no job, and so no process: name one of those below %s", id, p.shared.id)
 			case p.ProcessOf != "":
 				return s.slot(p.ProcessOf + "/1")
 			case w.oneshot != nil:
@@ -387,7 +412,14 @@ func (s *System) Recycle(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return slot.Recycle(ctx)
+	if err = slot.Recycle(ctx); err == nil {
+		return nil
+	}
+	n := s.system.Inspect(id)
+	if removed := n == nil || n.Scaling && n.State != treenode.Starting; removed {
+		return fmt.Errorf("actors: %q: %w", id, supervisor.ErrNotFound)
+	}
+	return err
 }
 
 // Kill kills the process of a slot and all its child processes. Its running tasks are treated as if

@@ -391,14 +391,14 @@ func TestSizer(t *testing.T) {
 		{time.Hour, 2, 0, 2}, // the minimum
 	} {
 		now = now.Add(c.after)
-		size = s.next(load{size, c.idle, c.waiting}, now)
+		size = s.next(load{workers: size, idle: c.idle, waiting: c.waiting}, now)
 		if size != c.want {
 			t.Errorf("step %d: %d workers, want %d", i, size, c.want)
 			size = c.want
 		}
 	}
 	spare := sizer{Size: Size{Min: 1, Max: 9, Spare: 2}.withDefaults()}
-	if n := spare.next(load{3, 1, 0}, now); n != 4 {
+	if n := spare.next(load{workers: 3, idle: 1}, now); n != 4 {
 		t.Errorf("with one idle of two spare ones: %d workers, want 4", n)
 	}
 }

@@ -272,6 +272,12 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 			s.slot.Inspect(n)
 		case s.oneshot != nil:
 			s.oneshot.Inspect(n)
+		case s.borrows != nil:
+			n.Shares = p.shared.id
+			n.Detail = "uses " + n.Shares
+		}
+		if size := p.sizing.Load(); size != nil && i >= size.Min {
+			n.Scaling = isStartingOrStopping(n)
 		}
 		s.inspectQuarantine(n)
 	}

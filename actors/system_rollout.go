@@ -120,3 +120,13 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 	}
 	return p.scale(ctx, o.Workers)
 }
+
+// keepsGroup reports whether p would use the same shared processes with the options o, or none as before.
+func (s *System) keepsGroup(p *pool, o Pool) bool {
+	shares := o.Size != nil && o.Size.SharedProcesses
+	if p.shared == nil {
+		return !shares
+	}
+	o.Process = new(s.processes(p.Name, *o.Process))
+	return shares && sameProcesses(&p.Pool, &o)
+}

@@ -15,6 +15,8 @@ const (
 	// forcedStop is the longest time from Abort until Run returns. Deliveries that are still
 	// unsettled return to their queues when the connection closes.
 	forcedStop = 1900 * time.Millisecond
+	// requestDrain limits the wait for the last requests to the job store. The rest return to their queue.
+	requestDrain = 2 * time.Second
 	// drainReport is how often a shutdown logs that it is waiting for tasks.
 	drainReport = 2 * time.Second
 )
@@ -31,14 +33,12 @@ func (s drainer) run() (over bool, err error) {
 	s.log.Info("draining", "in_flight", s.pools.inFlight(), "shutdown", s.opts.Shutdown)
 	s.stop.draining.Store(true)
 	s.tellBroker(&drain{})
-	why, err := s.awaitDrained(s.abort, s.opts.Shutdown)
-	if why == drainLate && !isDone(s.abort) {
-		s.cancelTasks(ErrShutdown, gracefulCancelWait)
-		why, err = s.awaitDrained(s.abort, 2*gracefulCancelWait)
-	}
-	if why == drainLate && isDone(s.abort) {
-		s.cancelTasks(ErrAborted, forcedCancelWait)
-		why, err = s.awaitDrained(nil, 2*forcedCancelWait)
+	requests := s.records.requests()
+	why, err := s.finish(without(s.pools.all(), requests), s.opts.Shutdown)
+	if why != drainOver && requests != nil { // last, because tasks and applications send requests meanwhile
+		requests.leaving.Store(true)
+		s.tellBroker(&drainPool{requests})
+		why, err = s.awaitDrained([]*pool{requests}, s.abort, requestDrain)
 	}
 	if why == drainOver {
 		return true, err
@@ -46,9 +46,23 @@ func (s drainer) run() (over bool, err error) {
 	return s.closeSession()
 }
 
-func (s drainer) cancelTasks(cause error, grace time.Duration) {
+// finish waits for the running tasks of draining pools, and cancels those that take too long.
+func (s drainer) finish(pools []*pool, within time.Duration) (drainEnd, error) {
+	why, err := s.awaitDrained(pools, s.abort, within)
+	if why == drainLate && !isDone(s.abort) {
+		s.cancelTasks(pools, ErrShutdown, gracefulCancelWait)
+		why, err = s.awaitDrained(pools, s.abort, 2*gracefulCancelWait)
+	}
+	if why == drainLate && isDone(s.abort) {
+		s.cancelTasks(pools, ErrAborted, forcedCancelWait)
+		why, err = s.awaitDrained(pools, nil, 2*forcedCancelWait)
+	}
+	return why, err
+}
+
+func (s drainer) cancelTasks(pools []*pool, cause error, grace time.Duration) {
 	s.log.Warn("cancelling the running jobs", "in_flight", s.pools.inFlight(), "cause", cause)
-	for _, p := range s.pools.all() {
+	for _, p := range pools {
 		p.toRouter(&cancelTasks{cause, grace})
 	}
 }
@@ -89,14 +103,14 @@ const (
 	drainOver          // the supervision tree has ended
 )
 
-// awaitDrained blocks until every pool is drained, the time runs out, abort is closed or the tree
+// awaitDrained blocks until the pools are drained, the time runs out, abort is closed or the tree
 // stops. It logs the progress.
-func (s drainer) awaitDrained(abort <-chan struct{}, within time.Duration) (drainEnd, error) {
+func (s drainer) awaitDrained(pools []*pool, abort <-chan struct{}, within time.Duration) (drainEnd, error) {
 	limit := time.NewTimer(within)
 	defer limit.Stop()
 	report := time.NewTicker(drainReport)
 	defer report.Stop()
-	for _, p := range s.pools.all() {
+	for _, p := range pools {
 		for drained := p.gaveUp.Load() != nil; !drained; { // a pool that gave up has no router to wait for
 			select {
 			case <-p.drained:

@@ -17,6 +17,9 @@ import (
 // Each pool has its own supervisor, so that a crash in it restarts no other pool.
 func (s *System) children() []supervisor.Child {
 	var pools []supervisor.Child
+	for _, g := range groupsOf(s.pools.all()) {
+		pools = append(pools, g.children()...)
+	}
 	for _, p := range s.pools.all() {
 		pools = append(pools, p.child())
 	}

@@ -61,6 +61,7 @@ type verdict struct {
 	// this one. It is 0 if this one ended otherwise.
 	interruptions int
 	mark          trial.Mark // for reasonSuspect
+	unknownSince  int64      // see job.HeaderUnknownSince; 0 unless the job waits for its task
 
 	suspension *suspension // for reasonSuspended: what the job waits for
 
@@ -194,6 +195,9 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
 	}
 	v := judge(p.policyFor(x), before, err, cause, rand.Float64())
+	if v.reason == reasonUnknownTask {
+		p.awaitDeployment(x, &v, time.Now())
+	}
 	if failed, ok := errors.AsType[*process.TaskError](err); ok {
 		if outcome := task.OutcomeOf(err); outcome.Kind == task.KindRetry && failed.Kind == kindNotDue && cause == nil {
 			return notDue(x.task.Load(), before.attempt, outcome.After)

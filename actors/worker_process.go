@@ -93,6 +93,10 @@ func newWorker(p *pool, i int) actor.Actor {
 		w.handle = w.submitShared
 		return w
 	}
+	if w.row.borrows != nil {
+		w.handle = w.submitBorrowed
+		return &borrower{worker: w}
+	}
 	switch p.Mode {
 	case Process:
 		w.handle = w.submit
@@ -139,6 +143,11 @@ func tellStopping(p *pool) {
 	for _, w := range p.workers.all() {
 		if w.slot != nil {
 			w.slot.Stopping()
+		}
+	}
+	if p.stop.draining.Load() { // and not if only this pool is removed
+		for _, s := range p.shared.all() {
+			s.Stopping()
 		}
 	}
 	if s := p.companion.Load(); s != nil {

@@ -16,6 +16,8 @@ type load struct {
 	workers int // current number of workers
 	idle    int // workers with an empty mailbox
 	waiting int // runs that wait for a free slot, not counting suspects and throttled runs
+
+	lastBusy bool // the worker that would be removed has jobs, which that would interrupt
 }
 
 // sizer decides how many workers an autoscaled pool has. It reads no clock; the caller passes the
@@ -49,8 +51,11 @@ func (s *sizer) next(l load, now time.Time) int {
 		return s.Max
 	case l.workers < s.Max && (waited >= s.ScaleUpAfter || l.idle < s.Spare):
 		s.waitingSince = time.Time{}
+		if s.SharedProcesses { // such a pool stands for a fixed size, which it must reach quickly
+			return min(l.workers+max(l.waiting, 1), s.Max)
+		}
 		return l.workers + 1
-	case l.workers > s.Min && idled >= s.IdleTTL:
+	case l.workers > s.Min && idled >= s.IdleTTL && !l.lastBusy:
 		s.idleSince = time.Time{}
 		return l.workers - 1
 	}
@@ -91,32 +96,59 @@ type scaler struct {
 
 // run scales the pool until ctx ends.
 func (s *scaler) run(ctx context.Context) error {
-	tick := time.NewTicker(loadCheckEvery)
-	defer tick.Stop()
 	defer s.shares.Leave(s.Name)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-tick.C:
-			size := int(s.size.Load())
-			s.sizer.Size = *s.sizing.Load()
-			if s.parked.Load() || s.isDraining() {
-				s.shares.Leave(s.Name)
-				continue
-			}
-			l := s.load(size)
-			next := s.sizer.next(l, now)
-			if s.sizer.Share != "" {
-				next = s.shares.Settle(s.Name, credit.Claim{
-					Share: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
-				})
-			}
-			if next != size {
-				s.resize(ctx, size, next)
-			}
+	for resting := false; awaitLoadCheck(ctx, resting, s.jobsWait); {
+		size := int(s.size.Load())
+		s.sizer.Size = *s.sizing.Load()
+		resting = false
+		if s.parked.Load() || s.isDraining() {
+			s.shares.Leave(s.Name)
+			continue
 		}
+		l := s.load(size)
+		next := s.sizer.next(l, time.Now())
+		if s.sizer.Share != "" {
+			next = s.shares.Settle(s.Name, credit.Claim{
+				Share: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
+			})
+		}
+		if next != size {
+			s.resize(ctx, size, next)
+		}
+		resting = s.shared != nil && next == 1 && s.backlog.Load() == 0
 	}
+	return nil
+}
+
+// awaitLoadCheck waits until the load must be measured again, and returns false when ctx ends. A resting
+// autoscaler has nothing to do until it is woken.
+func awaitLoadCheck(ctx context.Context, resting bool, woken <-chan struct{}) bool {
+	var due <-chan time.Time
+	if !resting {
+		due = time.After(loadCheckEvery)
+		woken = nil
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-due:
+	case <-woken:
+	}
+	return true
+}
+
+// wake does not block. c has a capacity of 1.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// isStartingOrStopping reports whether a worker is changing its state without having failed.
+func isStartingOrStopping(n *supervisor.Node) bool {
+	changing := n.State == treenode.Starting || n.State == treenode.Stopping || n.State == treenode.Draining
+	return changing && *n.Restarts == n.LocalRestarts
 }
 
 func (s *scaler) load(size int) load {
@@ -124,6 +156,8 @@ func (s *scaler) load(size int) load {
 	for i, w := range s.workers.all() {
 		if i < size && w.mailboxFill.Load() == 0 {
 			l.idle++
+		} else if i == size-1 {
+			l.lastBusy = true
 		}
 	}
 	return l

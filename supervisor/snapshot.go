@@ -59,6 +59,9 @@ type Node struct {
 	MailboxFill *int64 `json:"mailbox_fill,omitempty"` // jobs assigned to the worker, waiting or running
 	MailboxSize *int64 `json:"mailbox_size,omitempty"` // the most jobs that the router assigns to the worker at a time
 
+	Shares  string `json:"shares,omitempty"`  // for a worker without its own process, the supervisor of the shared ones
+	Scaling bool   `json:"scaling,omitempty"` // autoscaling is adding or removing the worker, which is healthy
+
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router
 	Quarantine *Quarantine `json:"quarantine,omitempty"` // set for a router or a worker process slot
 	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router

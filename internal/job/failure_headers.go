@@ -46,3 +46,6 @@ const ReasonExpected = "expected"
 // IsFailure reports whether a dead letter with this reason is a failed job. The other dead letters do
 // not make a pool Failing, and are replayed only if they are selected by their id or their reason.
 func IsFailure(reason string) bool { return reason != Cancelled && reason != ReasonExpected }
+
+// HeaderUnknownSince is the time in Unix milliseconds since which the job has waited for its task to be deployed.
+const HeaderUnknownSince = "x-magne-unknown-since"
