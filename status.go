@@ -2,6 +2,7 @@ package magne
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func request(ctx context.Context, to Caller, result any, name, id string, more .
 	if err := store.CheckID(id); err != nil {
 		return fmt.Errorf("magne: %w", err)
 	}
-	m := &task.Message{Name: name}
+	m := &task.Message{Name: name, ID: rand.Text()} // by its id, a repeated signal counts once
 	args := append([]any{id}, more...)
 	if deadline, ok := ctx.Deadline(); ok && name == store.TaskWait {
 		args = append(args, max(0, time.Until(deadline).Seconds()*0.9)) // leaves time for the reply
@@ -96,6 +97,9 @@ func request(ctx context.Context, to Caller, result any, name, id string, more .
 		return err
 	}
 	raw, err := to.Call(ctx, store.Queue, m)
+	if errors.Is(err, broker.ErrUnknown) && ctx.Err() == nil { // a restart of the broker has lost the reply
+		raw, err = to.Call(ctx, store.Queue, m)
+	}
 	if errors.Is(err, broker.ErrUnroutable) {
 		err = fmt.Errorf("no instance with a job store has ever been started on this broker: %w", err)
 	}

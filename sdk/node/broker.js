@@ -123,7 +123,11 @@ class Broker {
     let connection = this.#connection
     if (!connection || connection.link.lost) {
       this.#opening ??= Link.open(this.#endpoint, deadline, this.#timeout * 1000)
-        .then((link) => this.#connection = { link, delays: new Delays(link) })
+        .then((link) => {
+          this.#endpoint.checkProject(link.server.data_dir)
+          this.#connection = { link, delays: new Delays(link) }
+          return this.#connection
+        })
         .finally(() => { this.#opening = null })
       connection = await within(deadline, this.#opening)
     }

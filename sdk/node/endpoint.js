@@ -1,6 +1,7 @@
 'use strict'
 // Turns the URL and the TLS options of Jobs into the arguments of amqplib's connect.
-const { readFileSync } = require('node:fs')
+const { readFileSync, realpathSync } = require('node:fs')
+const { dirname } = require('node:path')
 const { internal } = require('./magne-worker')
 const { parseURL } = require('./url')
 
@@ -23,6 +24,17 @@ class Endpoint {
     this.isLocal = /^(localhost$|::1$|127\.)/.test(host)
     /** The time limit of one attempt to connect, in milliseconds. */
     this.connectionTimeout = options.connection_timeout || Infinity
+  }
+
+  /** Warns if this directory has its own data, and the broker is that of another project. @param {unknown} theirs its data directory */
+  checkProject(theirs) {
+    try {
+      if (typeof theirs !== 'string' || !this.isLocal || realpathSync(theirs) === realpathSync('magne-data')) return
+    } catch {
+      return // one of them does not exist
+    }
+    process.emitWarning(`the jobs go to another project: the broker at ${this.where} belongs to ${dirname(theirs)}. ` +
+      "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN")
   }
 
   /** @param {Endpoint} other */
@@ -60,7 +72,8 @@ class Endpoint {
 
 /** Returns the URL of the broker that `magne-actors run` uses in this environment. */
 function defaultURL() {
-  const { MAGNE_BROKER_URL: url, MAGNE_BROKER_EMBEDDED_LISTEN: listen } = process.env
+  // Like the program, this ignores what an env file from Windows leaves in a variable.
+  const [url, listen] = ['MAGNE_BROKER_URL', 'MAGNE_BROKER_EMBEDDED_LISTEN'].map((name) => process.env[name]?.replace(/^\ufeff|[\r\n]+$/g, ''))
   if (url?.startsWith('file:')) return readFileSync(url.slice('file:'.length), 'utf8').trim()
   return url || `amqp://guest:guest@${(listen || '127.0.0.1:5672').replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, '127.0.0.1')}/`
 }

@@ -293,6 +293,11 @@ export class Jobs {
    * Its `within` accepts any client, and sees no rollback.
    */
   static fake(options?: Pick<JobsOptions, 'queue' | 'priorities' | 'maxBody'> & { worker?: Worker | Worker[] }): FakeJobs
+  /**
+   * Sends the jobs of this object and of its copies to a new fake, wherever it has been imported, and returns
+   * that fake. It lasts until `restore` is called, which `await using` does.
+   */
+  useFake(options?: { worker?: Worker | Worker[] }): FakeJobs & { restore(): void }
 }
 
 /** Base class of errors for a job that the broker has not confirmed. id is the job's id. */

@@ -20,14 +20,25 @@ const DISPOSE = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
 class Shared {
   /** @type {Set<Promise<unknown>>} */ pending = new Set() // sends that close waits for
   /** @type {Endpoint | undefined} */ endpoint // a fake has none
+  /** @type {Shared[]} */ fakes = [] // those of useFake
 
   /** @param {Broker | FakeBroker} broker @param {string | undefined} queue @param {import('./job').Limits} limits */
   constructor(broker, queue, limits) {
-    this.broker = broker
+    this.ownBroker = broker
     this.queue = queue
     this.limits = limits
     /** @type {Store | FakeBroker} */
-    this.store = broker instanceof FakeBroker ? broker : new Store((job, wait) => this.track(broker.publish(job, wait)))
+    this.ownStore = broker instanceof FakeBroker ? broker : new Store((job, wait) => this.track(broker.publish(job, wait)))
+  }
+
+  /** @returns {Broker | FakeBroker} */
+  get broker() {
+    return this.fakes.at(-1)?.broker ?? this.ownBroker
+  }
+
+  /** @returns {Store | FakeBroker} */
+  get store() {
+    return this.fakes.at(-1)?.store ?? this.ownStore
   }
 
   /** Makes close wait for the promise. @template T @param {Promise<T>} promise */
@@ -176,9 +187,9 @@ class Jobs {
   }
 
   async close() {
-    this.#shared.store.close()
+    this.#shared.ownStore.close()
     await Promise.allSettled(this.#shared.pending) // otherwise they would open a new connection
-    await this.#shared.broker.close()
+    await this.#shared.ownBroker.close()
   }
 
   [DISPOSE]() {
@@ -289,6 +300,17 @@ class Jobs {
     if (!failed) return /** @type {string[]} */ (results)
     for (; next < jobs.length; next++) results[next] = new Unsent(`job ${jobs[next].id} was not sent, because an earlier one failed`, jobs[next].id)
     throw new PartlySent(results)
+  }
+
+  /** @param {{worker?: object | object[]}} [options] */
+  useFake(options = {}) {
+    const shared = this.#shared
+    const fake = Jobs.fake({ queue: this.#options.queue ?? shared.queue, ...shared.limits, ...internal.only(options, ['worker']) })
+    shared.fakes.push(fake.#shared)
+    const restore = () => {
+      shared.fakes = shared.fakes.filter((other) => other !== fake.#shared)
+    }
+    return Object.assign(fake, { restore, [DISPOSE]: async () => restore() })
   }
 
   /** @param {{queue?: string, priorities?: number, maxBody?: number, worker?: object | object[]}} [options] */

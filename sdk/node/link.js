@@ -95,7 +95,7 @@ class Link {
     }
   }
 
-  /** The broker's product name and version. @returns {{product?: string, version?: string}} */
+  /** The broker's properties. @returns {{product?: string, version?: string, data_dir?: unknown}} */
   get server() {
     return this.#connection.connection.serverProperties
   }

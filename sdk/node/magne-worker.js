@@ -2297,6 +2297,7 @@ class Worker {
   #options
   #jobs
   #draining = false
+  #loaded = false // a further schedule would come too late, or from a request in the web process
   // Whether further tasks wait in the pipe while one runs; see the capability decline. That avoids a round
   // trip for each task, and cuts the CPU time of an empty task to half or less.
   #pulls = false
@@ -2319,6 +2320,7 @@ class Worker {
     this.#concurrency = concurrency
     this.#options = { concurrency, heartbeat, console }
     this.#channel = connect()
+    if (!this.#channel && !process.env.MAGNE_DESCRIBE) setImmediate(() => { this.#loaded = true })
   }
 
   /**
@@ -2383,6 +2385,10 @@ class Worker {
    *   headers?: Record<string, string>, enabled?: boolean}} options
    */
   schedule(scheduled, options) {
+    if (this.#loaded) {
+      process.emitWarning('worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. ' +
+        'To run a job later from a request or a task, send it with the option at or delay')
+    }
     const definition = definitionOf(scheduled)
     const { name: task, options: defaults } = definition
     only(options, ['cron', 'timezone', 'every', 'args', 'name', 'queue', 'jitter', 'missed', 'expires', 'priority', 'headers', 'enabled'])
@@ -2432,6 +2438,7 @@ class Worker {
     const over = new Promise((resolve) => { this.#over = resolve })
     channel.listen((head, body) => this.#take(channel, head, body), () => this.#drain())
     const declared = this.#declarations()
+    this.#loaded = true
     this.#pulls = this.#concurrency === 1 && channel.direct
     channel.send({
       t: 'hello', proto: PROTO, tasks: [...this.#tasks.keys()].sort(), concurrency: this.#options.concurrency,
@@ -2462,8 +2469,11 @@ class Worker {
   #describeIfAsked() {
     const path = process.env.MAGNE_DESCRIBE
     if (!path) return
-    const queues = [...this.#tasks].filter(([name]) => !name.endsWith(HOOK)).map(([, { definition }]) => definition.options.queue ?? '')
-    fs.writeFileSync(path, JSON.stringify({ queues, ...this.#jobs?.[QUEUE]() }))
+    const named = [...this.#tasks].filter(([name]) => !name.endsWith(HOOK))
+    const tasks = Object.fromEntries(named.map(([name, { definition }]) => [name, definition.options.queue ?? '']))
+    const { MAGNE_BROKER_URL, MAGNE_BROKER_EMBEDDED_LISTEN } = process.env
+    const variables = { MAGNE_BROKER_URL, MAGNE_BROKER_EMBEDDED_LISTEN }
+    fs.writeFileSync(path, JSON.stringify({ queues: Object.values(tasks), tasks, variables, ...this.#jobs?.[QUEUE]() }))
     process.exit(0)
   }
 

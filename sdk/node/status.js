@@ -40,17 +40,29 @@ class Store {
     const options = { queue: QUEUE, expires: Math.min(wait + CLOCK_SKEW, internal.LONGEST) }
     const job = encode(internal.definitionOf(task), args, options, { priorities: 0 })
     if (kwargs) job.body = Buffer.concat([job.body.subarray(0, -1), Buffer.from(`,"kwargs":${JSON.stringify(kwargs)}}`)])
-    let reply
-    try {
-      reply = await (await this.#publish(job, wait))?.reply
-    } catch (cause) {
-      throw cause instanceof SendError ? unavailable(cause) : cause
-    }
+    const reply = await this.#replyTo(job, wait)
     if (!reply) throw new Interrupted(`no instance with a job store has replied within ${Math.ceil(wait)} s: check that one is running`)
     const { state, result, error } = JSON.parse(reply.toString())
     if (error?.kind === 'invalid_request') throw new RangeError(error.message)
     if (error || state !== 'done') throw new Interrupted(`the job store is unavailable: ${error?.message ?? state}`)
     return result
+  }
+
+  /**
+   * A restart of the broker loses the reply. Requests are safe to repeat, and finalRecord repeats its own.
+   * @param {import('./job').Job} job @param {number} wait seconds
+   */
+  async #replyTo(job, wait) {
+    const closes = this.#closes
+    const deadline = performance.now() + 1000 * wait
+    for (;;) {
+      try {
+        return await (await this.#publish(job, wait))?.reply
+      } catch (cause) {
+        const mayRepeat = job.task !== 'magne.wait' && closes === this.#closes && performance.now() < deadline
+        if (!(cause instanceof Unknown && mayRepeat)) throw cause instanceof SendError ? unavailable(cause) : cause
+      }
+    }
   }
 
   /** Waits until the job has ended, also through an outage of the store. @param {string} id @param {number} timeout seconds */

@@ -2032,6 +2032,26 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
             vars(function).setdefault(method, explain)
 
 
+_LATE_SCHEDULE = (
+    "worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. "
+    "To run a job later from a request or a task, send it with the option at or delay"
+)
+
+
+def _is_loading() -> bool:
+    """Return whether the caller of Worker.schedule may be defining the worker, and is not handling a request."""
+    if "MAGNE_DESCRIBE" in os.environ or "MAGNE_SLOT" in os.environ:
+        return True
+    frame: Any = sys._getframe(2)
+    if frame.f_globals.get("__name__") == "__main__" and frame.f_code.co_name in ("<module>", "main"):
+        return True
+    while frame is not None:
+        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") != "__main__":
+            return True
+        frame = frame.f_back
+    return False
+
+
 # threads.py: Carries out the steps and waits that block their thread. Their order is not repeated in later runs.
 
 _RECHECK = 0.05  # seconds between the requests of a thread that waits. The others have as long to begin their next step
@@ -3244,6 +3264,8 @@ class Worker:
         self._lifespans: List[Callable[[], Any]] = []  # each returns a context manager
         self._async_lifespans: List[Callable[[], Any]] = []
         self._schedules: List[str] = []  # as JSON
+        self._described: Dict[str, Any] = {}  # what a framework adds to the description
+        self._has_started = False
         self._load_task: Callable[[str], None] = lambda name: None  # may register a task that is not known yet
         self._running: Optional[Context] = None  # the task running in the main thread
         self._draining = False
@@ -3372,6 +3394,8 @@ class Worker:
         queue to the task's own queue or else the pool's. A period is a number of seconds, a timedelta,
         or a string such as "15m" or "1d". An invalid schedule prevents the worker from starting.
         """
+        if self._has_started or not _is_loading():
+            logging.getLogger("magne_actors").warning(_LATE_SCHEDULE)
         if callable(task):
             task = next((known.name for known in self._tasks.values() if known.function is task), task.__name__)
         _check_name(task)
@@ -3433,13 +3457,16 @@ class Worker:
             os._exit(0)
 
     def _description(self) -> Dict[str, Any]:
-        return {"queues": [task.queue for task in self._tasks.values() if not task.name.endswith(_HOOK)]}
+        tasks = {name: task.queue for name, task in self._tasks.items() if not name.endswith(_HOOK)}
+        variables = {name: os.environ.get(name) for name in ("MAGNE_BROKER_URL", "MAGNE_BROKER_EMBEDDED_LISTEN")}
+        return {"queues": list(tasks.values()), "tasks": tasks, "variables": variables, **self._described}
 
     def _needs_loop(self) -> bool:
         is_async = [task.is_async for task in self._tasks.values()] + [is_async for _, is_async in self._hooks]
         return self.concurrency > 1 or any(is_async) or bool(self._async_lifespans)
 
     def _ready(self, channel: _Channel, caps: List[str]) -> None:
+        self._has_started = True
         policies = {name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy}
         parameters = {name: task.key_parameters for name, task in self._tasks.items() if task.key_parameters}
         _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies, parameters)

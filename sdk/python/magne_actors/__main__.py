@@ -34,7 +34,7 @@ def main() -> None:
         worker = _load(args.worker, args.modules)
     except Unusable as e:
         if type(e.__cause__).__name__ in ("ImproperlyConfigured", "AppRegistryNotReady") and not os.environ.get("DJANGO_SETTINGS_MODULE"):
-            e.do = "add --settings with Django's settings module to the command"
+            e.do = "add --settings with Django's settings module to the command, or set DJANGO_SETTINGS_MODULE"
         sys.exit(f"{e.error}: {e.do}")
     worker.run()
 
@@ -49,6 +49,8 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
         importing(other, "check the module's name and process.cwd", functools.partial(importlib.import_module, other))
     if settings and "django.tasks" in sys.modules:
         importing(settings, "check TASKS in the settings", lambda: importlib.import_module("magne_actors.django._run").add_tasks(worker))
+    if settings and "MAGNE_DESCRIBE" in os.environ:
+        worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes()
     if not worker._tasks and not worker._schedules:
         if not target:
             raise Unusable("no tasks of django.tasks were found", "use magne_actors.django.backend.Backend in TASKS, and define tasks in an app's tasks.py")

@@ -12,6 +12,7 @@ import contextlib
 import datetime
 import functools
 import itertools
+import logging
 import os
 import time
 import uuid
@@ -30,6 +31,10 @@ from ._url import Address
 
 _DECLARE_TIMEOUT = 60.0  # seconds to declare the delay queues on a new broker; an idle RabbitMQ needs 2 s
 _START_THE_BROKER = ". Is `magne-actors run` running? It is the broker, unless you use RabbitMQ"
+_OTHER_PROJECT = (
+    "the jobs go to another project: the broker at %s belongs to %s. "
+    "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN"
+)
 
 
 class NoQueue(Refused):
@@ -47,7 +52,18 @@ class Publisher:
         self._blocking = BlockingPool(address, timeout)
         self._async: Dict[asyncio.AbstractEventLoop, AsyncPool] = {}
         self._inherited: List[object] = []
+        self._project_checked = False
         _publishers.add(self)
+
+    def check_project(self, connection: Connection) -> None:
+        """Warn once if this directory has its own data, and the broker is that of another project."""
+        if self._project_checked:
+            return
+        self._project_checked = True
+        theirs = connection.server().get("data_dir")
+        with contextlib.suppress(OSError):  # one of them does not exist
+            if isinstance(theirs, str) and self.address.is_local and not os.path.samefile(theirs, "magne-data"):
+                logging.getLogger("magne_actors").warning(_OTHER_PROJECT, self.address, os.path.dirname(theirs))
 
     def forget(self) -> None:
         """After a fork, stop using the parent's connections without closing them."""
@@ -181,6 +197,7 @@ class _Batch:
             self.connection = self.pool.take(self.wait)
         connection = self.connection
         await connection.result(connection.opened, self.deadline)
+        self.publisher.check_project(connection)
         await self._prepare_delays(connection, window)
         if self.wait:
             await connection.listen(self.deadline)

@@ -34,6 +34,19 @@ class Jobs(BaseJobs):
         """
         return FakeJobs(queue=queue, priorities=priorities, max_body=max_body, worker=worker)
 
+    def use_fake(self, *, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
+        """Send the jobs of this object and of its copies to a new fake, wherever it has been imported, and return that fake.
+
+            with jobs.use_fake(worker=worker) as fake:
+                ...
+
+        Without `with`, it lasts until fake.restore().
+        """
+        fake = FakeJobs(queue=self._options.queue or self._queue, priorities=self._priorities, max_body=self._max_body, worker=worker)
+        fake._replaced = self
+        self._fakes.append(fake)
+        return fake
+
 
 class FakeJobs(BaseFake, Jobs):
     """See Jobs.fake.
@@ -46,3 +59,16 @@ class FakeJobs(BaseFake, Jobs):
     times out unless `signal` was called first. `advance` lets only some time pass, after which the test can
     send signals. `steps` lists the steps that have ended, such as "step charge" or "failure ship".
     """
+
+    _replaced: Optional[Jobs] = None
+
+    def restore(self) -> None:
+        """Undo the use_fake that has returned this fake."""
+        if self._replaced is not None and self in self._replaced._fakes:
+            self._replaced._fakes.remove(self)
+
+    def __exit__(self, *_: object) -> None:
+        self.restore()
+
+    async def __aexit__(self, *_: object) -> None:
+        self.restore()

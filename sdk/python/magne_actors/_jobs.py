@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import copy
 import datetime
+import functools
 import uuid
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, overload
+from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, cast, overload
 
-from magne_worker import Seconds, _block, _seconds
+from magne_worker import F, Seconds, _block, _seconds
 
 from . import _status, _url
 from ._chain import Chain, Step, job
@@ -31,6 +32,21 @@ B = TypeVar("B")
 C = TypeVar("C")
 
 Outcome = Union[SendError, bytes, None]  # why a job was not confirmed, or the reply to a call, or None
+
+
+def _or_fake(method: F) -> F:
+    """Mark a method that the fake overrides. After use_fake, the fake's version runs, with the caller's options."""
+
+    @functools.wraps(method)
+    def call(self: BaseJobs, *args: Any, **kwargs: Any) -> Any:
+        if not self._fakes:
+            return method(self, *args, **kwargs)
+        fake = copy.copy(self._fakes[-1])
+        fake._options = self._options
+        fake._outbox = self._outbox
+        return getattr(fake, method.__name__)(*args, **kwargs)
+
+    return cast(F, call)
 
 
 class BaseJobs:
@@ -57,6 +73,7 @@ class BaseJobs:
         self._options = Options()
         self._outbox: Optional[Outbox] = None
         self._publisher: Dict[str, Publisher] = {}  # created on first use; shared with the copies that options() returns
+        self._fakes: List[BaseJobs] = []  # those of use_fake; shared likewise
 
     def options(
         self: J,
@@ -356,6 +373,7 @@ class BaseJobs:
             _only(await self._publish([made], blocking))
         return made.id
 
+    @_or_fake
     async def _replace(self, made: Job, blocking: bool) -> None:
         """The earlier jobs are replaced only after the broker has confirmed the new one, so a failure loses none."""
         revision = (await _status.request(self, "magne.revision", [made.id, made.options.queue], blocking))["revision"]
@@ -365,6 +383,7 @@ class BaseJobs:
         except StoreUnavailable as e:
             raise Unknown(f"job {made.id} was sent, but an earlier job with its id may still run, so send it again: {e}", made.id) from e
 
+    @_or_fake
     async def _call_job(self, made: Job, blocking: bool) -> Any:
         if self._outbox is not None:
             raise ValueError("a job in the outbox cannot run before the commit: use send, commit, and then use wait")
@@ -373,17 +392,20 @@ class BaseJobs:
             raise ValueError("a call cannot have a delay or a wait of 0: use send")
         return result(made, _only(await self._publish([made], blocking, call=True)))
 
+    @_or_fake
     def _outbox_of(self, tx: object) -> Outbox:
         return Outbox(tx)
 
     def _timeout(self, given: Optional[Seconds]) -> float:
         return self._options.wait if given is None else _seconds("timeout", given)
 
+    @_or_fake
     async def _request(self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None) -> Record:
         if more and self._outbox is not None:
             raise ValueError("a signal cannot be part of a transaction: commit, and then send it without within")
         return await _status.request(self, task, [id, *more], blocking, kwargs=options)
 
+    @_or_fake
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:
         return await _status.final_record(self, id, timeout, blocking)
 
@@ -423,12 +445,14 @@ class BaseJobs:
             then.append(step._written(options))
         return first, then
 
+    @_or_fake
     def _build(self, steps: Sequence[Step]) -> Job:
         """Make the message for a job, which is one step, or for a chain."""
         options, then = self._resolve(steps)
         fields, id = steps[0]._fields, options.id or str(uuid.uuid4())
         return Job(fields["task"], id, encode(fields, id, options, then, self._max_body), options, bool(then), steps[-1]._function)
 
+    @_or_fake
     async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Outcome]:
         """Publish jobs, and return the outcome of each. With call, also wait for the reply to the only job.
 

@@ -157,7 +157,12 @@ async def request(jobs: _Publisher, task: str, args: List[Any], blocking: bool, 
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
     options, request_id = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW), str(uuid.uuid4())
     body = encode({"task": task, "args": args if hold is None else [*args, hold], "kwargs": kwargs or {}}, request_id, options, [], None)
-    (reply,) = await jobs._publish([Job(task, request_id, body, options)], blocking, call=True)
+    deadline = time.monotonic() + patience
+    while True:
+        (reply,) = await jobs._publish([Job(task, request_id, body, options)], blocking, call=True)
+        # A restart of the broker loses the reply. Requests are safe to repeat, and final_record repeats its own.
+        if not isinstance(reply, Unknown) or hold is not None or time.monotonic() >= deadline:
+            break
     if isinstance(reply, Unroutable):
         raise StoreUnavailable(
             f"no instance with a job store has been started on this broker, so it has no queue {_QUEUE}: "

@@ -58,12 +58,17 @@ class Address:
 
 def default_url() -> str:
     """Return the URL of the broker that `magne-actors run` uses in this environment."""
-    url = os.environ.get("MAGNE_BROKER_URL", "")
+    url = _variable("MAGNE_BROKER_URL")
     if url.startswith("file:"):
         with open(url[len("file:") :], encoding="utf-8") as file:
             return file.read().strip()
-    listen = os.environ.get("MAGNE_BROKER_EMBEDDED_LISTEN") or "127.0.0.1:5672"
+    listen = _variable("MAGNE_BROKER_EMBEDDED_LISTEN") or "127.0.0.1:5672"
     return url or f"amqp://guest:guest@{re.sub(_ANY_HOST, '127.0.0.1', listen)}/"
+
+
+def _variable(name: str) -> str:
+    """Read a variable as the program does, without what an env file from Windows leaves in it."""
+    return os.environ.get(name, "").lstrip("\ufeff").rstrip("\r\n")
 
 
 def parse(url: str, tls: Optional[TLS] = None) -> Address:

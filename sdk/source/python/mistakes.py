@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import inspect
+import os
+import sys
 from typing import Any, Callable, Iterator, List, Mapping, NoReturn
 
 from .constants import _HOOK
@@ -50,3 +52,23 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
     if inspect.isfunction(function):
         for method in ("delay", "apply_async"):
             vars(function).setdefault(method, explain)
+
+
+_LATE_SCHEDULE = (
+    "worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. "
+    "To run a job later from a request or a task, send it with the option at or delay"
+)
+
+
+def _is_loading() -> bool:
+    """Return whether the caller of Worker.schedule may be defining the worker, and is not handling a request."""
+    if "MAGNE_DESCRIBE" in os.environ or "MAGNE_SLOT" in os.environ:
+        return True
+    frame: Any = sys._getframe(2)
+    if frame.f_globals.get("__name__") == "__main__" and frame.f_code.co_name in ("<module>", "main"):
+        return True
+    while frame is not None:
+        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") != "__main__":
+            return True
+        frame = frame.f_back
+    return False

@@ -6,6 +6,7 @@ import contextlib
 import gc
 import inspect
 import json
+import logging
 import os
 import signal
 import sys
@@ -19,7 +20,7 @@ from .executor import _Executor, _import_asyncio
 from .hooks import _Run
 from .logs import _capture_logging, _console, _mark
 from .loop import _Loop
-from .mistakes import _explain_celery_calls, _hook_mistakes
+from .mistakes import _LATE_SCHEDULE, _explain_celery_calls, _hook_mistakes, _is_loading
 from .options import _check_name, _headers, _period
 from .policies import RetryPolicy, _guarded_policy
 from .protocol import _Channel, _beat, _connect, _hello
@@ -48,6 +49,8 @@ class Worker:
         self._lifespans: List[Callable[[], Any]] = []  # each returns a context manager
         self._async_lifespans: List[Callable[[], Any]] = []
         self._schedules: List[str] = []  # as JSON
+        self._described: Dict[str, Any] = {}  # what a framework adds to the description
+        self._has_started = False
         self._load_task: Callable[[str], None] = lambda name: None  # may register a task that is not known yet
         self._running: Optional[Context] = None  # the task running in the main thread
         self._draining = False
@@ -176,6 +179,8 @@ class Worker:
         queue to the task's own queue or else the pool's. A period is a number of seconds, a timedelta,
         or a string such as "15m" or "1d". An invalid schedule prevents the worker from starting.
         """
+        if self._has_started or not _is_loading():
+            logging.getLogger("magne_actors").warning(_LATE_SCHEDULE)
         if callable(task):
             task = next((known.name for known in self._tasks.values() if known.function is task), task.__name__)
         _check_name(task)
@@ -237,13 +242,16 @@ class Worker:
             os._exit(0)
 
     def _description(self) -> Dict[str, Any]:
-        return {"queues": [task.queue for task in self._tasks.values() if not task.name.endswith(_HOOK)]}
+        tasks = {name: task.queue for name, task in self._tasks.items() if not name.endswith(_HOOK)}
+        variables = {name: os.environ.get(name) for name in ("MAGNE_BROKER_URL", "MAGNE_BROKER_EMBEDDED_LISTEN")}
+        return {"queues": list(tasks.values()), "tasks": tasks, "variables": variables, **self._described}
 
     def _needs_loop(self) -> bool:
         is_async = [task.is_async for task in self._tasks.values()] + [is_async for _, is_async in self._hooks]
         return self.concurrency > 1 or any(is_async) or bool(self._async_lifespans)
 
     def _ready(self, channel: _Channel, caps: List[str]) -> None:
+        self._has_started = True
         policies = {name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy}
         parameters = {name: task.key_parameters for name, task in self._tasks.items() if task.key_parameters}
         _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies, parameters)

@@ -1,0 +1,71 @@
+"""Tells `magne-actors run` which of a Django project's databases have an outbox."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import Any, Dict
+from urllib.parse import quote, urlencode
+
+from django.apps import apps
+from django.db import DEFAULT_DB_ALIAS, Error, connections, router
+
+# The OPTIONS that say how to connect. The others configure psycopg.
+_OPTIONS = ("host", "port", "user", "password", "dbname", "service", "passfile", "options", "sslmode", "sslcert", "sslkey", "sslrootcert", "sslpassword")
+
+
+def outboxes() -> Dict[str, str]:
+    """Return the URLs of the databases that need a relay, by their alias."""
+    urls: Dict[str, str] = {}
+    if not apps.is_installed("magne_actors.django"):
+        return urls
+    for connection in connections.all():
+        url = url_of(connection.vendor, connection.settings_dict)
+        if not url or url in urls.values() or not router.allow_migrate(connection.alias, "magne_actors"):
+            continue
+        if connection.alias == DEFAULT_DB_ALIAS or _has_own_table(connection):
+            urls[connection.alias] = url
+    return urls
+
+
+def url_of(vendor: str, settings: Dict[str, Any]) -> str:
+    """Return the URL of an entry of DATABASES, or "" if no relay can read that database."""
+    name = str(settings["NAME"] or "")
+    if vendor == "sqlite":
+        in_memory = name in ("", ":memory:") or "mode=memory" in name
+        path = name[len("file:") :].partition("?")[0] if name.startswith("file:") else name
+        return "" if in_memory else "sqlite:" + os.path.realpath(path)
+    if vendor != "postgresql":
+        return ""
+    given = {key: str(value) for key, value in settings["OPTIONS"].items() if key in _OPTIONS}
+    given.update({key: str(settings[key.upper()]) for key in ("host", "port", "user", "password") if settings[key.upper()]})
+    login = quote(given.pop("user", ""), safe="")
+    if "password" in given:
+        login += ":" + quote(given.pop("password"), safe="")
+    address = ""
+    if given.get("host") and not set("/,:") & set(given["host"]):  # a socket, a list or an IPv6 address stays a parameter
+        address = given.pop("host")
+        if "port" in given:
+            address += ":" + given.pop("port")
+    return f"postgres://{login and login + '@'}{address}/{quote(name, safe='')}?{urlencode(given, quote_via=quote)}".rstrip("?")
+
+
+def _has_own_table(connection: Any) -> bool:
+    """Return whether a further database has been migrated, and is no read replica."""
+    if connection.settings_dict["TEST"]["MIRROR"]:
+        return False
+    if connection.vendor == "sqlite" and not os.path.exists(connection.settings_dict["NAME"]):
+        return False  # connecting would create it
+    if connection.vendor == "postgresql":
+        connection.settings_dict["OPTIONS"].setdefault("connect_timeout", 5)
+    try:
+        with connection.cursor() as cursor:
+            if "magne_outbox" not in connection.introspection.table_names(cursor):
+                return False
+            if connection.vendor == "sqlite":
+                return True
+            cursor.execute("SELECT current_setting('transaction_read_only') = 'off' AND has_table_privilege('magne_outbox', 'DELETE')")
+            return bool(cursor.fetchone()[0])
+    except Error as e:
+        print(f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay: {type(e).__name__} (warning)", file=sys.stderr)
+        return True
