@@ -27,7 +27,9 @@ func TestStartChecksKeysAgainstTheFields(t *testing.T) {
 		key                      actors.Key
 		lenient, refused, warned bool
 	}{
-		{key: "kwarg:account_id"}, {key: "kwarg:tenant"}, {key: "header:other"},
+		{key: "kwarg:account_id"},
+		{key: "kwarg:tenant"},
+		{key: "header:other"},
 		{key: "kwarg:AccountID", refused: true},
 		{key: "kwarg:Name", warned: true},
 		{key: "kwarg:other", lenient: true, warned: true},

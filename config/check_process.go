@@ -110,7 +110,7 @@ func (c *checker) env(o *Process, at string) {
 func (c *checker) variable(name, value, at string) {
 	switch {
 	case !c.read.usable(at):
-	case strings.HasPrefix(name, "MAGNE_"):
+	case onlyForTheInstance(name):
 		c.read.addError(at, "names that begin with MAGNE_ are reserved for variables that magne-actors sets: choose another")
 	case strings.ContainsRune(value, 0):
 		c.read.addError(at, "a NUL byte in the value: no variable can contain one")
@@ -147,6 +147,15 @@ func (c *checker) secretValue(s ProcessSecret, at string) Secret {
 func (c *checker) size(p *Pool, at string) {
 	s := p.Size
 	r := c.read
+	if p.App != "" && p.Shared {
+		r.addError(at+".shared", "not available with app, whose processes are forked and so share their memory already: remove it")
+	}
+	if p.App != "" && p.UnknownTaskWait > 0 {
+		r.addError(at+".unknown_task_wait", "not available with app, whose framework decides about unknown tasks: remove it")
+	}
+	if s != nil && p.Shared {
+		r.addError(r.later(at+".shared", at+".size"), "both shared and size: remove one; with shared, workers is the maximum")
+	}
 	if s == nil || r.bad[at+".size"] {
 		return
 	}

@@ -163,6 +163,9 @@ func (d differences) action(pool *node, old, next *Pool) string {
 	if len(d) > 0 && old.autoscales() != next.autoscales() {
 		return ActionRestart // switching between a fixed size and autoscaling needs a restart
 	}
+	if next.Shared && order[strongest] == ActionRoll {
+		return ActionRestart // other pools may still need the shared processes with their old settings
+	}
 	return order[strongest]
 }
 

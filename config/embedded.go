@@ -15,9 +15,20 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/crypto/bcrypt"
+
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/statedir"
 )
+
+// passwordUser logs in with broker.embedded.password.
+const passwordUser = "magne"
+
+// maxPassword is the most bytes that bcrypt accepts.
+const maxPassword = 72
+
+// NeedsLogin reports whether the broker's listener refuses the user guest.
+func (e *Embedded) NeedsLogin() bool { return len(e.Users) > 0 || e.Password != "" }
 
 // embedded validates the settings of the embedded broker. It is called only if that broker is used.
 func (c *checker) embedded() {
@@ -29,9 +40,15 @@ func (c *checker) embedded() {
 	}
 	c.listen(at + ".listen")
 	c.users(at + ".users")
+	if len(e.Password) > maxPassword {
+		r.addError(at+".password", "longer than %d bytes: shorten it", maxPassword)
+	}
+	if e.Password != "" && e.Users[passwordUser] != "" {
+		r.addError(at+".password", "it is for the user %s, who is in users too: remove one", passwordUser)
+	}
 	c.pair(at+".tls", e.TLS.CertFile, e.TLS.KeyFile)
 	c.dataDir(at + ".dir")
-	if !r.brokerOnly && c.file.Processes > 1 && len(e.Users) > 0 && r.usable("processes", at+".users") {
+	if !r.brokerOnly && c.file.Processes > 1 && e.NeedsLogin() && r.usable("processes", at+".users") {
 		r.addError("processes", "replicas connect to the embedded broker as guest, which broker.embedded.users disables: "+
 			"leave the users out, or run `magne-actors broker -c FILE` beside it and write broker.url with one of them")
 	}
@@ -54,11 +71,11 @@ func (c *checker) listen(at string) {
 		r.addError(at, "the port %s is not possible: it must be from 1 to 65535, so that `magne-actors publish` can find it", port)
 		return
 	}
-	if !isRemote(e.Listen) || len(e.Users) > 0 || r.badBelow("broker.embedded.users") {
+	if !isRemote(e.Listen) || e.NeedsLogin() || r.badBelow("broker.embedded.users") {
 		return
 	}
-	r.addError(at, "%s can be reached from other machines, and there are no users: make a hash with `magne-actors broker hash-password` "+
-		"and write broker: {embedded: {users: {alice: 'the hash'}}}, or listen on 127.0.0.1:%s", e.Listen, port)
+	r.addError(at, "%s can be reached from other machines, and there are no users: set MAGNE_BROKER_EMBEDDED_PASSWORD for the user "+passwordUser+", or "+
+		"make a hash with `magne-actors broker hash-password` and write broker: {embedded: {users: {alice: 'the hash'}}}, or listen on 127.0.0.1:%s", e.Listen, port)
 }
 
 // users validates the user names and password hashes. Its errors never quote a hash.
@@ -183,11 +200,16 @@ func (f *File) EmbeddedOptions(log *slog.Logger) embedded.Options {
 			FrameBytes: e.Limits.Frame, MessageBytes: e.Limits.Message, TransientBytes: int64(e.Limits.Transient), BufferBytes: e.Limits.Buffer,
 		},
 	}
+	if e.NeedsLogin() {
+		o.Users = map[string]embedded.Hash{}
+	}
 	for name, hash := range e.Users {
-		if o.Users == nil {
-			o.Users = make(map[string]embedded.Hash, len(e.Users))
-		}
 		o.Users[name] = embedded.Hash(hash.Reveal())
+	}
+	if e.Password != "" {
+		// The hash is never stored, so it need not be costly. If it fails, embedded.Open refuses the empty one.
+		hash, _ := bcrypt.GenerateFromPassword([]byte(e.Password.Reveal()), bcrypt.MinCost)
+		o.Users[passwordUser] = embedded.Hash(hash)
 	}
 	return o
 }

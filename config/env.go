@@ -43,10 +43,35 @@ func (r *reader) overrides(all []leaf) map[string]any {
 		r.hidden[l.path.String()] = s.hidden
 		if v, ok := r.parsed(l.node, l.path, s); ok {
 			values[l.home.String()] = v
+			r.overridden = append(r.overridden, overrideOf(l.path, s, v))
 		}
 	}
 	r.checkUnknownVariables(known, links)
 	return values
+}
+
+// Override is a key that an environment variable sets.
+type Override struct {
+	Path  []string
+	Value any // as a file would have it; for a secret, a reference to the variable
+}
+
+// Overrides returns the keys that environment variables have set.
+func (f *File) Overrides() []Override { return f.read.overridden }
+
+func overrideOf(p path, s scalar, parsed any) Override {
+	o := Override{Value: strings.ReplaceAll(s.text, "${", "$${")}
+	for _, step := range p {
+		o.Path = append(o.Path, step.name)
+	}
+	switch parsed.(type) {
+	case bool, int, []string:
+		o.Value = parsed
+	}
+	if s.hidden {
+		o.Value = "${" + p.variable() + "}"
+	}
+	return o
 }
 
 // checkUnknownVariables checks MAGNE_* variables that match no key. One that begins with a section's name is clearly

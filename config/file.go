@@ -58,6 +58,7 @@ type Embedded struct {
 	Heartbeat       time.Duration     // 0: none
 	BodyMemory      int               `mapstructure:"body_memory"` // bytes
 	Users           map[string]Secret // password hashes by user name; empty: only guest
+	Password        Secret            // of the user magne; empty: no such user
 	TLS             Certificate
 	Limits          EmbeddedLimits
 }
@@ -217,7 +218,9 @@ type Pool struct {
 	Logs    Logs
 
 	// The remaining fields apply only to mode process.
-	Size                  *Size // nil: a fixed number of processes, set by Workers
+	Size                  *Size         // nil: a fixed number of processes, set by Workers
+	Shared                bool          // Workers is only the maximum; see actors.Size.SharedProcesses
+	UnknownTaskWait       time.Duration `mapstructure:"unknown_task_wait"`
 	Concurrency, Pipeline int
 	StartTimeout          time.Duration `mapstructure:"start_timeout"`
 	Watchdog              time.Duration // 0: none
@@ -285,6 +288,9 @@ func (p *Pool) MaxWorkers() int {
 func (p *Pool) MinWorkers() int {
 	if p.Size != nil {
 		return p.Size.Min
+	}
+	if p.Shared {
+		return 1
 	}
 	return p.Workers
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -19,6 +20,9 @@ func (f *File) fill(p *Pool) {
 		}
 	}
 	f.fillApp(p)
+	if p.Process != nil {
+		p.Process.CWD = workdir.Join(f.read.env[workdir.Variable], p.Process.CWD)
+	}
 	f.read.command(p.Process, poolPath(p.Name)+".process.command")
 	if p.Workers == 0 && p.Mode == modeCoroutine && !f.read.given(poolPath(p.Name)+".slots") {
 		p.Workers = 10 // coroutine tasks spend most of their time waiting for I/O

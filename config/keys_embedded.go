@@ -41,6 +41,10 @@ func embeddedKeys() []key {
 			word: `^[^\x00-\x1f]{1,255}$`, wordDoc: "1 to 255 characters that can be printed",
 			doc: "Create the hash (argon2id or bcrypt) with `magne-actors broker hash-password`, and write it in single quotes.",
 		},
+		{
+			path: at + ".password", kind: secret, rule: "none", shown: "a-long-random-password",
+			doc: "The password of the user " + passwordUser + ", of at most 72 bytes. Unlike users, it can be set by a variable. Like users, it disables guest.",
+		},
 		{path: at + ".tls", kind: section, doc: "TLS for the listen address, which clients then reach with amqps://. Without it, connections are not encrypted."},
 		pathKey(key{
 			path: at + ".tls.cert_file",

@@ -12,6 +12,15 @@ func workerKeys() []key {
 				"Setting it changes these defaults: max_body 128MiB, start_timeout 5m, the pool's shutdown 24h, recycle.strict true, recycle.jitter 0.",
 		},
 		{
+			path: "pools.<pool>.shared", kind: boolean, def: "false", modes: process,
+			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. Its first worker uses processes that it shares " +
+				"with the other such pools that have the same process settings. See docs/workers.md.",
+		},
+		{
+			path: "pools.<pool>.unknown_task_wait", kind: duration, def: "0s", lo: "0s", hi: "720h", modes: process,
+			doc: "How long a job whose task the workers lack waits for a deployment, before it becomes a dead letter. A call never waits.",
+		},
+		{
 			path: "pools.<pool>.concurrency", kind: whole, def: "1", lo: "1", hi: "10000", modes: process, hint: "use slots",
 			doc: "How many jobs each process runs concurrently. If this key is not set, the worker program's own value applies, which is 1 by default. " +
 				"If it is set, the lower of the two applies.",
@@ -67,7 +76,7 @@ func sizeKeys() []key {
 		{path: "pools.<pool>.size.spare", kind: whole, def: "0", lo: "0", hi: "10000", doc: "The number of idle processes to keep ready in addition to min."},
 		{
 			path: "pools.<pool>.size.mode", kind: text, def: "dynamic", enum: []string{"static", "dynamic"},
-			later: map[string]string{"ondemand": "a pool keeps at least one process; use dynamic with min: 1"},
+			later: map[string]string{"ondemand": "a pool keeps at least one process; use dynamic with min: 1, or shared: true instead of size"},
 			doc:   "How the pool is sized. static: always max processes. dynamic: between min and max, depending on the load.",
 		},
 		{

@@ -63,6 +63,10 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		o.Quarantine.Slots = orNone(p.Quarantine.Slots)
 		o.Roll = actors.Roll{Surge: p.Reload.Surge, MaxUnready: p.Reload.MaxUnready}
 	}
+	o.UnknownTaskWait = p.UnknownTaskWait
+	if p.Shared {
+		o.Size = &actors.Size{Min: 1, Max: p.Workers, SharedProcesses: true}
+	}
 	if s := p.Size; s != nil {
 		o.Supervise.MaxStarting = s.MaxStarting
 		if s.Mode != "static" {

@@ -25,6 +25,7 @@ type reader struct {
 	root         *node
 	env          environment
 	machine      machine
+	overridden   []Override
 	places       map[string]place  // by path.String(): what is set, and where
 	bad          map[string]bool   // paths whose value is invalid
 	under        map[string]bool   // paths that have an invalid value below them

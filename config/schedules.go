@@ -52,7 +52,7 @@ func fleetKeys() []key {
 			doc: "The name by which commands refer to this instance.",
 		},
 		{
-			path: "fleet.operators", kind: list, rule: "the instance's own user", shown: "[ops]",
+			path: "fleet.operators", kind: list, rule: "the instance's own user, and that of broker.embedded.password", shown: "[ops]",
 			doc: "The broker users who may send commands with --all and use `magne-actors schedule`.",
 		},
 		{
@@ -113,7 +113,11 @@ func (f *File) InFleet() bool {
 }
 
 func (f *File) fleetOptions() actors.FleetOptions {
-	return actors.FleetOptions{Join: f.InFleet(), Name: f.Fleet.Name, Operators: f.Fleet.Operators}
+	o := actors.FleetOptions{Join: f.InFleet(), Name: f.Fleet.Name, Operators: f.Fleet.Operators}
+	if len(o.Operators) == 0 && f.Broker.IsEmbedded() && f.Broker.Embedded.Password != "" {
+		o.Operators = []string{"guest", passwordUser} // the instance itself connects as guest
+	}
+	return o
 }
 
 // TaskSchedules returns the schedules in the form that a System takes, sorted by name.

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // dataDirs returns the keys that name directories with messages, and their fields.
@@ -65,20 +67,28 @@ func (c *checker) dataDir(at string) {
 
 // stateDir warns about messages that were stored before state_dir was set, and are no longer read.
 func (l *linter) stateDir() {
+	l.dataInRelease()
 	for _, at := range sortedNames(l.read.outsideState) {
 		before := l.read.outsideState[at]
 		now := *l.file.dataDirs()[at]
 		if at == "broker.embedded.dir" && !l.file.Broker.IsEmbedded() {
 			continue
 		}
-		if files, _ := os.ReadDir(before); len(files) > 0 && !sameFile(before, now) {
+		if files, _ := os.ReadDir(before); len(files) > 0 && !workdir.Same(before, now) {
 			l.read.warn("state_dir", "%s is now %s, so any messages in %s are not delivered: move that directory there, or give %s an absolute path", at, now, before, at)
 		}
 	}
 }
 
-func sameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
+// dataInRelease warns if the embedded broker's data is in the directory of one release.
+func (l *linter) dataInRelease() {
+	link, _ := workdir.Release(l.read.env[workdir.Variable])
+	if link == "" || !l.file.Broker.IsEmbedded() {
+		return
+	}
+	data := workdir.Resolve(l.file.Broker.Embedded.Dir)
+	if strings.HasPrefix(data, workdir.Resolve(link)+string(filepath.Separator)) {
+		l.read.warn("state_dir", "the jobs are stored in %s, and stay behind when %s points to another release: set %s to a directory outside the releases",
+			data, link, statedir.Variable)
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // Workers inherit these variables in addition to env_inherit. Standard libraries need them, and they
@@ -33,6 +34,9 @@ func (o *Process) environment(ours environment, state statedir.Dir) ([]string, e
 		if len(o.EnvInherit) > 0 && set["USER"] == "" && !hasPasswdEntry() {
 			set["USER"] = strconv.Itoa(os.Getuid()) // without it, Python's getpass.getuser raises an exception
 		}
+	}
+	if set["PWD"] != "" && ours[workdir.Variable] != "" {
+		set["PWD"] = o.CWD
 	}
 	maps.Copy(set, o.Env)
 	for name, s := range o.Secrets {

@@ -308,6 +308,7 @@ components:
         environment: {type: array, items: {type: string}, description: "The variables that it uses, as NAME=value."}
         broker_only: {type: boolean, description: There are no pools.}
         socket_only: {type: boolean, description: The broker inside is reached by this socket only.}
+        task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task, after `run PROGRAM`."}
         library: {type: boolean, description: "The instance is a Go program, so the text is generated."}
         tunnel_url: {type: string, description: "The URL with which to log in to the broker through /v1/broker/amqp, if a Go program has its own way to connect."}
     Problem:
@@ -530,6 +531,8 @@ components:
         mailbox: {type: integer, description: Messages that wait for the actor.}
         mailbox_fill: {type: integer, description: "Jobs assigned to a worker, waiting or running."}
         mailbox_size: {type: integer, description: "The most jobs that the router assigns to a worker at a time. For a worker process it is 0 until the process is ready, and grows while jobs are short."}
+        shares: {type: string, description: "For a worker without a process of its own, the id of the supervisor of the shared processes."}
+        scaling: {type: boolean, description: "Autoscaling is adding or removing this worker, which counts as healthy."}
         handled: {type: integer, description: Messages that the actor has handled.}
         busy_since: {type: string, format: date-time, description: When the message came that the actor handles now.}
         failures: {type: integer, description: How often it ended with an error.}
@@ -704,6 +707,7 @@ components:
         nodes: {type: integer, description: How many the tree has.}
         config: {type: string, description: The absolute path of the instance's configuration file. Absent if it has none.}
         dir: {type: string, description: The instance's working directory.}
+        program: {type: boolean, description: "It was started with `run PROGRAM`, so a reload loads that program again."}
         in_flight: {type: integer, description: Sum over the pools.}
         running: {type: integer, description: Sum over the workers.}
         settled: {type: integer, description: Sum over the pools.}

@@ -83,6 +83,9 @@ type Dialer struct {
 	// Product, if not empty, is the product name that the broker must report, or Dial fails. Use it
 	// when a different broker could be listening at the address.
 	Product string
+	// DataDir, if it exists, makes Dial fail with ErrProduct at an embedded broker that announces another
+	// directory of this machine.
+	DataDir string
 	// Logger receives warnings that are not reported as errors. Default: no logging.
 	Logger *slog.Logger
 }
@@ -319,10 +322,19 @@ func (d Dialer) supported(server amqp091.Table) error {
 	if d.Product != "" && product != d.Product {
 		return fmt.Errorf("%w: %q, want %q", ErrProduct, product, d.Product)
 	}
+	if theirs, _ := server["data_dir"].(string); areDifferentDirs(theirs, d.DataDir) {
+		return fmt.Errorf("%w: it belongs to the project with the data directory %q", ErrProduct, theirs)
+	}
 	if product == rabbitMQ && !atLeast(version, oldest) {
 		return fmt.Errorf("RabbitMQ %q is too old, need %d.%d or later", version, oldest[0], oldest[1])
 	}
 	return nil
+}
+
+func areDifferentDirs(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && !os.SameFile(x, y)
 }
 
 const rabbitMQ = "RabbitMQ"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -77,6 +78,9 @@ func classify(what string, err error) error {
 	case reply.Code == amqp091.PreconditionFailed:
 		sentinel = broker.ErrTopology
 		advice = "; it exists with other arguments: `magne-actors doctor` shows whether it is a Celery or Dramatiq queue; otherwise use declare: passive to accept its arguments, or delete it"
+		if changedByPriorities.MatchString(reply.Reason) {
+			advice += "; if you have added or changed priorities, undo that, and give the jobs that need them a new queue"
+		}
 	case reply.Code == amqp091.AccessRefused:
 		sentinel = broker.ErrForbidden
 		advice = permissionHint(what)
@@ -87,6 +91,9 @@ func classify(what string, err error) error {
 	}
 	return &taggedError{fmt.Errorf("amqp: %s: %w: %w%s", what, sentinel, toReplyError(reply), advice), broker.ErrChannelClosed}
 }
+
+// changedByPriorities matches the arguments that differ in a queue with priorities, which is a classic queue.
+var changedByPriorities = regexp.MustCompile(`x-(max-priority|queue-type|dead-letter-strategy|delivery-limit|overflow)`)
 
 func isQueueLimit(reply *amqp091.Error) bool { return brokerlimit.Queues(toReplyError(reply)) }
 

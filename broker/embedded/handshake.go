@@ -77,8 +77,12 @@ func (c *conn) negotiate() error {
 		}
 		return err
 	}
+	properties := serverProperties()
+	if o := &c.b.o; o.AnnounceDir && o.Users == nil && isLocal(c.nc.RemoteAddr()) {
+		properties["data_dir"] = o.Dir
+	}
 	c.out.method(0, &wire.ConnectionStart{
-		VersionMajor: 0, VersionMinor: 9, ServerProperties: serverProperties(),
+		VersionMajor: 0, VersionMinor: 9, ServerProperties: properties,
 		Mechanisms: mechanisms, Locales: "en_US",
 	})
 	if err := c.login(); err != nil {

@@ -12,6 +12,9 @@ type Options struct {
 	// Dir is the directory for durable queues and persistent messages. It is created if it does not
 	// exist. If Dir is "", everything is kept in memory and lost at Close.
 	Dir string
+	// AnnounceDir tells the clients that may connect as guest what Dir is, in the server property data_dir.
+	// They can then notice that they have reached the broker of another project.
+	AnnounceDir bool
 
 	// Fsync is the longest time that a confirmed message may remain unsynced. With 0, messages are
 	// confirmed only after an fsync, which all waiting messages share.

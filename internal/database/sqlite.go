@@ -12,6 +12,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // logLimit is the size to which the write-ahead log shrinks after a long query has made it grow. It is
@@ -25,6 +26,7 @@ func openSQLite(path string, o Options) (*sql.DB, error) {
 	}
 	settings := url.Values{"_busy_timeout": {"5000"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "mode": {"rw"}}
 	if !o.Existing {
+		path = workdir.Resolve(path) // a link to it may be deleted with an old release
 		settings.Set("_journal_mode", "WAL")
 		settings.Add("_pragma", fmt.Sprintf("journal_size_limit(%d)", logLimit))
 		settings.Add("_pragma", "fullfsync(1)") // on macOS, a plain fsync leaves the data in the drive's cache

@@ -20,6 +20,8 @@ type Configuration struct {
 	Library bool `json:"library,omitempty"`
 	// TunnelURL, if not empty, is the URL with which to log in to the broker through the control socket.
 	TunnelURL string `json:"tunnel_url,omitempty"`
+
+	TaskQueues map[string]string `json:"task_queues,omitempty"` // the queue of each task, after `run PROGRAM`
 }
 
 func (h *handlers) configuration(w http.ResponseWriter, _ *http.Request) {

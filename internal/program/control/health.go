@@ -61,6 +61,9 @@ func TreeHealth(n *supervisor.Node) Health {
 // state, but at least Degraded for a router that receives nothing although messages are waiting, or
 // that makes the instance unready.
 func NodeHealth(n *supervisor.Node) Health {
+	if n.Scaling {
+		return Healthy
+	}
 	h := StateHealth(n.State)
 	if n.Consumer != nil && (n.Consumer.Starved || n.Consumer.Unready != "") {
 		h = max(h, Degraded)

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // This file lets several instances share the default socket path. The first listens on magne.sock, and
@@ -21,13 +23,14 @@ import (
 
 // Origin says how an instance was started.
 type Origin struct {
-	Config string `json:"config,omitempty"` // absolute path of its configuration file; empty if it has none
-	Dir    string `json:"dir,omitempty"`    // its working directory
+	Config  string `json:"config,omitempty"`  // absolute path of its configuration file; empty if it has none
+	Dir     string `json:"dir,omitempty"`     // its working directory
+	Program bool   `json:"program,omitempty"` // it was started with `run PROGRAM`
 }
 
 // NewOrigin returns the Origin of this process. file is its configuration file, or "-" for stdin.
 func NewOrigin(file string) (o Origin) {
-	o.Dir, _ = filepath.Abs(".") // without a working directory, the instance accepts every command
+	o.Dir, _ = filepath.Abs(workdir.Code(".")) // without a working directory, the instance accepts every command
 	if file != "-" {
 		o.Config, _ = filepath.Abs(file)
 	}
@@ -47,14 +50,7 @@ func (o Origin) describe() string {
 }
 
 // samePath reports whether two absolute paths name the same file or directory.
-func samePath(a, b string) bool {
-	if a == b {
-		return true
-	}
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
-}
+func samePath(a, b string) bool { return a == b || workdir.Same(a, b) }
 
 // ErrOtherInstance means that the instance on a socket was not started with Client.Config. Such an error
 // wraps ErrUnreachable, too.
@@ -182,6 +178,34 @@ func Find(ctx context.Context, want Origin, defaults ...string) (Client, error) 
 		return c, &AmbiguousError{matches}
 	}
 	return c, nil
+}
+
+// FindInProject is like Find without a configuration file, but never takes the instance of another project.
+// dir is the working directory, and project is dir or the parent that has data of its own. If only other
+// instances run, the error wraps ErrOtherInstance.
+func FindInProject(ctx context.Context, dir, project string, defaults ...string) (Client, error) {
+	c := Client{Socket: defaults[0]}
+	all := survey(ctx, "", sockets(defaults))
+	ours := slices.DeleteFunc(slices.Clone(all), func(i Instance) bool {
+		return i.known() && !i.Status.isFor(dir) && !i.Status.isFor(project)
+	})
+	switch matches := choose(Origin{Dir: dir}, ours); {
+	case len(matches) == 1:
+		c.Socket = matches[0].Socket
+	case len(matches) > 1:
+		return c, &AmbiguousError{matches}
+	case len(all) > 0:
+		return c, fmt.Errorf("%w in %s; only the socket %s answers, and %w, started %s", ErrUnreachable, project, all[0].Socket, ErrOtherInstance, all[0].Status.describe())
+	}
+	return c, nil
+}
+
+// isFor reports whether the instance was started in dir, or with a configuration file from there.
+func (o Origin) isFor(dir string) bool {
+	if o.Config != "" && samePath(filepath.Dir(o.Config), dir) {
+		return true
+	}
+	return samePath(o.Dir, dir)
 }
 
 // Running returns the instances on a default socket path and its numbered variants that were started

@@ -26,7 +26,7 @@ func TestInstancesShareTheDefaultSocket(t *testing.T) {
 	defer servers.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	hello, shop, celery := Origin{"/hello/magne.yaml", "/hello"}, Origin{"/shop/magne.yaml", "/shop"}, Origin{Dir: "/celery"}
+	hello, shop, celery := Origin{Config: "/hello/magne.yaml", Dir: "/hello"}, Origin{Config: "/shop/magne.yaml", Dir: "/shop"}, Origin{Dir: "/celery"}
 	for _, o := range []Origin{hello, shop, celery, celery} {
 		src := Source{Origin: o, SharedSocket: true, Tree: func() *supervisor.Node { return &supervisor.Node{ID: "root", State: "up"} }}
 		servers.Go(func() { _ = Serve(ctx, path, src, nil) })

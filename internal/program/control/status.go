@@ -83,6 +83,7 @@ func (s *Status) add(n *supervisor.Node) {
 		s.Running += value(n.Running)
 	}
 	switch {
+	case n.Scaling:
 	case NodeHealth(n) != StateHealth(n.State) && n.Consumer.Starved:
 		s.Problems = append(s.Problems, Problem{ID: n.ID, Kind: n.Kind, State: "starved", LastError: n.Consumer.Probe})
 	case NodeHealth(n) != StateHealth(n.State):

@@ -20,6 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -33,6 +34,12 @@ type ownBroker struct {
 	address string
 	tls     *tls.Config // nil without TLS
 	first   atomic.Pointer[net.Listener]
+	dir     string
+	login   *workerLogin // may be nil
+
+	// The listener outlives the supervision tree, so that workers can send jobs until they have exited.
+	servers *servers
+	run     func(ctx context.Context) error
 }
 
 // openBroker opens the embedded broker and binds its address, but does not accept connections yet.
@@ -40,9 +47,11 @@ type ownBroker struct {
 func openBroker(ctx context.Context, f *config.File, log *slog.Logger) (*ownBroker, error) {
 	e := &f.Broker.Embedded
 	options := f.EmbeddedOptions(log)
-	var err error
-	if options.Dir, err = filepath.Abs(e.Dir); err != nil { // `broker status` may be run from another directory
-		return nil, fmt.Errorf("directory of the embedded broker: %w", err)
+	options.Dir = workdir.Resolve(e.Dir) // a link in the path may change, and the data must stay
+	options.AnnounceDir = f.StateDir == "" && !filepath.IsAbs(e.Dir) && len(f.Pools) > 0
+	login, err := newWorkerLogin(ctx, f, &options)
+	if err != nil {
+		return nil, fmt.Errorf("embedded broker: listen for the workers: %w", err)
 	}
 	before, _ := os.ReadDir(options.Dir) // opening the broker reports the error
 	b, err := embedded.Open(options)
@@ -52,12 +61,21 @@ func openBroker(ctx context.Context, f *config.File, log *slog.Logger) (*ownBrok
 	if len(before) == 0 {
 		log.Info("the data directory is new: the embedded broker has no messages yet", "dir", options.Dir)
 	}
-	o := &ownBroker{Broker: b, address: e.Listen, tls: e.TLS.ServerTLS()}
+	o := &ownBroker{Broker: b, address: e.Listen, tls: e.TLS.ServerTLS(), dir: options.Dir, login: login, servers: newServers(ctx)}
+	o.run = o.servers.keep(o.serve)
 	l, err := o.listen(ctx)
 	if err != nil {
 		return nil, errors.Join(explainListen(err, e.Listen), b.Close())
 	}
 	o.first.Store(&l)
+	if login != nil {
+		// Goroutines: accepts the workers' connections until close, which waits for it.
+		o.servers.all.Go(func() { //nolint:contextcheck // it outlives ctx
+			if err := b.Serve(o.servers.life, login.listener); err != nil {
+				log.Error("tasks cannot send jobs until the instance is restarted", "err", err)
+			}
+		})
+	}
 	return o, nil
 }
 
@@ -82,10 +100,16 @@ func (o *ownBroker) serve(ctx context.Context) error {
 	return o.Serve(ctx, l)
 }
 
-// service returns the listener as a child of the root supervisor. It may stop before the pools do,
-// because they connect in memory.
+// accept starts to accept connections before the service runs.
+func (o *ownBroker) accept(ctx context.Context) {
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	_ = o.run(ended) // the service starts a failed listener again
+}
+
+// service returns the listener as a child of the root supervisor.
 func (o *ownBroker) service() actors.Service {
-	return actors.Service{ID: embeddedID, Kind: treenode.Broker, Run: o.serve, Inspect: o.inspect}
+	return actors.Service{ID: embeddedID, Kind: treenode.Broker, Run: o.run, Inspect: o.inspect}
 }
 
 // blockedTime is how long publishers must be blocked before that is reported. Short blocks are normal
@@ -112,6 +136,7 @@ func (o *ownBroker) dialNet(ctx context.Context, _, _ string) (net.Conn, error) 
 
 // close closes the listener, if it was never served, and the broker.
 func (o *ownBroker) close() error {
+	o.servers.end()
 	if l := o.first.Swap(nil); l != nil {
 		_ = (*l).Close()
 	}

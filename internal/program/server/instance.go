@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
@@ -14,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // The ids of the control API's nodes in the supervision tree. No pool can have these names.
@@ -36,6 +38,9 @@ type instance struct {
 	signals   Signals
 	app       *framework.App               // nil if no Celery or Dramatiq application has been inspected
 	derive    func() (*config.File, error) // see Options.Derive
+	standby   *Standby                     // may be nil
+	ofProgram func() []supervisor.Warning  // see Options.Warnings
+	own       *ownBroker                   // nil if this process runs no broker
 	remotes   remotes
 	outboxes  *outboxes
 	forks     map[string]*actors.Companion // the sidecar processes of Dramatiq applications, by their command
@@ -83,15 +88,27 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	in.outboxes.system = in.system
 	in.remotes.use(in.system, in.signals.stop)
 	in.reloads = newReloader(in)
-	defer in.watch.Attach(monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.reloads.drift.warnings}, &in.source)()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	defer in.watch.Attach(monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running)}, &in.source)()
 	in.source.Operator = in.operator(in.reloads.diff, in.do)
 	if in.summarize != nil {
-		running, stop := context.WithCancel(ctx)
-		defer stop()
 		// Goroutines: prints progress summaries on the terminal; ends with the System.
 		go in.summarize(running, in.system.Stats)
 	}
 	return in.signals.until(ctx, in.signalled(in.stderr))
+}
+
+// warnings returns the source of the warnings about how the instance is set up. It is updated until ctx ends.
+func (in *instance) warnings(ctx context.Context) func() []supervisor.Warning {
+	leftBehind := in.watchLeftBehind(ctx)
+	return func() []supervisor.Warning {
+		all := slices.Concat(in.reloads.drift.warnings(), leftBehind())
+		if in.ofProgram != nil {
+			all = append(all, in.ofProgram()...)
+		}
+		return all
+	}
 }
 
 func (in *instance) signalled(dump io.Writer) signalled {

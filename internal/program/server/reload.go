@@ -42,8 +42,8 @@ type reloader struct {
 	file   string                       // the path of the configuration
 	read   func() (*config.File, error) // reads the current configuration
 	log    *slog.Logger
-	begin  func() (end func()) // called at the start of each reload; end is called after it
-	attach func([]actors.Pool) // connects reloaded pools to Celery's remote control
+	begin  func() (end func())               // called at the start of each reload; end is called after it
+	attach func(*config.File, []actors.Pool) // connects reloaded pools to the broker and to Celery's remote control
 	do     func(ctx context.Context) outcome
 
 	changes <-chan struct{} // of the file; nil without --watch
@@ -73,10 +73,14 @@ func newReloader(in *instance) *reloader {
 	none := *in.config
 	none.Pools = nil
 	r := &reloader{
-		system: in.system, fleet: in.system.Fleet, log: in.log, begin: in.watch.notify.Reloading, attach: in.attach,
+		system: in.system, fleet: in.system.Fleet, log: in.log, begin: in.watch.notify.Reloading,
 		file: in.file, changes: in.changes, outboxes: in.outboxes,
 		read:  func() (*config.File, error) { return readAgain(in.file) },
 		asked: make(chan chan<- outcome, 1), first: in.config, none: &none,
+	}
+	r.attach = func(f *config.File, pools []actors.Pool) {
+		in.tellBroker(f, pools)
+		in.attach(pools)
 	}
 	if in.derive != nil {
 		r.read = in.derive
@@ -247,7 +251,7 @@ func (r *reloader) next(f *config.File, err error) (*config.File, map[string]act
 		return nil, nil, invalid(err)
 	}
 	if r.attach != nil {
-		r.attach(o.Pools)
+		r.attach(f, o.Pools)
 	}
 	options := map[string]actors.Pool{}
 	for _, p := range o.Pools {

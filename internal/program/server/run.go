@@ -38,6 +38,10 @@ type Options struct {
 	// Derive is set if the configuration comes from a worker program. It loads the program again, for a
 	// reload.
 	Derive func() (*config.File, error)
+	// Standby has served the application while that program loaded, and Warnings are about the program. Both
+	// may be nil.
+	Standby  *Standby
+	Warnings func() []supervisor.Warning
 
 	Burst   bool            // exit when the queues are empty
 	Changes <-chan struct{} // each value causes a reload; may be nil
@@ -54,6 +58,10 @@ type Options struct {
 func Run(ctx context.Context, o Options) error {
 	f := o.Config
 	logs, log := remember(o.Logger)
+	if o.Standby != nil {
+		logs = o.Standby.logs
+		log = o.Standby.log
+	}
 	if f.StateDir != "" {
 		if err := os.MkdirAll(f.StateDir, 0o700); err != nil {
 			return exit.Failed(exit.CodeError, err, statedir.Advice)
@@ -69,6 +77,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	tcp := tcpOf(f)
 	origin := control.NewOrigin(o.File)
+	origin.Program = o.Derive != nil
 	if !f.SetsSocket() {
 		o.Socket = chooseSocket(ctx, origin, o.Socket)
 	}
@@ -82,6 +91,7 @@ func Run(ctx context.Context, o Options) error {
 	in := &instance{
 		file: o.File, config: f, options: options, source: control.Source{Version: version.Current(), Logs: logs, Configuration: o.Source},
 		log: log, stderr: o.Stderr, summarize: o.Summarize, signals: o.Signals, changes: o.Changes, app: o.App, derive: o.Derive,
+		standby: o.Standby, ofProgram: o.Warnings,
 	}
 	in.source.Origin = origin
 	in.source.SharedSocket = !f.SetsSocket()
@@ -102,11 +112,14 @@ func Run(ctx context.Context, o Options) error {
 // withBrokerAndStore opens the embedded broker and the job store, calls run, and closes them. own is nil
 // if this process runs no broker.
 func (in *instance) withBrokerAndStore(ctx context.Context, run func(own *ownBroker) error) (err error) {
-	var own *ownBroker
-	if in.config.Broker.IsEmbedded() && !isReplica() {
+	own := in.standby.handOver()
+	if own == nil && in.config.Broker.IsEmbedded() && !isReplica() {
 		if own, err = openBroker(ctx, in.config, in.log); err != nil {
 			return err
 		}
+	}
+	if own != nil {
+		in.own = own
 		own.offer(&in.source)
 	}
 	closeStore, err := storeFor(ctx, in.config, &in.options, in.log)
@@ -157,6 +170,7 @@ func runOne(ctx context.Context, in *instance, own *ownBroker, burst bool, socke
 	if burst {
 		untilEmpty(f, o)
 	}
+	in.tellBroker(f, o.Pools)
 	findRemotes(ctx, in.stderr, in)
 	closeSpool, err := spoolFor(f, o, log)
 	if err != nil {

@@ -83,9 +83,10 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 	}
 	pause := max(sourcesPoll, 20*time.Since(began))
 	started := false
+	replaced := map[string]bool{} // pools may share processes
 	for pool, file := range changed {
 		w.log.Info("replacing the worker processes, because a source file has changed", "pool", pool, "file", file)
-		err := w.replace(ctx, pool)
+		err := w.replace(ctx, pool, replaced)
 		if err != nil && ctx.Err() == nil {
 			w.log.Error("the changed program does not start; running workers keep the old code until you correct it", "pool", pool, "err", err)
 		}
@@ -99,13 +100,33 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 
 // replace gives each worker a new process, while the old one finishes its tasks. A pool whose workers
 // are not all up, for example after a syntax error, is restarted as a whole.
-func (w *sourceWatch) replace(ctx context.Context, pool string) error {
-	slots := treeview.Slots(w.source.Tree(), pool)
-	if len(slots) == 0 || slices.ContainsFunc(slots, func(n *supervisor.Node) bool { return control.NodeHealth(n) != control.Healthy }) {
-		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: "pool:" + pool})
+func (w *sourceWatch) replace(ctx context.Context, pool string, replaced map[string]bool) error {
+	root := w.source.Tree()
+	supervisors := []string{"pool:" + pool}
+	for _, n := range treeview.FindAll(root, pool+"/1") {
+		if n.Shares != "" && !replaced[n.Shares] {
+			replaced[n.Shares] = true
+			supervisors = append(supervisors, n.Shares)
+		}
+	}
+	for _, id := range supervisors {
+		if err := w.replaceBelow(ctx, root, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *sourceWatch) replaceBelow(ctx context.Context, root *supervisor.Node, id string) error {
+	var workers []*supervisor.Node
+	for _, n := range treeview.FindAll(root, id) {
+		workers = append(workers, n.Children...)
+	}
+	if len(workers) == 0 || slices.ContainsFunc(workers, func(n *supervisor.Node) bool { return control.NodeHealth(n) != control.Healthy }) {
+		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: id})
 		return err
 	}
-	return w.recycle(ctx, slots)
+	return w.recycle(ctx, slices.DeleteFunc(workers, func(n *supervisor.Node) bool { return n.Shares != "" }))
 }
 
 // replaceWorkersAt starts to replace the worker processes of all pools after each request, as `worker

@@ -315,3 +315,21 @@ func (tp *topology) restoreQueue(name string, m *metaReader) error {
 	tp.table.Store(tp.table.Load().AddQueue(name, q, true))
 	return nil
 }
+
+// QueueNames returns the names of a journal's queues by their ids. A queue has one id for each priority.
+func QueueNames(journal map[string][]byte) map[uint32]string {
+	names := map[uint32]string{}
+	for key, value := range journal {
+		name, isQueue := strings.CutPrefix(key, queuePrefix)
+		if !isQueue {
+			continue
+		}
+		m := readMeta(value)
+		m.byte() // the flags
+		id := m.uint32()
+		for i := range uint32(m.uint16()) {
+			names[id+i] = name
+		}
+	}
+	return names
+}

@@ -1,10 +1,13 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"unique"
 )
 
 // Report is the result of Fsck or Repair.
@@ -41,13 +44,31 @@ func (p Problem) String() string {
 // process is using the directory, or else the error that prevented reading it.
 func Fsck(dir string) (Report, error) { return check(&checker{fs: osFS{}, dir: dir}, lockShared) }
 
+// InUse reports whether a process has the directory open.
+func InUse(dir string) bool {
+	l, err := lockShared(dir)
+	if err == nil {
+		_ = l.Close() // it was opened for reading
+	}
+	_, locked := errors.AsType[*LockedError](err)
+	return locked
+}
+
+// Contents returns the journal, and the routing key of each queued message. It takes no lock, so that a
+// broker can start meanwhile, and it skips what it cannot read.
+func Contents(dir string) (journal map[string][]byte, messages map[Ref]unique.Handle[string], err error) {
+	c := &checker{fs: osFS{}, dir: dir}
+	_, err = check(c, func(string) (io.Closer, error) { return io.NopCloser(nil), nil })
+	return c.keys, c.live, err
+}
+
 // checker holds the state of one run of Fsck or Repair.
 type checker struct {
 	fs     fsys
 	dir    string
 	report Report
-	live   map[Ref]struct{}
-	keys   map[string]struct{}
+	live   map[Ref]unique.Handle[string] // the routing keys
+	keys   map[string][]byte
 	fix    bool // repair the damage that is found
 }
 
@@ -65,8 +86,8 @@ func check(c *checker, lock locker) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	c.live = map[Ref]struct{}{}
-	c.keys = map[string]struct{}{}
+	c.live = map[Ref]unique.Handle[string]{}
+	c.keys = map[string][]byte{}
 	for i, n := range layout.segments {
 		if err := c.gap(layout.segments, i); err != nil {
 			return Report{}, err
@@ -119,8 +140,8 @@ func (c *checker) journal(l layout) error {
 	w.record = func(kind byte, p []byte, _ int64) error {
 		switch kind {
 		case recPut:
-			key, _ := parsePut(p)
-			c.keys[key] = struct{}{}
+			key, value := parsePut(p)
+			c.keys[key] = bytes.Clone(value)
 		case recDelete:
 			delete(c.keys, string(p))
 		}
@@ -207,7 +228,7 @@ func (c *checker) record(kind byte, p []byte) error {
 		}
 		c.report.Messages++
 		for b := raw.refs; len(b) > 0; b = b[refSize(kind):] {
-			c.live[parseRef(b)] = struct{}{}
+			c.live[parseRef(b)] = unique.Make(string(raw.key))
 		}
 	case recAcks:
 		for ; len(p) > 0; p = p[runBytes:] {

@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // asks reports whether to get the configuration from a running instance. That is the case without
@@ -31,11 +34,10 @@ func (f *BrokerFlags) asks() bool {
 func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error) {
 	socket := f.Socket
 	if socket == "" {
-		usual, err := usualInstance(ctx)
-		if err != nil {
+		var err error
+		if socket, err = f.usualSocket(ctx, e); err != nil {
 			return nil, err
 		}
-		socket = usual.Socket
 	}
 	c, err := control.Client{Socket: socket}.Configuration(ctx)
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
@@ -48,6 +50,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	f.asked = true
 	f.Socket = socket
 	f.only = c.SocketOnly
+	f.TaskQueues = c.TaskQueues
 	f.tunnel = c.TunnelURL
 	f.Library = c.Library
 	for _, kv := range os.Environ() { // the caller may want to log in as another broker user
@@ -66,6 +69,33 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	return file, err
 }
 
+// usualSocket returns the socket of this directory's instance, or else that of its separate broker.
+func (f *BrokerFlags) usualSocket(ctx context.Context, e *term.Env) (string, error) {
+	usual, err := usualInstance(ctx, e.Stderr)
+	solo := relative(".", SoloSocket(DataDir()))
+	noInstance := errors.Is(err, control.ErrOtherInstance) || !exists(usual.Socket)
+	if noInstance && f.mayAsk && exists(solo) {
+		return solo, nil
+	}
+	return usual.Socket, err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// ReadOrAsk is like Read. If the command has no -c and the default file is missing, it asks the running instance.
+func ReadOrAsk(e *term.Env, cmd *cobra.Command, file string) (f *config.File, asked bool, err error) {
+	flags := &BrokerFlags{File: file, AskWithoutFile: true, given: cmd.Flags().Changed}
+	if flags.asks() {
+		f, err = flags.ask(cmd.Context(), e)
+	} else {
+		f, err = Read(e, file)
+	}
+	return f, flags.asked, err
+}
+
 // readOrAdvise reads the default file. If that is missing, the error also names --url, unless the command
 // needs a whole configuration.
 func (f *BrokerFlags) readOrAdvise(e *term.Env) (*config.File, error) {
@@ -80,7 +110,7 @@ func (f *BrokerFlags) readOrAdvise(e *term.Env) (*config.File, error) {
 // The result includes the environment variables that the configuration can refer to. file may be
 // empty for a standalone broker. If file is "-", stdin is the configuration's text.
 func ConfigProvider(file string, stdin []byte, environ []string, brokerOnly bool) func() (*control.Configuration, error) {
-	path, bad := filepath.Abs(display.FileName(file))
+	path, bad := filepath.Abs(workdir.Code(display.FileName(file)))
 	return func() (*control.Configuration, error) {
 		text := []byte("version: 1")
 		err := bad

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -31,9 +32,10 @@ type BrokerFlags struct {
 	AskWithoutFile bool
 	// Library is set if the configuration came from a Go program; see control.Configuration.
 	Library bool
+	// TaskQueues is set if the configuration came from `run PROGRAM`.
+	TaskQueues map[string]string
 
 	mayAsk bool // the configuration may be fetched from a running instance
-	orEnv  bool // without a file and an instance, MAGNE_BROKER_URL is enough
 	given  func(flag string) bool
 	asked  bool   // the configuration came from the instance at Socket
 	only   bool   // the broker has no listener and is reachable only through Socket
@@ -121,7 +123,8 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		var err error
 		if f.asks() {
 			q.File, err = f.ask(ctx, e)
-			if url := os.Getenv("MAGNE_BROKER_URL"); f.orEnv && f.Socket == "" && errors.Is(err, fs.ErrNotExist) && PlausibleURL(url) {
+			noInstance := errors.Is(err, fs.ErrNotExist) || errors.Is(err, control.ErrOtherInstance)
+			if url := strings.TrimSpace(os.Getenv("MAGNE_BROKER_URL")); f.mayAsk && f.Socket == "" && noInstance && PlausibleURL(url) {
 				f.URL = url
 				return BrokerOf(ctx, e, f)
 			}
@@ -134,9 +137,8 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		if q.Dialer, err = q.File.AMQP(nil); err != nil {
 			return nil, err
 		}
-		if b := &q.File.Broker; f.Socket != "" && b.IsEmbedded() && (f.only || len(b.Embedded.Users) > 0) { // the broker has no listener, or its listener rejects the user guest
-			q.Dialer.URL = "amqp://guest:guest@" + b.Embedded.Listen + "/"
-			q.Dialer.NetDial = control.Client{Socket: f.Socket}.DialBroker
+		if q.File.Broker.IsEmbedded() {
+			q.reachEmbedded(ctx)
 		}
 		if f.tunnel != "" {
 			q.Dialer = amqp.Dialer{URL: f.tunnel, NetDial: control.Client{Socket: f.Socket}.DialBroker}
@@ -144,6 +146,23 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 	}
 	q.Dialer.ConnectionName = "magne-actors queue"
 	return q, nil
+}
+
+// reachEmbedded connects through the control socket if the broker has no listener, or one that rejects the
+// user guest. Otherwise it guards against another project's broker at the same address.
+func (q *Broker) reachEmbedded(ctx context.Context) {
+	b := &q.File.Broker.Embedded
+	socket := q.Flags.Socket
+	if socket == "" && b.NeedsLogin() {
+		socket, _ = FindEmbedded(ctx, q.File, new(brokerStatus)) // the listener then refuses the command, with advice
+	}
+	switch {
+	case socket == "":
+		q.Dialer.DataDir = b.Dir
+	case q.Flags.only || b.NeedsLogin():
+		q.Dialer.URL = "amqp://guest:guest@" + b.Listen + "/"
+		q.Dialer.NetDial = control.Client{Socket: socket}.DialBroker
+	}
 }
 
 // FileName returns the name of the configuration's file. It returns "" if the configuration came from an

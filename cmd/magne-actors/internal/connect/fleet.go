@@ -22,7 +22,7 @@ func AddFleetFlags(cmd *cobra.Command) func() *BrokerFlags {
 	return func() *BrokerFlags {
 		return &BrokerFlags{
 			URL: *url, File: fs.Lookup("config").Value.String(), Socket: fs.Lookup("socket").Value.String(),
-			Timeout: 2 * time.Minute, mayAsk: true, orEnv: true, given: fs.Changed, // the fleet client's own timeouts are shorter
+			Timeout: 2 * time.Minute, mayAsk: true, given: fs.Changed, // the fleet client's own timeouts are shorter
 		}
 	}
 }

@@ -53,12 +53,12 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 				return control.Client{}, exit.UsageError(fmt.Errorf("--%s is for --address", flag), "--address names the host and the port")
 			}
 		}
-		return f.local(cmp.Or(cmd.Context(), context.Background()))
+		return f.local(cmp.Or(cmd.Context(), context.Background()), cmd.ErrOrStderr())
 	}
 }
 
 // local returns a client for an instance on this machine.
-func (f *instanceFlags) local(ctx context.Context) (control.Client, error) {
+func (f *instanceFlags) local(ctx context.Context, stderr io.Writer) (control.Client, error) {
 	if f.socket != "" {
 		return control.Client{Socket: f.socket}, nil
 	}
@@ -70,18 +70,9 @@ func (f *instanceFlags) local(ctx context.Context) (control.Client, error) {
 	case file != nil: // ignore errors in the file; the commands check and run report them
 		return FindInstance(ctx, file)
 	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
-		return usualInstance(ctx)
+		return usualInstance(ctx, stderr)
 	}
 	return control.Client{}, exit.UsageError(err, "--socket names the control socket, -c the configuration it is in")
-}
-
-// usualInstance returns a client for a command that has no configuration file, as beside
-// `magne-actors celery`.
-func usualInstance(ctx context.Context) (control.Client, error) {
-	if socket := os.Getenv("MAGNE_CONTROL_SOCKET"); socket != "" {
-		return control.Client{Socket: socket}, nil
-	}
-	return find(ctx, control.NewOrigin("-"), control.DefaultSocket(os.Getenv))
 }
 
 func find(ctx context.Context, want control.Origin, defaults ...string) (control.Client, error) {

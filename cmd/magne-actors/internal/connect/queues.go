@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // Queue describes a queue. Unknown fields are nil or empty: AMQP reports only the name and the
@@ -131,7 +132,7 @@ func FindEmbedded(ctx context.Context, f *config.File, status any) (socket strin
 	for _, socket := range []string{instance.Socket, SoloSocket(f.Broker.Embedded.Dir)} {
 		var who brokerStatus
 		err := control.Client{Socket: socket}.Broker(ctx, &who)
-		if err == nil && who.Dir != dir && !isLibrary(ctx, f, socket) {
+		if err == nil && who.Dir != dir && !workdir.Same(who.Dir, dir) && !isLibrary(ctx, f, socket) {
 			err = fmt.Errorf("control: socket %q: %w with the directory %s", socket, control.ErrNoBroker, dir)
 		}
 		if err == nil {

@@ -2,14 +2,21 @@ package instancecmd
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 func NewStatusCmd(e *term.Env) *cobra.Command {
@@ -36,7 +43,28 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 	}).orAll(cmd, func(ctx context.Context, l *runner, c *fleet.Client, _ []string) error {
 		return statusOfAll(ctx, l, c, *strict)
 	}).watched(cmd)
+	show := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := show(cmd, args)
+		if errors.Is(err, control.ErrUnreachable) && !slices.ContainsFunc([]string{"socket", "address", "config"}, cmd.Flags().Changed) {
+			addStoppedJobs(cmd.Context(), err)
+		}
+		return err
+	}
 	return cmd
+}
+
+// addStoppedJobs adds to the advice of err which jobs wait for the instance of this directory to start.
+func addStoppedJobs(ctx context.Context, err error) {
+	dir := connect.DataDir()
+	failure, hasAdvice := errors.AsType[*exit.StatusError](err)
+	if !hasAdvice || embedded.InUse(dir) {
+		return
+	}
+	counts, _ := localdata.In(dir).Count(ctx) // `run` reports unreadable data
+	if jobs := counts.Total().String(); jobs != "" {
+		failure.Hint += fmt.Sprintf("\n  %s holds %s; no job runs until you start the instance", dir, jobs)
+	}
 }
 
 // strictHealth is the health that decides the exit status. With --strict, a warning counts as degraded.

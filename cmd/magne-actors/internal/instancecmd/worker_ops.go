@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -48,17 +50,21 @@ func newWorkerSignalCmd(e *term.Env) *cobra.Command {
 
 func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "restart WORKER|POOL",
+		Use:   "restart [WORKER|POOL]",
 		Short: "Replace worker processes one by one, without downtime",
 		Long: "restart starts another process for a worker such as mail/3 and waits until it is ready; then the old one\n" +
 			"finishes its jobs and exits, which is not counted as a restart. With the name of a pool it does so for each of its\n" +
 			"workers, one after the other, and stops at the first one whose new process does not get ready: the old\n" +
 			"ones stay. This is how a pool gets a new version of its program. For a worker that is down, or whose\n" +
-			"process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" + workerStatus,
-		Example: "  magne-actors worker restart mail/3\n  magne-actors worker restart mail",
-		Args:    term.Exactly("a worker or a pool"),
+			"process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" +
+			"Without an argument it deploys new code to all pools. After `run PROGRAM`, that includes new and removed queues.\n\n" + workerStatus,
+		Example: "  magne-actors worker restart\n  magne-actors worker restart mail/3\n  magne-actors worker restart mail",
+		Args:    cobra.MaximumNArgs(1),
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
+		if len(args) == 0 {
+			return l.rollAll(ctx)
+		}
 		root, err := l.client.Tree(ctx)
 		if err != nil {
 			return err
@@ -72,6 +78,28 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has a new process\n")
 	})
 	return cmd
+}
+
+// rollAll replaces the processes of all pools.
+func (l *runner) rollAll(ctx context.Context) error {
+	if s, err := l.client.Status(ctx); err == nil && s.Program {
+		r, err := l.client.Do(ctx, control.Command{Verb: "reload"})
+		if len(r.Changes) > 0 {
+			fmt.Fprint(l.Stderr, treeview.Changes(r.Changes, l.options()))
+		}
+		if err != nil {
+			return l.reloadFailed(ctx, err)
+		}
+	}
+	root, err := l.client.Tree(ctx)
+	if err != nil {
+		return err
+	}
+	slots := slices.DeleteFunc(treeview.Flat(root), func(n *supervisor.Node) bool { return n.Kind != treenode.Slot })
+	if len(slots) == 0 {
+		return exit.UsageError(errors.New("the instance has no worker processes"), "restart the instance to load new code")
+	}
+	return l.roll(ctx, "pools", slots)
 }
 
 // roll replaces the processes of a pool one at a time. It skips slots that autoscaling has removed in

@@ -85,7 +85,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		if f.flush {
-			return flushSpool(ctx, e, &spoolFlags{file: f.file, url: f.url, dir: f.spoolDir, timeout: f.timeout})
+			return flushSpool(ctx, e, &spoolFlags{cmd: cmd, file: f.file, url: f.url, dir: f.spoolDir, timeout: f.timeout})
 		}
 		return publish(ctx, e, &f, args[0], args[1:])
 	}
@@ -163,7 +163,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 			f.queue = codec.MagneQueueName(name)
 		}
 		if f.queue == "" {
-			return nil, exit.UsageError(errors.New("no queue"), "--url needs --queue")
+			return nil, exit.UsageError(errors.New("no queue"), "MAGNE_BROKER_URL or --url needs --queue")
 		}
 		q := broker.Queue{Name: f.queue, Durable: true}
 		if f.codec == "magne" {
@@ -176,7 +176,11 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		return nil, err
 	}
 	file := at.File
-	pool, err := choosePool(file, f.queue, name)
+	if file == nil { // only MAGNE_BROKER_URL is known
+		f.url = f.where.URL
+		return targetOf(ctx, e, f, name)
+	}
+	pool, err := choosePool(file, cmp.Or(f.queue, f.where.TaskQueues[name]), name)
 	if err != nil {
 		return nil, err
 	}

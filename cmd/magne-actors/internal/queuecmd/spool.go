@@ -45,10 +45,11 @@ func NewSpoolCmd(e *term.Env) *cobra.Command {
 type spoolFlags struct {
 	file, url, dir string
 	timeout        time.Duration
+	cmd            *cobra.Command
 }
 
 func addSpoolFlags(cmd *cobra.Command) *spoolFlags {
-	f := &spoolFlags{}
+	f := &spoolFlags{cmd: cmd}
 	file := connect.AddConfigFlag(cmd)
 	addSpoolDir(cmd, &f.dir)
 	cmd.PreRun = func(*cobra.Command, []string) { f.file = *file }
@@ -76,7 +77,7 @@ func spoolOptions(e *term.Env, f *spoolFlags, needsFile bool) (spool.Options, *c
 	if f.dir != "" && !needsFile {
 		return spool.Options{Dir: f.dir}, nil, nil
 	}
-	file, err := connect.Read(e, f.file)
+	file, _, err := connect.ReadOrAsk(e, f.cmd, f.file)
 	if err != nil {
 		return spool.Options{}, nil, err
 	}

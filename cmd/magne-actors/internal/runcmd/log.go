@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // addLogLevel adds --log-level.
@@ -37,6 +38,7 @@ func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog
 		defer stderr.close()
 		defer stdout.close()
 		e.Stderr = stderr
+		workdir.Pin()
 		return exit.Silent(e.Report(run(cmd.Context(), slog.New(rawLines{logger(stderr).Handler(), stdout, stderr}))))
 	}
 }

@@ -2,15 +2,21 @@ package runcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
@@ -20,82 +26,192 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // programArgs validates the arguments of run.
 func programArgs(cmd *cobra.Command, args []string) error {
+	given := cmd.Flags().Changed
 	switch {
-	case len(args) == 0 && cmd.Flags().Changed("print"):
+	case given("settings") && given("config"):
+		return errors.New("--settings cannot be combined with -c: add it to the process.command of a pool instead")
+	case len(args) == 0 && given("settings"):
+		return nil
+	case len(args) == 0 && given("print"):
 		return errors.New("--print needs a program, such as tasks:worker or worker.js")
+	case len(args) == 0 && given("workers"):
+		return errors.New("--workers needs a program, such as tasks:worker: in a configuration file, each pool has its own workers")
 	case len(args) == 0:
 		return nil
 	case strings.HasSuffix(args[0], ".yaml") || strings.HasSuffix(args[0], ".yml"):
 		return connect.NoFile(cmd, args)
 	case !framework.IsProgram(args[0]):
 		return fmt.Errorf("%w, and a program is named like tasks:worker or worker.js", connect.NoFile(cmd, args))
-	case cmd.Flags().Changed("config"):
+	case given("config"):
 		return errors.New("a program cannot be combined with -c: name it in the process.command of a pool instead")
 	}
 	return nil
 }
 
-// program derives a configuration from a worker program.
-type program struct {
-	env     *term.Env
-	command []string
-	web     string                 // the address of the web UI
-	text    atomic.Pointer[[]byte] // the latest configuration, which other commands ask for
+// Program derives a configuration from the worker program that a command line names.
+type Program struct {
+	env      *term.Env
+	cmd      *cobra.Command
+	settings string // of Django
+	command  []string
+	layout   framework.Layout
+	latest   atomic.Pointer[derived] // which other commands ask for
 }
 
-// runProgram runs the worker program that args name, or only prints its configuration.
-func runProgram(ctx context.Context, e *term.Env, args []string, onlyPrint bool, o server.Options) (err error) {
-	p := &program{env: e, web: web.LocalAddress(web.FirstPort)}
-	if p.command, err = framework.CommandOf(ctx, args[0], args[1:]); err != nil {
+// derived is the result of loading a program.
+type derived struct {
+	text     []byte
+	queues   map[string]string // by task
+	warnings []supervisor.Warning
+}
+
+// AddProgram lets a command take a program, with its flags.
+func AddProgram(e *term.Env, cmd *cobra.Command) *Program {
+	p := &Program{env: e, cmd: cmd}
+	cmd.Args = programArgs
+	cmd.Flags().IntVar(&p.layout.Workers, "workers", 0, "the `number` of processes for each busy queue of PROGRAM (default: MAGNE_WORKERS, or the CPUs, from 2 to 8)")
+	cmd.Flags().StringVar(&p.settings, "settings", "", "Django's settings `module` for PROGRAM (default: DJANGO_SETTINGS_MODULE)")
+	return p
+}
+
+// Given reports whether the command line names a program.
+func (p *Program) Given() bool { return p.cmd.Flags().NArg() > 0 || p.settings != "" }
+
+// Document loads the program and returns its configuration.
+func (p *Program) Document(ctx context.Context) ([]byte, error) {
+	if err := p.prepare(ctx); err != nil {
+		return nil, err
+	}
+	return p.derive(ctx)
+}
+
+// prepare reads the command line and the variables.
+func (p *Program) prepare(ctx context.Context) (err error) {
+	flags := p.cmd.Flags()
+	if p.command, err = framework.CommandOf(ctx, flags.Arg(0), flags.Args()[min(1, flags.NArg()):]); err != nil {
 		return err
 	}
-	if !onlyPrint {
-		if err := checkSurroundings(); err != nil {
-			return err
+	if p.settings != "" {
+		if !slices.Contains(p.command, "magne_actors") {
+			return exit.UsageError(errors.New("--settings is for a Django project with the package magne_actors"), "leave it out")
 		}
-		address, release := web.ReserveAddress(ctx, web.FirstPort)
-		defer release()
-		p.web = address
+		p.command = append(p.command, "--settings", p.settings)
 	}
-	text, err := p.derive(ctx)
+	p.layout.Web = web.LocalAddress(web.FirstPort)
+	p.layout.Outbox = os.Getenv(framework.OutboxVariable) != ""
+	return p.readWorkers()
+}
+
+func (p *Program) readWorkers() error {
+	source := "--workers"
+	if !p.cmd.Flags().Changed("workers") {
+		source = "MAGNE_WORKERS"
+		text := strings.TrimSpace(os.Getenv(source))
+		if text == "" {
+			return nil
+		}
+		p.layout.Workers, _ = strconv.Atoi(text) // 0 is refused too
+	}
+	if p.layout.Workers < 1 || p.layout.Workers > actors.MaxProcesses {
+		return exit.UsageError(fmt.Errorf("%s is not a number from 1 to %d", source, actors.MaxProcesses), "set it to the number of processes for each queue")
+	}
+	return nil
+}
+
+// print writes the configuration, with the keys that variables set.
+func (p *Program) print(ctx context.Context) error {
+	text, err := p.Document(ctx)
 	if err != nil {
 		return err
 	}
-	if onlyPrint {
-		return printDocument(e, string(text))
+	f, _ := parse(text, os.Environ()) // the file may be meant for another machine, where it is valid
+	if text, err = framework.WithOverrides(text, f.Overrides()); err != nil {
+		return err
 	}
-	e.Stdin = bytes.NewReader(text)
+	return printDocument(p.env, string(text))
+}
+
+func parse(text []byte, environ []string) (*config.File, error) {
+	return config.Parse(bytes.NewReader(text), display.FileName("-"), environ)
+}
+
+// run runs the program's instance.
+func (p *Program) run(ctx context.Context, o server.Options) error {
+	if err := cmp.Or(p.prepare(ctx), checkSurroundings()); err != nil {
+		return err
+	}
+	address, release := web.ReserveAddress(ctx, web.FirstPort)
+	defer release()
+	p.layout.Web = address
+	loading, loaded := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	if f, err := provisionalConfig(); err == nil && !o.Burst { // the real one has that error too
+		o.Standby = server.StartStandby(ctx, f, o.Logger)
+		defer o.Standby.Close()
+	}
+	text, err := p.derive(loading)
+	interrupted := loading.Err() != nil
+	loaded()
+	if interrupted {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	p.env.Stdin = bytes.NewReader(text)
 	o.File = "-"
-	o.Derive = func() (*config.File, error) {
-		text, err := p.derive(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return config.Parse(bytes.NewReader(text), display.FileName("-"), os.Environ())
+	o.Derive = func() (*config.File, error) { return p.deriveFile(ctx) }
+	o.Source = p.configuration
+	o.Warnings = func() []supervisor.Warning { return p.latest.Load().warnings }
+	return runInstance(ctx, p.env, o)
+}
+
+// provisionalConfig returns what is known before the program has loaded: the broker and the job store.
+func provisionalConfig() (*config.File, error) {
+	environ := slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		return strings.HasPrefix(entry, "MAGNE_POOLS_") || strings.HasPrefix(entry, "MAGNE_OUTBOXES_")
+	})
+	placeholder := framework.Program{Command: []string{"worker"}, Queues: []string{""}}
+	text, err := placeholder.Document(&framework.Layout{Web: web.LocalAddress(web.FirstPort)})
+	if err != nil {
+		return nil, err
 	}
-	o.Source = func() (*control.Configuration, error) {
-		return connect.ConfigProvider("-", *p.text.Load(), os.Environ(), false)()
+	return parse(text, environ)
+}
+
+func (p *Program) configuration() (*control.Configuration, error) {
+	latest := p.latest.Load()
+	c, err := connect.ConfigProvider("-", latest.text, os.Environ(), false)()
+	if err == nil {
+		c.TaskQueues = latest.queues
 	}
-	return runInstance(ctx, e, o)
+	return c, err
+}
+
+func (p *Program) deriveFile(ctx context.Context) (*config.File, error) {
+	text, err := p.derive(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return parse(text, os.Environ())
 }
 
 // derive loads the program and returns its configuration.
-func (p *program) derive(ctx context.Context) ([]byte, error) {
+func (p *Program) derive(ctx context.Context) ([]byte, error) {
 	described, err := framework.Describe(ctx, p.env.Stderr, p.command)
 	if err != nil {
 		return nil, err
 	}
-	if described.OtherBroker != "" {
-		fmt.Fprintf(p.env.Stderr, "the program's Jobs sends to %s, which is not the broker that run consumes from: "+
-			"remove the URL from Jobs, and set MAGNE_BROKER_URL to use RabbitMQ (warning)\n", described.OtherBroker)
+	warnings := described.Warnings(os.Getenv)
+	for _, w := range warnings {
+		fmt.Fprintln(p.env.Stderr, w.Cause, w.Remedy, "(warning)")
 	}
-	text, err := described.Document(p.web)
+	text, err := described.Document(&p.layout)
 	if err == nil {
-		p.text.Store(&text)
+		p.latest.Store(&derived{text, described.TaskQueues(), warnings})
 	}
 	return text, err
 }
@@ -108,7 +224,8 @@ func checkSurroundings() error {
 	}
 	if os.Getenv("MAGNE_BROKER_URL") != "" && os.Getenv("MAGNE_STORE_URL") == "" {
 		return exit.UsageError(errors.New("MAGNE_BROKER_URL is set, but MAGNE_STORE_URL is not"),
-			"set it to the database that all instances share, such as postgres://user:password@host/database; sqlite:PATH works on one machine")
+			"set it to the database that all instances share, such as postgres://user:password@host/database; "+
+				"on one machine, sqlite:magne-data/jobs.db keeps the records that you have")
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 const runHelp = "run consumes queues and runs their jobs until it is stopped. The log goes to stderr: text on a terminal\n" +
@@ -21,7 +22,7 @@ const runHelp = "run consumes queues and runs their jobs until it is stopped. Th
 	"PROGRAM is a worker in Python (tasks:worker or tasks.py, followed by any other modules with tasks) or in\n" +
 	"Node.js (worker.js or worker.ts), and needs no configuration. Each queue of its tasks gets a pool that\n" +
 	"keeps job records and retries for about a day, and the web UI listens on 127.0.0.1. The variables\n" +
-	"MAGNE_BROKER_URL and MAGNE_STORE_URL select RabbitMQ and PostgreSQL.\n\n" +
+	"MAGNE_BROKER_URL and MAGNE_STORE_URL select RabbitMQ and PostgreSQL, and MAGNE_OUTBOX_URL adds an outbox.\n\n" +
 	"Without PROGRAM, run reads a configuration file. With `processes` above 1 it starts that many replicas\n" +
 	"of itself and presents them as one instance.\n\n" +
 	"SIGTERM or SIGINT starts a graceful shutdown: run stops consuming, gives running jobs up to `shutdown`\n" +
@@ -39,8 +40,8 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 		Short:   "Consume jobs and run them",
 		Long:    runHelp,
 		Example: "  magne-actors run tasks:worker --watch\n  magne-actors run worker.js\n  magne-actors run -c magne.yaml\n  MAGNE_BROKER_URL=amqp://mq:5672/ magne-actors run -o json",
-		Args:    programArgs,
 	}
+	program := AddProgram(e, cmd)
 	file := connect.AddConfigFlag(cmd)
 	level := addLogLevel(cmd)
 	cmd.Flags().Bool(server.ScreenFlag, false, "")
@@ -50,17 +51,23 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 	onlyPrint := cmd.Flags().Bool("print", false, "print the magne.yaml that is equivalent to PROGRAM, and exit")
 	cmd.RunE = logging(e, level, func(ctx context.Context, log *slog.Logger) error {
 		o := server.Options{File: *file, Burst: *burst, Logger: log}
-		if args := cmd.Flags().Args(); len(args) > 0 {
+		if *onlyPrint {
+			return program.print(ctx)
+		}
+		if program.Given() {
 			if *watch {
 				o.Changes = make(chan struct{}) // there is no file that could change
 			}
-			return runProgram(ctx, e, args, *onlyPrint, o)
+			return program.run(ctx, o)
 		}
 		if *watch && *file == "-" {
 			return exit.UsageError(errors.New("--watch needs a file, and the configuration comes from stdin"), "name the file with -c")
 		}
+		if *file != "-" {
+			o.File = workdir.Code(*file)
+		}
 		if *watch { // before the file is read, so that no change is missed
-			o.Changes = config.Watch(ctx, *file)
+			o.Changes = config.Watch(ctx, o.File)
 		}
 		return runInstance(ctx, e, o)
 	})

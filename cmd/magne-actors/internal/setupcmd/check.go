@@ -1,14 +1,18 @@
 package setupcmd
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
@@ -18,16 +22,33 @@ import (
 // NewCheckCmd returns the `check` command.
 func NewCheckCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check",
+		Use:   "check [PROGRAM]",
 		Short: "Validate a configuration and list every error",
 		Long: "check reads a configuration as run does, including environment variables and secret files,\n" +
 			"and connects to nothing. It prints every error and warning with its position. If there is no\nerror, it lists the pools.\n\n" +
+			"With PROGRAM, it loads that program and checks what `run PROGRAM` would use. Without a program and a\nfile, it shows the configuration of the running instance.\n\n" +
 			"Exit status: 0 if the configuration is valid, 2 if not.",
 		Example: "  magne-actors check -c magne.yaml\n  magne-actors check -c - -o json < magne.yaml",
-		Args:    connect.NoFile,
 	}
 	file := connect.AddConfigFlag(cmd)
-	cmd.RunE = func(*cobra.Command, []string) error { return runCheck(e, *file) }
+	program := runcmd.AddProgram(e, cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if program.Given() {
+			text, err := program.Document(cmd.Context())
+			if err != nil {
+				return err
+			}
+			e.Stdin = bytes.NewReader(text)
+			return runCheck(e, "-", cmp.Or(strings.Join(args, " "), "the Django project"))
+		}
+		if _, err := os.Stat(*file); err != nil && !cmd.Flags().Changed("config") {
+			if f, asked, err := connect.ReadOrAsk(e, cmd, *file); asked && err == nil {
+				connect.Warn(e, f)
+				return e.Print(describe("", f), summary("the running instance", f))
+			}
+		}
+		return runCheck(e, *file, *file)
+	}
 	return cmd
 }
 
@@ -57,21 +78,21 @@ type checkedPool struct {
 	Command string   `json:"command,omitempty"` // the workers' program, without its arguments
 }
 
-func runCheck(e *term.Env, file string) error {
+func runCheck(e *term.Env, file, name string) error {
 	if !e.JSON() {
 		f, err := connect.Load(e, file)
 		if err != nil {
 			return err
 		}
 		connect.Warn(e, f)
-		return e.Print(nil, summary(file, f))
+		return e.Print(nil, summary(name, f))
 	}
 	f, err := connect.Parse(e, file)
 	if f == nil {
 		return err
 	}
 	_, err = f.Options(nil, nil)
-	out := describe(file, f)
+	out := describe(name, f)
 	if err != nil {
 		out.OK = false
 		out.Pools = []checkedPool{}

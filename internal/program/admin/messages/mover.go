@@ -16,6 +16,7 @@ const maxUnconfirmed = 256
 // mover publishes copies of messages and calls onConfirm for each copy that the broker confirms.
 // It is not safe for concurrent use, like the amqp.Taking on which onConfirm acks the originals.
 type mover struct {
+	session   broker.Session
 	outbox    *sendqueue.Queue
 	limiter   rateLimiter
 	onConfirm func(tag uint64) error // called in the goroutine that calls publish and finish
@@ -41,6 +42,7 @@ func (c *Client) newMover(ctx context.Context, interval time.Duration) (*mover, 
 		return nil, c.dialError(err)
 	}
 	m := &mover{
+		session: session,
 		outbox:  sendqueue.New(sendqueue.Options{Once: true, StallTimeout: gracePeriod}),
 		limiter: rateLimiter{interval: interval},
 		results: make(chan publishResult, maxUnconfirmed),

@@ -58,8 +58,8 @@ func Flat(root *supervisor.Node) []*supervisor.Node {
 	return all
 }
 
-// Slots returns the workers of a process pool in all replicas. It returns nil if there is no such
-// process pool.
+// Slots returns the own and shared processes of a pool in all replicas. It returns nil if there is no
+// such process pool.
 func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 	for _, p := range Flat(root) {
 		if base, _ := control.CutReplica(p.ID); p.Kind != treenode.Pool || p.ID != "pool:"+pool && base != "pool:"+pool {
@@ -68,10 +68,21 @@ func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 		for _, n := range Flat(p) {
 			if n.Kind == treenode.Slot {
 				slots = append(slots, n)
+			} else if group := sharedBy(root, n); group != nil {
+				slots = append(slots, group.Children...)
 			}
 		}
 	}
 	return slots
+}
+
+// sharedBy returns the supervisor of the shared processes that a worker uses, or nil.
+func sharedBy(root, worker *supervisor.Node) *supervisor.Node {
+	if worker.Shares == "" {
+		return nil
+	}
+	base, _ := control.CutReplica(worker.ID)
+	return Find(root, worker.Shares+strings.TrimPrefix(worker.ID, base))
 }
 
 // FindAll returns the node with that id. If the instance has several replicas and the id names none

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/sdk"
 )
 
@@ -99,6 +100,7 @@ func Ask(ctx context.Context, stderr io.Writer, env []string, module string, arg
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, "python3", append([]string{"-m", module, "inspect"}, args...)...)
+	cmd.Dir = workdir.Code("")
 	if old := os.Getenv("PYTHONPATH"); old != "" {
 		path = old + string(os.PathListSeparator) + path
 	}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 
 // Program describes a worker program that uses one of our own SDKs, for `magne-actors run PROGRAM`.
@@ -28,6 +30,11 @@ type Program struct {
 	Priorities   int      `json:"priorities"`
 	MaxBody      int      `json:"max_body"`
 	OtherBroker  string   `json:"other_broker"` // its address, if Jobs sends to another broker than the default one
+
+	// Earlier SDKs do not report these fields.
+	Tasks     map[string]string `json:"tasks"`     // like Queues, by the task's name
+	Variables map[string]string `json:"variables"` // those that name the broker, after the program has loaded
+	Outboxes  map[string]string `json:"outboxes"`  // the URLs of a Django project's databases, by their alias
 }
 
 const (
@@ -52,6 +59,9 @@ func isTypeScript(file string) bool {
 // CommandOf returns the command of a program's worker processes. modules are further Python modules
 // with tasks.
 func CommandOf(ctx context.Context, program string, modules []string) ([]string, error) {
+	if program == "" { // only the tasks of django.tasks
+		return []string{"python3", "-m", "magne_actors"}, nil
+	}
 	if !isJavaScript(program) && !isTypeScript(program) {
 		return pythonCommand(program, modules)
 	}
@@ -96,7 +106,7 @@ func pythonCommand(program string, modules []string) ([]string, error) {
 
 // Describe loads a worker program once to learn its queues. The program's output goes to stderr.
 func Describe(ctx context.Context, stderr io.Writer, command []string) (*Program, error) {
-	file, err := os.CreateTemp("", "magne-actors-describe-")
+	file, err := statedir.FromEnv().CreateTemp("magne-actors-describe-")
 	if err != nil {
 		return nil, exit.Failed(exit.CodeError, err, "set TMPDIR to a directory that this user may write to")
 	}
@@ -104,9 +114,11 @@ func Describe(ctx context.Context, stderr io.Writer, command []string) (*Program
 	ctx, cancel := context.WithTimeoutCause(ctx, describeTimeout, fmt.Errorf("it has not called worker.run() within %v", describeTimeout))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Env = append(os.Environ(), describeVariable+"="+file.Name())
-	cmd.Stdout = stderr
-	cmd.Stderr = stderr
+	cmd.Dir = workdir.Code("")
+	cmd.Env = append(cmd.Environ(), describeVariable+"="+file.Name())
+	var output bytes.Buffer
+	cmd.Stdout = io.MultiWriter(stderr, &output)
+	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = time.Second // a process that the program has started may keep its output open
 	failure := cmd.Run()
 	text, err := io.ReadAll(file)
@@ -114,7 +126,7 @@ func Describe(ctx context.Context, stderr io.Writer, command []string) (*Program
 		return nil, err
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, notDescribed(ctx, command, failure)
+		return nil, notDescribed(ctx, command, failure, output.String())
 	}
 	p := &Program{Command: command}
 	if err := json.Unmarshal(text, p); err != nil {
@@ -123,8 +135,11 @@ func Describe(ctx context.Context, stderr io.Writer, command []string) (*Program
 	return p, nil
 }
 
+// aboutOurPackage matches the output of a program whose SDK is missing or too old.
+var aboutOurPackage = regexp.MustCompile(`(?i)(module|named|package|from) '?magne[-_](actors|worker)|MAGNE_(PROTO|FD)|started by magne-actors`)
+
 // notDescribed explains why a program has ended without writing its description.
-func notDescribed(ctx context.Context, command []string, failure error) error {
+func notDescribed(ctx context.Context, command []string, failure error, output string) error {
 	line := strings.Join(command, " ")
 	switch {
 	case ctx.Err() != nil:
@@ -133,6 +148,8 @@ func notDescribed(ctx context.Context, command []string, failure error) error {
 		return exit.UsageError(failure, "install %s, or activate the application's environment", command[0])
 	case failure == nil:
 		return exit.UsageError(fmt.Errorf("%s has ended without starting a worker", line), "call worker.run() after defining the tasks")
+	case !aboutOurPackage.MatchString(output):
+		return exit.UsageError(fmt.Errorf("%s: %w", line, failure), "its output above says why")
 	}
 	return exit.UsageError(fmt.Errorf("%s: %w", line, failure),
 		"its output above says why; the application needs the package magne-actors, in the same version as this program")

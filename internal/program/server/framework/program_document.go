@@ -9,27 +9,54 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 // usualQueue is the queue of the tasks that name none, if the worker has no Jobs with a queue.
 const usualQueue = "work"
 
+// mostUnshared is the number of queues up to which each keeps all its processes. With more, only the
+// default queue does.
+const mostUnshared = 3
+
+// OutboxVariable names the database of an outbox for `run PROGRAM`.
+const OutboxVariable = "MAGNE_OUTBOX_URL"
+
+// Layout holds the choices for a program's configuration that do not come from its code.
+type Layout struct {
+	Web     string // the address of the web UI
+	Workers int    // for each queue; 0 for the default
+	Outbox  bool   // OutboxVariable is set
+
+	// shared remembers the choice for each queue, because changing it in a reload would restart the pool.
+	shared map[string]bool
+}
+
+type programOutbox struct {
+	URL    string   `yaml:"url"`
+	SendTo []string `yaml:"send_to,flow"`
+}
+
 type programDocument struct {
-	Version int            `yaml:"version"`
-	Control map[string]any `yaml:"control"`
-	Pools   yaml.Node      `yaml:"pools"` // a map would lose the order
+	Version  int                      `yaml:"version"`
+	Control  map[string]any           `yaml:"control"`
+	Outboxes map[string]programOutbox `yaml:"outboxes,omitempty"`
+	Pools    yaml.Node                `yaml:"pools"` // a map would lose the order
 }
 
 type programPool struct {
-	Queue      string         `yaml:"queue,omitempty"`
-	Mode       string         `yaml:"mode"`
-	Workers    int            `yaml:"workers"`
-	Priorities int            `yaml:"priorities,omitempty"`
-	MaxBody    string         `yaml:"max_body,omitempty"`
-	Store      bool           `yaml:"store"`
-	Retry      programRetry   `yaml:"retry,flow"`
-	Process    programProcess `yaml:"process"`
+	Queue           string         `yaml:"queue,omitempty"`
+	Mode            string         `yaml:"mode"`
+	Workers         int            `yaml:"workers"`
+	Shared          bool           `yaml:"shared,omitempty"`
+	Priorities      int            `yaml:"priorities,omitempty"`
+	MaxBody         string         `yaml:"max_body,omitempty"`
+	Store           bool           `yaml:"store"`
+	Retry           programRetry   `yaml:"retry,flow"`
+	UnknownTaskWait string         `yaml:"unknown_task_wait"`
+	StartTimeout    string         `yaml:"start_timeout"`
+	Process         programProcess `yaml:"process"`
 }
 
 type programRetry struct {
@@ -43,13 +70,14 @@ type programProcess struct {
 	EnvInherit []string `yaml:"env_inherit,flow"`
 }
 
-// Document returns the magne.yaml that runs the program, with the web UI at the address web. It names
-// no broker and no database, so that the environment can choose them.
-func (p *Program) Document(web string) ([]byte, error) {
+// Document returns the magne.yaml that runs the program. It names no broker and no job store, so that the
+// environment can choose them.
+func (p *Program) Document(l *Layout) ([]byte, error) {
 	if len(p.Queues) == 0 {
 		return nil, exit.UsageError(errors.New("the worker has no tasks"), "define the tasks before it runs")
 	}
-	d := programDocument{Version: 1, Control: map[string]any{"web": map[string]string{"listen": web}}, Pools: yaml.Node{Kind: yaml.MappingNode}}
+	d := programDocument{Version: 1, Control: map[string]any{"web": map[string]string{"listen": l.Web}}, Pools: yaml.Node{Kind: yaml.MappingNode}}
+	d.Outboxes = p.outboxes(l)
 	queueOf := map[string]string{}
 	for _, queue := range p.queues() {
 		name := poolName(queue)
@@ -58,16 +86,81 @@ func (p *Program) Document(web string) ([]byte, error) {
 		}
 		queueOf[name] = queue
 		var key, value yaml.Node
-		if err := errors.Join(key.Encode(name), value.Encode(p.pool(queue, name))); err != nil {
+		if err := errors.Join(key.Encode(name), value.Encode(p.pool(l, queue, name))); err != nil {
 			return nil, err
 		}
 		d.Pools.Content = append(d.Pools.Content, &key, &value)
 	}
+	return encodeDocument(d)
+}
+
+func encodeDocument(d any) ([]byte, error) {
 	var text bytes.Buffer
 	e := yaml.NewEncoder(&text)
 	e.SetIndent(2)
 	err := e.Encode(d)
 	return text.Bytes(), err
+}
+
+// WithOverrides writes the keys that variables set into a document.
+func WithOverrides(document []byte, all []config.Override) ([]byte, error) {
+	var root yaml.Node
+	if err := yaml.Unmarshal(document, &root); err != nil {
+		return nil, err
+	}
+	for _, o := range all {
+		n := root.Content[0]
+		for _, name := range o.Path {
+			n = valueOf(n, name)
+		}
+		if err := n.Encode(o.Value); err != nil {
+			return nil, err
+		}
+	}
+	return encodeDocument(&root)
+}
+
+// valueOf returns the value of a key in a mapping, to which it adds the key if that is missing.
+func valueOf(mapping *yaml.Node, key string) *yaml.Node {
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		if pair[0].Value == key {
+			return pair[1]
+		}
+	}
+	value := &yaml.Node{Kind: yaml.MappingNode}
+	mapping.Content = append(mapping.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
+	return value
+}
+
+// outboxes may send to any queue, as the application itself can.
+func (p *Program) outboxes(l *Layout) map[string]programOutbox {
+	all := map[string]programOutbox{}
+	for alias, url := range p.Outboxes {
+		all[poolName(alias)] = programOutbox{literal(url), []string{"*"}}
+	}
+	if l.Outbox {
+		all["default"] = programOutbox{"${" + OutboxVariable + "}", []string{"*"}}
+	}
+	return all
+}
+
+// TaskQueues returns the queue of each task.
+func (p *Program) TaskQueues() map[string]string {
+	all := map[string]string{}
+	for name, queue := range p.Tasks {
+		all[name] = cmp.Or(queue, p.DefaultQueue, usualQueue)
+	}
+	return all
+}
+
+func (p *Program) shares(l *Layout, queue string) bool {
+	if l.shared == nil {
+		l.shared = map[string]bool{}
+	}
+	if _, chosen := l.shared[queue]; !chosen {
+		l.shared[queue] = len(p.queues()) > mostUnshared && queue != cmp.Or(p.DefaultQueue, usualQueue)
+	}
+	return l.shared[queue]
 }
 
 // queues returns each queue of the program's tasks once. The default queue comes last, because a
@@ -82,9 +175,11 @@ func (p *Program) queues() []string {
 	return named
 }
 
-func (p *Program) pool(queue, name string) programPool {
+func (p *Program) pool(l *Layout, queue, name string) programPool {
 	pool := programPool{
-		Queue: literal(queueKey(queue, name)), Mode: "process", Workers: min(max(usableCPUs(), 2), 8), Priorities: p.Priorities, Store: true,
+		Queue: literal(queueKey(queue, name)), Mode: "process", Priorities: p.Priorities, Store: true,
+		Workers: cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)), Shared: p.shares(l, queue),
+		UnknownTaskWait: "1h", StartTimeout: "2m", // as long as describeTimeout
 		Retry:   programRetry{MaxAttempts: 20, Max: "4h", Delay: "durable"}, // about a day; such waits do not fit in memory
 		Process: programProcess{EnvInherit: []string{"*"}},
 	}

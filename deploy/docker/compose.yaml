@@ -1,0 +1,38 @@
+# An application and its workers in two containers, with the embedded broker and without a magne.yaml.
+# Copy this file and the Dockerfile next to your tasks.py, and run:
+#
+#   echo "MAGNE_IMAGE=magne-actors:VERSION" >>.env
+#   echo "BROKER_PASSWORD=$(openssl rand -hex 16)" >>.env
+#   echo .env >>.dockerignore
+#   docker compose up --build --detach
+#   docker compose exec worker magne-actors status
+services:
+  worker:
+    build: &build
+      context: .
+      args: [MAGNE_IMAGE]
+    command: [run, "tasks:worker"]
+    environment:
+      MAGNE_STATE_DIR: /var/lib/magne-actors
+      MAGNE_BROKER_EMBEDDED_LISTEN: 0.0.0.0:5672
+      MAGNE_BROKER_EMBEDDED_PASSWORD: ${BROKER_PASSWORD:?}
+    volumes: ["jobs:/var/lib/magne-actors"]
+    healthcheck:
+      test: [CMD, magne-actors, status]
+      interval: 5s
+      start_period: 2m
+    stop_grace_period: 40s
+    restart: unless-stopped
+
+  web:
+    build: *build
+    entrypoint: [uvicorn, "app:app", --host, 0.0.0.0] # your web server
+    environment:
+      MAGNE_BROKER_URL: amqp://magne:${BROKER_PASSWORD:?}@worker:5672/
+    ports: ["8000:8000"]
+    depends_on:
+      worker: {condition: service_healthy}
+    restart: unless-stopped
+
+volumes:
+  jobs:

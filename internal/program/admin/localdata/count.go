@@ -1,0 +1,126 @@
+package localdata
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// The default names of the embedded broker's directory, and of the job store in it.
+const (
+	DirName   = "magne-data"
+	StoreName = "jobs.db"
+)
+
+// Counts are the numbers of unfinished jobs.
+type Counts struct {
+	Queued    int `json:"queued"`
+	Delayed   int `json:"delayed"`
+	Suspended int `json:"suspended"` // including those that wait for a limit
+	Dead      int `json:"dead"`
+}
+
+// Plus returns the sum.
+func (c Counts) Plus(o Counts) Counts {
+	return Counts{c.Queued + o.Queued, c.Delayed + o.Delayed, c.Suspended + o.Suspended, c.Dead + o.Dead}
+}
+
+// String returns a list such as "2 queued jobs, 1 dead letter", or "" without jobs.
+func (c Counts) String() string {
+	var parts []string
+	add := func(n int, what string) {
+		if n > 0 {
+			parts = append(parts, display.Count(n, what))
+		}
+	}
+	add(c.Queued, "queued job")
+	add(c.Delayed, "delayed job")
+	add(c.Suspended, "suspended job")
+	add(c.Dead, "dead letter")
+	return strings.Join(parts, ", ")
+}
+
+// Classify counts one message, and returns the work queue that it belongs to. The count is zero for the
+// runtime's own messages.
+func Classify(queue, routingKey string) (workQueue string, one Counts) {
+	_, destination, wasDelayed := delayqueue.Parse(routingKey)
+	workQueue, isDead := strings.CutPrefix(queue, amqp.DeadQueue(""))
+	switch {
+	case wasDelayed && probe.IsQueue(destination), workQueue == store.Queue:
+	case strings.HasPrefix(queue, delayqueue.QueuePrefix):
+		return destination, Counts{Delayed: 1}
+	case isDead:
+		return workQueue, Counts{Dead: 1}
+	case !strings.HasPrefix(queue, "magne.v1."):
+		return queue, Counts{Queued: 1}
+	}
+	return "", Counts{}
+}
+
+// Source names the parts of a data directory. Either may be empty.
+type Source struct {
+	Broker string // the directory
+	Store  string // the SQLite file
+}
+
+// In returns the parts that exist in dir.
+func In(dir string) (s Source) {
+	if _, err := os.Stat(filepath.Join(dir, "lock")); err == nil {
+		s.Broker = dir
+	}
+	if _, err := os.Stat(filepath.Join(dir, StoreName)); err == nil {
+		s.Store = filepath.Join(dir, StoreName)
+	}
+	return s
+}
+
+// ByQueue holds counts by work queue.
+type ByQueue map[string]Counts
+
+// Total returns the sum over all queues.
+func (all ByQueue) Total() (sum Counts) {
+	for _, c := range all {
+		sum = sum.Plus(c)
+	}
+	return sum
+}
+
+// Count reads all of the broker's files. With an error, it returns what it could count.
+func (s Source) Count(ctx context.Context) (all ByQueue, err error) {
+	all = ByQueue{}
+	if s.Broker != "" {
+		err = embedded.EachMessage(s.Broker, func(queue, routingKey string) {
+			workQueue, one := Classify(queue, routingKey)
+			all[workQueue] = all[workQueue].Plus(one)
+		})
+	}
+	if s.Store != "" {
+		err = errors.Join(err, all.addSuspended(ctx, s.Store))
+	}
+	return all, err
+}
+
+func (all ByQueue) addSuspended(ctx context.Context, file string) error {
+	db, err := database.Open("sqlite:"+file, database.Options{Existing: true})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	t, err := query(ctx, db, "SELECT queue, COUNT(*) FROM magne_suspended GROUP BY queue")
+	for _, row := range t.rows {
+		queue, _ := row[0].(string)
+		n, _ := row[1].(int64)
+		all[queue] = all[queue].Plus(Counts{Suspended: int(n)})
+	}
+	return err
+}
