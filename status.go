@@ -96,6 +96,13 @@ func request(ctx context.Context, to Caller, result any, name, id string, more .
 	if m.Args, err = json.Marshal(args); err != nil {
 		return err
 	}
+	if err := callStore(ctx, to, m, result); err != nil {
+		return fmt.Errorf("magne: %s of job %q: %w", name, id, err)
+	}
+	return nil
+}
+
+func callStore(ctx context.Context, to Caller, m *task.Message, result any) error {
 	raw, err := to.Call(ctx, store.Queue, m)
 	if errors.Is(err, broker.ErrUnknown) && ctx.Err() == nil { // a restart of the broker has lost the reply
 		raw, err = to.Call(ctx, store.Queue, m)
@@ -103,11 +110,8 @@ func request(ctx context.Context, to Caller, result any, name, id string, more .
 	if errors.Is(err, broker.ErrUnroutable) {
 		err = fmt.Errorf("no instance with a job store has ever been started on this broker: %w", err)
 	}
-	if err == nil {
-		err = json.Unmarshal(raw, result)
-	}
 	if err != nil {
-		return fmt.Errorf("magne: %s of job %q: %w", name, id, err)
+		return err
 	}
-	return nil
+	return json.Unmarshal(raw, result)
 }

@@ -49,6 +49,7 @@ func (j *jobStore) requestPool(others []Pool) Pool {
 		defer cancel()
 		return j.Wait(ctx, r.id)
 	}))
+	j.handleListing(mux)
 	q := amqp.QuorumQueue(store.Queue)
 	if !slices.ContainsFunc(others, func(p Pool) bool { return p.Queue.Declare == broker.DeclareCreate }) {
 		q.Declare = broker.DeclarePassive

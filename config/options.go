@@ -48,6 +48,8 @@ func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) 
 		Fleet:      f.fleetOptions(),
 		Outboxes:   f.outboxOptions(),
 
+		HideBodies:      f.hidesBodies(),
+		StoreReaders:    f.storeReaders(),
 		PoolsSupervisor: f.spec(f.Supervision.Pools),
 	}
 	for i := range f.Pools {

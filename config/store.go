@@ -19,6 +19,7 @@ type Store struct {
 	KeepFailed time.Duration `mapstructure:"keep_failed"`
 	MaxResult  int           `mapstructure:"max_result"` // bytes
 	Lease      time.Duration
+	Readers    *[]string // nil: the default. A slice would keep Stores from being compared
 }
 
 // storeFile is the name of the default database in the embedded broker's directory.
@@ -47,6 +48,11 @@ func storeKeys() []key {
 		{
 			path: "store.lease", kind: duration, def: "15s", lo: "3s", hi: "1h",
 			doc: "How long the running jobs of a crashed instance wait before they run again. An instance that cannot write to the store for this long may lose its jobs to another.",
+		},
+		{
+			path: "store.readers", kind: list, shown: "[backoffice]",
+			rule: "the instance's own user; all users of the embedded broker; nobody with control.web.bodies: false",
+			doc:  `The broker users whose applications may list jobs, or "*" for all. With the ids, they can read the results of all queues and cancel their jobs.`,
 		},
 	}
 }
@@ -87,6 +93,19 @@ func (f *File) StoreURL() Secret {
 	return Secret("sqlite:" + filepath.Join(f.Broker.Embedded.Dir, storeFile))
 }
 
+// storeReaders returns the value for actors.Options.StoreReaders.
+func (f *File) storeReaders() []string {
+	switch {
+	case f.Store.Readers != nil:
+		return *f.Store.Readers
+	case f.Broker.IsEmbedded() && !f.hidesBodies():
+		return []string{"*"} // each of its users may consume every queue
+	}
+	return nil
+}
+
+func (f *File) hidesBodies() bool { return f.Control.Web != nil && !f.Control.Web.Bodies }
+
 // StoreOptions returns the options for store.Open. This package links no database driver, so the
 // caller opens the database at StoreURL, and sets actors.Options.Store. A nil log is silent.
 func (f *File) StoreOptions(log *slog.Logger) store.Options {
@@ -125,6 +144,10 @@ func (c *checker) store() {
 	f := c.file
 	for i := range f.Pools {
 		c.poolStore(&f.Pools[i], poolPath(f.Pools[i].Name))
+	}
+	noReaders := f.Store.Readers == nil || len(*f.Store.Readers) == 0
+	if c.read.set("store.readers") && noReaders {
+		c.read.addError("store.readers", "no user: name at least one, or remove the key for the default")
 	}
 	switch u, err := dburl.Parse(f.Store.URL.Reveal()); {
 	case !f.HasStore() || !c.read.usable("store", at):

@@ -80,6 +80,9 @@ func apply(f *config.File, o *magne.Options) error {
 		system.Fleet.Version = version.Current()
 		system.Shutdown = f.Shutdown
 		system.HideBodies = f.Control.Web != nil && !f.Control.Web.Bodies
+		if f.Store.Readers != nil {
+			system.StoreReaders = *f.Store.Readers
+		}
 		if configure != nil {
 			configure(system)
 		}

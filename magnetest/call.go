@@ -9,6 +9,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -36,6 +37,9 @@ func (r *Recorder) Call(ctx context.Context, queue string, m *task.Message, opts
 	if m.Name == job.TaskRevision || m.Name == job.TaskReplace { // the requests of magne.Replace
 		return json.RawMessage(`{"revision":1}`), r.Err
 	}
+	if m.Name == job.TaskList || m.Name == job.TaskCounts {
+		return r.answer(m)
+	}
 	if err := r.Send(ctx, queue, m, opts...); err != nil {
 		return nil, err
 	}
@@ -62,9 +66,12 @@ func (r *Recorder) runStub(ctx context.Context, m *task.Message) (json.RawMessag
 	}
 	var out returned
 	ctx = context.WithValue(context.WithValue(ctx, task.CurrentKey{}, m), task.ResultKey{}, &out)
+	r.record(m, store.Record{State: store.Running})
 	if err := stub.Handle(r.Context(ctx), m); err != nil {
+		r.record(m, store.Record{State: store.Failed, Error: &store.Failure{Kind: task.ErrorKind(err), Message: err.Error()}})
 		return nil, &publisher.TaskError{ID: m.ID, State: job.Failed, Kind: task.ErrorKind(err), Message: err.Error()}
 	}
+	r.record(m, store.Record{State: store.Done, Result: out.result})
 	return out.result, out.err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -24,9 +25,10 @@ import (
 type Recorder struct {
 	Err error // if not nil, every Send returns it; set it before the first Send
 
-	mu    sync.Mutex
-	sent  []Message
-	stubs map[stubKey]task.Handler
+	mu      sync.Mutex
+	sent    []Message
+	stubs   map[stubKey]task.Handler
+	records []store.Record // of the jobs whose stubs have started; the most recently changed is last
 
 	steps   []string
 	signals sync.Map        // the first one of each name, for tasks that are not durable

@@ -18,6 +18,24 @@ const MaxCount = 100_000
 // Count returns how many records of each state match f, up to MaxCount for each. It ignores State,
 // Limit and After.
 func (s *Store) Count(ctx context.Context, f Filter) (map[State]int, error) {
+	return s.count(ctx, f, States()...)
+}
+
+// Counts are the numbers of jobs of one queue. Those from records stop at MaxCount.
+type Counts struct {
+	Queued  int `json:"queued"` // ready on the broker, or prefetched by the instance that has answered
+	Running int `json:"running"`
+	Waiting int `json:"waiting"`
+	Failed  int `json:"failed"`
+}
+
+// CountQueue returns all counts but Queued.
+func (s runtime) CountQueue(ctx context.Context, queue string) (Counts, error) {
+	n, err := s.count(ctx, Filter{Queue: queue}, Running, Waiting, Failed)
+	return Counts{Running: n[Running], Waiting: n[Waiting], Failed: n[Failed]}, err
+}
+
+func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State]int, error) {
 	f.State = ""
 	f.Limit = 1
 	f.After = ""
@@ -31,7 +49,7 @@ func (s *Store) Count(ctx context.Context, f Filter) (map[State]int, error) {
 	}
 	one := fmt.Sprintf("SELECT '{state}', COUNT(*) FROM (SELECT 1 FROM magne_job WHERE %s LIMIT %d) AS matches", where, MaxCount)
 	var all []string
-	for _, state := range States() {
+	for _, state := range states {
 		all = append(all, strings.ReplaceAll(one, "{state}", string(state)))
 	}
 	counts := map[State]int{}

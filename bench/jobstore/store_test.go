@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -99,6 +101,22 @@ func benchmarkFilled(b *testing.B, db *sql.DB) {
 	} {
 		benchmarkQuery(b, "list/"+l.name, func(int) error { _, err := s.List(b.Context(), l.filter); return err })
 	}
+	benchmarkRequests(b, s)
+}
+
+// benchmarkRequests lists and counts as an application does, through a broker and an instance.
+func benchmarkRequests(b *testing.B, s *store.Store) {
+	ctx := b.Context()
+	mail := magne.Job[int]{Name: "mail"}.Do(func(context.Context, int) error { return nil })
+	m, err := magne.Start(ctx, magne.Options{Store: s, Logger: slog.New(slog.DiscardHandler)}, mail, magne.Job[int]{Name: "hooks"})
+	check(b, err)
+	for _, limit := range []int{50, store.MaxLimit} {
+		benchmarkQuery(b, fmt.Sprint("request/list-", limit), func(int) error { _, err := magne.List(ctx, m, store.Filter{Queue: "mail", Limit: limit}); return err })
+	}
+	for _, queue := range []string{"mail", "hooks"} { // all jobs of the first are done, and all of the second have failed
+		benchmarkQuery(b, "request/counts-"+queue, func(int) error { _, err := magne.Counts(ctx, m, queue); return err })
+	}
+	check(b, m.Stop(ctx))
 }
 
 // benchmarkQuery reports the median and the longest time of a query. It repeats the query eleven

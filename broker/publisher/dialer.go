@@ -33,6 +33,7 @@ type dialer struct {
 	*readiness                      // ready while there is a session
 	connects   atomic.Int64
 	replies    *replies
+	user       atomic.Value // a string: the broker user of the latest session
 }
 
 func newDialer(o Options, out *sendqueue.Queue, s *spool.Spool, backoff restart.Backoff) *dialer {
@@ -95,6 +96,9 @@ func (d *dialer) declare(s broker.Session) {
 // second case, the session gets the rest of Close's time to receive confirms for abandoned
 // publications.
 func (d *dialer) serve(session broker.Session) {
+	if s, ok := session.(broker.Identified); ok {
+		d.user.Store(s.User())
+	}
 	d.connects.Add(1)
 	d.tries.Up(time.Now())
 	d.ready.Store(true)

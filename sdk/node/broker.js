@@ -85,6 +85,7 @@ class Broker {
   async #persist(job, trace, deadline, wait) {
     if (performance.now() >= deadline) throw this.#error(job, new Lost('the broker has not confirmed the jobs before it'), false)
     const message = messageOf(job, trace) // once, so that every attempt sends the same message
+    if (job.task === 'magne.list') message.properties.userId = this.#endpoint.knownUser() // the instance needs to know who asks
     let maybeSent = false
     let incomplete = false // whether an exchange of the delay queues is missing
     for (let pause = 50; ; pause = Math.min(2 * pause, 500)) {

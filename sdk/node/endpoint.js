@@ -37,6 +37,13 @@ class Endpoint {
       "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN")
   }
 
+  /** Returns the broker user, unless it comes from a client certificate and the URL does not name it. */
+  knownUser() {
+    const { user, options } = this.#address
+    const external = options.auth_mechanism?.[0]?.toLowerCase() === 'external'
+    return external && user === 'guest' ? undefined : user || undefined
+  }
+
   /** @param {Endpoint} other */
   isSameBroker(other) {
     const [a, b] = [this.#address, other.#address]

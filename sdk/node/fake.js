@@ -2,6 +2,7 @@
 // The broker of Jobs.fake: it records jobs, and can run them in the tasks of a Worker. It also takes
 // the place of the job store and the outbox.
 const { DurableJob, Timeline } = require('./fake-durable')
+const { Records } = require('./fake-records')
 const { TimeoutError } = require('./job')
 const { Context, Retry, StepError, Suspended, internal } = require('./magne-worker')
 const { hasEnded } = require('./status')
@@ -27,7 +28,7 @@ class FakeBroker {
   /** @type {{id: string, name: string, value: string}[]} */ #signals = []
   /** @type {WeakSet<Sent>} */ #started = new WeakSet() // jobs that drain must not run
   /** @type {WeakMap<Sent, {id: string, step: number}>} */ #chains = new WeakMap() // for a later step, the chain's id and the step's number
-  /** @type {Map<string, import('./status').JobRecord>} */ #records = new Map() // by job id
+  #records = new Records()
   /** @type {Map<string, string>} */ #nextIds = new Map() // for a chain's step that has succeeded, the id of the next
   /** @type {Tasks[]} */ #workers
   #timeline = new Timeline(this.steps, this.#records)
@@ -62,7 +63,7 @@ class FakeBroker {
     const earlier = this.sent.filter((sent) => sent.id === job.id)
     await this.publish(job)
     for (const sent of earlier) this.#started.add(sent)
-    this.#records.set(job.id, { state: 'waiting', task: job.task })
+    this.#records.set(job.id, { state: 'waiting', task: job.task, queue: job.options.queue })
   }
 
   /** Like Outbox.add. @param {import('./job').Job[]} jobs */
@@ -75,6 +76,8 @@ class FakeBroker {
    * @param {string} task @param {any[]} args @param {number} [_wait] @param {object} [options] @returns {Promise<import('./status').JobRecord>}
    */
   async request(task, [id, name, value], _wait, options = {}) {
+    if (task === 'magne.list') return this.#records.page(options, new Map(this.sent.map((job) => [job.id, job.args])))
+    if (task === 'magne.counts') return this.#counts(id)
     const step = this.#currentStep(id)
     if (task === 'magne.signal') {
       this.#signals.push({ id: step, name, value: internal.argument(value, 2) })
@@ -84,6 +87,12 @@ class FakeBroker {
     const record = this.#records.get(step) ?? { state: step === id ? 'unknown' : 'waiting' }
     if (task === 'magne.cancel' && !hasEnded(record)) this.#cancel(step, record)
     return { ...record, id, ...(step !== id && { step }) }
+  }
+
+  /** @param {string} queue */
+  #counts(queue) {
+    const queued = this.sent.filter((job) => job.queue === queue && !internal.delayOf(job) && !this.#records.has(job.id))
+    return { queued: queued.length, ...this.#records.counts(queue) }
   }
 
   /** @param {string} id */

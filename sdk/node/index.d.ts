@@ -110,6 +110,38 @@ export interface Chain<Result = any> {
   onSuccess(): string
 }
 
+/** Selects job records. A record must match all filters. */
+export interface ListOptions {
+  state?: Exclude<Status['state'], 'unknown'>
+  /** By default, all queues are listed. */
+  queue?: string
+  task?: string | Definition
+  /** With it, the records are sorted by id. */
+  idPrefix?: string
+  /** The earliest time of the last change. */
+  since?: Date
+  /** Text in the arguments, the result or the error. It is slow in a large store. */
+  grep?: string
+  /** The most records on a page, up to 1,000 (50). */
+  limit?: number
+  /** The previous page's `next`. */
+  after?: string | undefined
+}
+
+/** A part of a list of jobs. `next` is undefined on the last page. */
+export interface Page {
+  jobs: Status<undefined>[]
+  next: string | undefined
+}
+
+/** The numbers of jobs of one queue. All but `queued` come from records, and stop at 100,000. */
+export interface Counts {
+  queued: number
+  running: number
+  waiting: number
+  failed: number
+}
+
 /** The record of a job in the job store. For a chain, it describes the current step. */
 export interface Status<Result = any> {
   id: string
@@ -273,6 +305,16 @@ export class Jobs {
    * @throws StoreUnavailable: the job may still be cancelled.
    */
   cancel(id: string): Promise<Status>
+  /**
+   * Lists job records without arguments and results, the most recently changed first. A job that is still queued has no record.
+   * @throws StoreUnavailable. RangeError: `store.readers` does not allow this broker user to list jobs.
+   */
+  list(filters?: ListOptions): Promise<Page>
+  /**
+   * Counts the jobs of a queue, by default the queue of this Jobs.
+   * @throws StoreUnavailable. RangeError: the queue does not exist.
+   */
+  counts(queue?: string): Promise<Counts>
   /**
    * Sends a signal to a job, whose task gets the value from `current().waitFor(name, ...)`, and resolves to the job's
    * status. The job need not be waiting yet. For a durable task, the signals of a name form a queue, and those with

@@ -6,7 +6,7 @@ const { FakeBroker } = require('./fake')
 const { PartlySent, SendError, TimeoutError, Unknown, Unsent, encode, resultOf } = require('./job')
 const { current, internal } = require('./magne-worker')
 const { Outbox } = require('./outbox')
-const { Store, checkId, finalResult, statusOf } = require('./status')
+const { Store, checkId, filtersOf, finalResult, statusOf } = require('./status')
 
 /** @typedef {import('./job').Definition} Definition */
 /** @typedef {import('./job').Job} Job */
@@ -184,6 +184,21 @@ class Jobs {
     if (key === '' || expires === 0) throw new RangeError("a signal's key must not be empty, and expires must be more than 0")
     internal.checkTime('wait', this.#options.wait)
     return statusOf(await this.#shared.store.request('magne.signal', [checkId(id), name, value], this.#options.wait || WAIT, { key, expires }))
+  }
+
+  /** @param {Record<string, any>} [filters] */
+  async list(filters = {}) {
+    internal.checkTime('wait', this.#options.wait)
+    const kwargs = { queue: this.#options.queue, ...filtersOf(filters) }
+    const { jobs, next } = await this.#shared.store.request('magne.list', [], this.#options.wait || WAIT, kwargs)
+    return { jobs: await Promise.all(jobs.map((/** @type {import('./status').JobRecord} */ record) => statusOf(record))), next }
+  }
+
+  /** @param {string} [queue] */
+  async counts(queue = this.#options.queue ?? this.#shared.queue) {
+    if (!queue) throw new RangeError('counts needs a queue: pass one, or create Jobs with one')
+    internal.checkText('queue', queue)
+    return this.#request('magne.counts', queue)
   }
 
   async close() {

@@ -8,6 +8,8 @@ const { internal } = require('./magne-worker')
 /** @typedef {Record<string, any>} JobRecord a record as the instance sends it */
 
 const QUEUE = 'magne.v1.jobs'
+const STATES = ['running', 'waiting', 'done', 'failed', 'cancelled', 'expired', 'dropped']
+const LARGEST_PAGE = 1000
 const LONGEST_REQUEST = 10 // seconds; an instance replies to magne.wait after this time at the latest
 const REPLY_TIME = 2 // seconds that wait allows for a reply to arrive
 const CLOCK_SKEW = 60 // seconds by which the instance's clock may be ahead before it drops requests as expired
@@ -109,6 +111,22 @@ function checkId(id) {
   return id
 }
 
+/** Validates the filters of Jobs.list, and converts them to the form that magne-actors reads. @param {Record<string, any>} given */
+function filtersOf(given) {
+  const { task, idPrefix, since, limit = 50, ...texts } = internal.only(given, ['state', 'queue', 'task', 'idPrefix', 'since', 'grep', 'limit', 'after'])
+  if (texts.state && !STATES.includes(texts.state)) {
+    throw new RangeError(`state ${texts.state}: want one of ${STATES.join(', ')}. Queued jobs have no records, but counts has their number`)
+  }
+  if (!Number.isInteger(limit) || limit < 1 || limit > LARGEST_PAGE) throw new RangeError(`limit ${limit}: want 1 to ${LARGEST_PAGE}`)
+  const isDate = since instanceof Date && !Number.isNaN(since.getTime())
+  if (since !== undefined && !isDate) throw new TypeError('since: want a valid Date')
+  for (const [name, text] of Object.entries({ ...texts, idPrefix })) {
+    if (typeof (text ?? '') !== 'string') throw new TypeError(`${name}: want a string, got ${typeof text}`)
+  }
+  const all = { ...texts, task: task && internal.definitionOf(task).name, id_prefix: idPrefix, since, limit }
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value))
+}
+
 /** @param {JobRecord} record */
 function hasEnded({ state }) {
   return !['unknown', 'running', 'waiting'].includes(state)
@@ -147,4 +165,4 @@ async function finalResult(record, definition) {
   return result
 }
 
-module.exports = { Store, StoreUnavailable, checkId, finalResult, hasEnded, statusOf }
+module.exports = { Store, StoreUnavailable, checkId, filtersOf, finalResult, hasEnded, statusOf }

@@ -25,6 +25,7 @@ from ._api import FakeJobs, Jobs
 from ._chain import RESULT, Chain, Step, job
 from ._fake import Done, Sent
 from ._job import JobFailed, JobTimeout, PartlySent, SendError, Unknown, Unroutable, Unsent
+from ._listing import Counts, Page
 from ._status import FailedAttempt, Failure, Progress, Status, StoreUnavailable, Wait
 from ._url import TLS
 from ._worker import Worker
@@ -32,5 +33,5 @@ from ._worker import Worker
 __all__ = [
     "RESULT", "TLS", "Cancelled", "Chain", "Context", "Discard", "Done", "FailedAttempt", "Failure", "FakeJobs", "JobFailed", "JobTimeout", "Jobs",
     "PartlySent", "Progress", "Retry", "SendError", "Sent", "Status", "Step", "StoreUnavailable", "Unknown", "Unroutable", "Unsent", "Worker",
-    "__version__", "current", "job", "FailedJob", "StepError", "Suspended", "WaitTimeout", "RetryPolicy", "StepFailed", "Wait",
+    "__version__", "current", "job", "FailedJob", "StepError", "Suspended", "WaitTimeout", "RetryPolicy", "StepFailed", "Wait", "Counts", "Page",
 ]  # fmt: skip

@@ -125,6 +125,8 @@ class _Batch:
         if call:
             self.wait, self.correlation = jobs[0].options.wait, str(uuid.uuid4())
             self.messages[0].properties.reply_to, self.messages[0].properties.correlation_id = REPLIES, self.correlation
+            if jobs[0].task == "magne.list":  # the instance needs to know who asks
+                self.messages[0].properties.user_id = publisher.address.known_user
 
     @property
     def deadline(self) -> float:

@@ -20,6 +20,7 @@ from magne_worker import Context, Discard, Frame, Retry, Seconds, Suspended, Wor
 from ._chain import Step
 from ._decoding_task import DecodingTask
 from ._fake_durable import DurableJob, Timeline
+from ._fake_records import Records
 from ._fake_unique import CLOCK_MARGIN, unique_key
 from ._job import Job, JobFailed, timed_out
 from ._jobs import BaseJobs, Outcome
@@ -68,7 +69,7 @@ class BaseFake(BaseJobs):
         self.steps: List[str] = []
         self._signals: Dict[Tuple[str, str], Any] = {}  # by job id and name
         self._ran: Dict[int, Sent] = {}  # by id(); the value keeps that id from being reused
-        self._records: Dict[str, Record] = {}  # by job id; the key next has the id of a chain's next step
+        self._records = Records()  # by job id; the key next has the id of a chain's next step
         self._runners: List[_Runner] = []  # the one that is running jobs, if any
         self._timeline = Timeline(steps=self.steps, records=self._records)
         self._due: Dict[int, float] = {}  # by id() of a job, when it is due by the timeline's clock
@@ -259,12 +260,20 @@ class BaseFake(BaseJobs):
         if task == "magne.signal":
             self._signals.setdefault((step, more[0]), more[1])
             self._timeline.signal(step, more[0], more[1], options)
-            self._records.setdefault(step, {"state": "waiting"})
+            if step not in self._records:
+                self._records[step] = {"state": "waiting"}
         record = self._records.get(step) or {"state": "unknown" if step == id else "waiting"}
         if task == "magne.cancel" and record["state"] in ("unknown", "waiting"):
             self._cancel(step)
             record = self._records[step]
         return {**record, "id": id, "step": None if step == id else step}
+
+    async def _list(self, filters: Dict[str, Any], blocking: bool) -> Record:
+        return self._records.page(filters, {sent.id: [sent.args, sent.kwargs] for sent in self.sent})
+
+    async def _counts(self, queue: str, blocking: bool) -> Record:
+        queued = sum(sent.queue == queue and not sent.delay and self._pending(sent) and sent.id not in self._records for sent in self.sent)
+        return {**self._records.counts(queue), "queued": queued}
 
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:
         step = self._current_step(id)
@@ -307,7 +316,7 @@ class BaseFake(BaseJobs):
 
     async def _replace(self, made: Job, blocking: bool) -> None:
         self._ran.update({id(sent): sent for sent in self.sent if sent.id == made.id})
-        self._records[made.id] = {"state": "waiting", "task": made.task}
+        self._records[made.id] = {"state": "waiting", "task": made.task, "queue": made.options.queue}
         await self._publish([made], blocking)
 
     async def _call_job(self, made: Job, blocking: bool) -> Any:

@@ -36,6 +36,7 @@ class Properties:
     type: str
     correlation_id: str = ""  # set for a call, together with reply_to
     reply_to: str = ""
+    user_id: str = ""
 
 
 class Publication(NamedTuple):
@@ -54,8 +55,13 @@ def frames(channel: int, message: Publication, frame_max: int) -> List[bytes]:
     if p.reply_to:
         flags |= Flags.FLAG_CORRELATION_ID | Flags.FLAG_REPLY_TO
         optional += _short(p.correlation_id) + _short(p.reply_to)
+    user = b""
+    if p.user_id:
+        flags |= Flags.FLAG_USER_ID
+        user = _short(p.user_id)
     fields = b"".join([
-        _short(p.content_type), _table(p.headers), b"\x02", optional, _short(p.message_id), p.timestamp.to_bytes(8, "big"), _short(p.type), b"\x0cmagne-actors",
+        _short(p.content_type), _table(p.headers), b"\x02", optional, _short(p.message_id), p.timestamp.to_bytes(8, "big"), _short(p.type),
+        user, b"\x0cmagne-actors",
     ])  # fmt: skip
     header = _HEADER.pack(pika.spec.FRAME_HEADER, channel, _HEADER.size - _FRAME.size + len(fields), Flags.INDEX, len(body), flags)
     out = [_method(channel, exchange, key) + header + fields + _END]

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, Iterable, List
 
 from magne_worker import F, Seconds, _block, _seconds
 
-from . import _status, _url
+from . import _listing, _status, _url
 from ._chain import Chain, Step, job
 from ._job import Job, Options, PartlySent, SendError, Unknown, encode, refuse_replace, result, revised
 from ._outbox import Outbox
@@ -323,6 +323,54 @@ class BaseJobs:
         """Like `signal`, for asyncio."""
         return status_of(await self._request("magne.signal", check_id(id), False, (name, signal_json(value)), signal_options(key, expires)), None)
 
+    def list(
+        self,
+        *,
+        state: Optional[str] = None,
+        queue: Optional[str] = None,
+        task: _listing.Task = None,
+        id_prefix: Optional[str] = None,
+        since: _listing.Since = None,
+        grep: Optional[str] = None,
+        limit: int = 50,
+        after: Optional[str] = None,
+    ) -> _listing.Page:
+        """Return a page of at most 1,000 job records, without arguments and results. A job that is still queued has no record.
+
+        The most recently changed come first, but with id_prefix they are sorted by id. Without queue, all queues are listed.
+        grep searches the arguments, results and errors, which is slow in a large store. after is the previous page's `next`.
+        Raises StoreUnavailable, and ValueError if store.readers does not allow this broker user to list jobs.
+        """
+        filters = _listing.filters(state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after)
+        return _listing.page_of(_block(self._list(filters, blocking=True)))
+
+    async def alist(
+        self,
+        *,
+        state: Optional[str] = None,
+        queue: Optional[str] = None,
+        task: _listing.Task = None,
+        id_prefix: Optional[str] = None,
+        since: _listing.Since = None,
+        grep: Optional[str] = None,
+        limit: int = 50,
+        after: Optional[str] = None,
+    ) -> _listing.Page:
+        """Like `list`, for asyncio."""
+        filters = _listing.filters(state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after)
+        return _listing.page_of(await self._list(filters, blocking=False))
+
+    def counts(self, queue: Optional[str] = None) -> _listing.Counts:
+        """Return how many jobs of a queue are queued, running, waiting and failed. The default is the queue of this Jobs.
+
+        Raises StoreUnavailable, and ValueError if the queue does not exist.
+        """
+        return _listing.counts_of(_block(self._counts(self._counted_queue(queue), blocking=True)))
+
+    async def acounts(self, queue: Optional[str] = None) -> _listing.Counts:
+        """Like `counts`, for asyncio."""
+        return _listing.counts_of(await self._counts(self._counted_queue(queue), blocking=False))
+
     def close(self) -> None:
         """Close the connections. The next job opens another one."""
         for publisher in self._publisher.values():
@@ -404,6 +452,20 @@ class BaseJobs:
         if more and self._outbox is not None:
             raise ValueError("a signal cannot be part of a transaction: commit, and then send it without within")
         return await _status.request(self, task, [id, *more], blocking, kwargs=options)
+
+    @_or_fake
+    async def _list(self, filters: Dict[str, Any], blocking: bool) -> Record:
+        return await _status.request(self, "magne.list", [], blocking, kwargs=filters)
+
+    def _counted_queue(self, given: Optional[str]) -> str:
+        queue = given or self._options.queue or self._queue
+        if not queue:
+            raise ValueError("counts needs a queue: pass one, or create Jobs with one")
+        return queue
+
+    @_or_fake
+    async def _counts(self, queue: str, blocking: bool) -> Record:
+        return await _status.request(self, "magne.counts", [queue], blocking)
 
     @_or_fake
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:

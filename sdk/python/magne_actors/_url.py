@@ -49,6 +49,12 @@ class Address:
     def is_local(self) -> bool:
         return self.host in ("localhost", "::1") or self.host.startswith("127.")
 
+    @property
+    def known_user(self) -> str:
+        """The broker user, or "" if it comes from a client certificate and the URL does not name it."""
+        external = self.options.get("auth_mechanism", [""])[0].lower() == "external"
+        return "" if external and self.user == "guest" else self.user
+
     def is_same_broker(self, other: Address) -> bool:
         return (self.host == other.host or self.is_local and other.is_local) and (self.port, self.vhost) == (other.port, other.vhost)
 

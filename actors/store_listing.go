@@ -1,0 +1,164 @@
+package actors
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file answers the requests that list and count jobs.
+
+// listingTimeout limits such a request, including its wait for earlier ones.
+const listingTimeout = 10 * time.Second
+
+// handleListing runs one request of each kind at a time. They then leave most of the database's
+// connections to the jobs, and a slow text search delays only other searches.
+func (j *jobStore) handleListing(mux *task.Mux) {
+	listing := make(changeLock, 1)
+	searching := make(changeLock, 1)
+	counting := make(changeLock, 1)
+	mux.Handle(job.TaskList, task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
+		f, err := readFilter(m)
+		if err = cmp.Or(err, j.listAccess().check(senderOf(ctx), &f)); err != nil {
+			return respond(ctx, nil, fmt.Errorf("%w: %w", store.ErrInvalid, err))
+		}
+		lock := listing
+		if f.Grep != "" {
+			lock = searching
+		}
+		return respondInTurn(ctx, lock, func(ctx context.Context) (any, error) { return j.list(ctx, f) })
+	}))
+	mux.Handle(job.TaskCounts, task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
+		var args []string
+		if json.Unmarshal(m.Args, &args) != nil || len(args) != 1 || args[0] == "" || len(args[0]) > 255 {
+			return respond(ctx, nil, fmt.Errorf("%w: name one queue, with 1 to 255 bytes", store.ErrInvalid))
+		}
+		return respondInTurn(ctx, counting, func(ctx context.Context) (any, error) { return j.queueCounts(ctx, args[0]) })
+	}))
+}
+
+func respondInTurn(ctx context.Context, l changeLock, query func(context.Context) (any, error)) error {
+	limited, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	if l.lock(limited) != nil {
+		return respond(ctx, nil, errors.New("the instance is busy with earlier requests to list or count jobs: ask less often"))
+	}
+	defer l.unlock()
+	value, err := query(limited)
+	return respond(ctx, value, err)
+}
+
+// readFilter refuses unknown fields, because ignoring a filter would list the wrong jobs.
+func readFilter(m *task.Message) (store.Filter, error) {
+	var f job.Filter
+	d := json.NewDecoder(strings.NewReader(cmp.Or(string(m.Kwargs), "{}")))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&f); err != nil {
+		return store.Filter{}, fmt.Errorf("the kwargs of %s are not valid filters: %w", job.TaskList, err)
+	}
+	return store.Filter{
+		State: store.State(f.State), Queue: f.Queue, Task: f.Task, IDPrefix: f.IDPrefix, Since: f.Since, Grep: f.Grep, Limit: f.Limit, After: f.After,
+	}, nil
+}
+
+// senderOf returns the user_id of a request. The broker rejects a message in which that differs from the
+// sender's login.
+func senderOf(ctx context.Context) string {
+	if t, ok := ctx.Value(task.ResultKey{}).(*taskContext); ok {
+		return t.run.message.User
+	}
+	return ""
+}
+
+// listAccess decides who may list jobs. A list reveals ids, and an id is enough to read a job's result and
+// to cancel it. Every sender of jobs can publish requests, so that permission cannot be enough.
+type listAccess struct {
+	readers    []string
+	ownUser    string // it may consume the jobs anyway
+	hideBodies bool
+}
+
+func (j *jobStore) listAccess() listAccess {
+	a := listAccess{readers: j.system.opts.StoreReaders, hideBodies: j.system.opts.HideBodies}
+	if s, ok := j.liveSession().(broker.Identified); ok {
+		a.ownUser = s.User()
+	}
+	return a
+}
+
+func (a listAccess) check(user string, f *store.Filter) error {
+	if len(a.readers) == 0 && !a.hideBodies {
+		a.readers = []string{a.ownUser}
+	}
+	switch {
+	case f.Grep != "" && a.hideBodies:
+		return errors.New("grep searches arguments and results, which control.web.bodies hides: use the other filters")
+	case slices.Contains(a.readers, "*"):
+		return nil
+	case user == "":
+		return errors.New("a request to list jobs needs the AMQP property user_id: name the user in the broker's URL")
+	case !slices.Contains(a.readers, user):
+		return fmt.Errorf("the broker user %q may not list jobs: add it to store.readers (MAGNE_STORE_READERS), which lets it read all results", user)
+	}
+	return nil
+}
+
+// list returns a page without arguments. It shortens a page that would not fit into a reply.
+func (j *jobStore) list(ctx context.Context, f store.Filter) (json.RawMessage, error) {
+	for {
+		page, err := j.List(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Jobs {
+			page.Jobs[i].Args = ""
+		}
+		text, err := json.Marshal(page)
+		if len(text) <= DefaultMaxBody/2 || len(page.Jobs) == 1 {
+			return text, err
+		}
+		f.Limit = len(page.Jobs) / 2
+	}
+}
+
+func (j *jobStore) liveSession() broker.Session {
+	if s := j.system.status.session.Load(); s != nil {
+		return *s
+	}
+	return nil
+}
+
+func (j *jobStore) queueCounts(ctx context.Context, queue string) (c store.Counts, err error) {
+	session, ok := j.liveSession().(interface {
+		QueueLength(ctx context.Context, name string) (int, error)
+	})
+	if !ok {
+		return c, errors.New("the instance cannot ask its broker for the length of a queue")
+	}
+	queued, err := session.QueueLength(ctx, queue)
+	if errors.Is(err, amqp.ErrNoQueue) {
+		return c, fmt.Errorf("%w: the broker has no queue %q", store.ErrInvalid, queue)
+	} else if err != nil {
+		return c, err
+	}
+	for _, p := range j.system.pools.all() {
+		if p.Queue.Name == queue {
+			queued += int(p.stats().Queued)
+		}
+	}
+	c, err = j.Runtime(durable.Access{}).CountQueue(ctx, queue)
+	c.Queued = queued
+	return c, err
+}

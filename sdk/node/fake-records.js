@@ -1,0 +1,45 @@
+'use strict'
+// The job records of the fake, with the lists and counts that an instance would make of them.
+
+/** @typedef {import('./status').JobRecord} JobRecord */
+
+/**
+ * Records by job id. It notes when each was last replaced.
+ * @extends {Map<string, JobRecord>}
+ */
+class Records extends Map {
+  #countdown = 1e12 // as text, later changes sort first
+  /** @type {Map<string, {order: string, updated: Date}>} */ #changes = new Map()
+
+  /** @param {string} id @param {JobRecord} record */
+  set(id, record) {
+    this.#changes.set(id, { order: String(--this.#countdown), updated: new Date() })
+    return super.set(id, record)
+  }
+
+  /** @param {string} queue */
+  counts(queue) {
+    const count = (/** @type {string} */ state) => [...this.values()].filter((record) => record.queue === queue && record.state === state).length
+    return { running: count('running'), waiting: count('waiting'), failed: count('failed') }
+  }
+
+  /** @param {Record<string, any>} filters @param {Map<string, unknown>} args by job id */
+  page(filters, args) {
+    const { id_prefix: prefix = '', grep = '', after = '', since = 0, limit } = filters
+    /** @type {Map<string, JobRecord>} */
+    const found = new Map() // by a position that sorts in the order of the list
+    for (const [id, { order, updated }] of this.#changes) {
+      const { result, ...record } = this.get(id) ?? {}
+      const position = prefix ? id : order
+      const same = ['state', 'queue', 'task'].every((name) => !filters[name] || filters[name] === record[name])
+      const text = [args.get(id), result, record.error].map((part) => JSON.stringify(part)).join('').toLowerCase()
+      if (same && position > after && id.startsWith(prefix) && updated >= since && text.includes(grep.toLowerCase())) {
+        found.set(position, { ...record, id, updated, waits_for: undefined })
+      }
+    }
+    const positions = [...found.keys()].sort().slice(0, limit)
+    return { jobs: positions.map((position) => found.get(position)), next: found.size > limit ? positions.at(-1) : undefined }
+  }
+}
+
+module.exports = { Records }
