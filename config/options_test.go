@@ -69,6 +69,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 	want := actors.Options{
 		Shutdown:   2 * time.Minute,
 		Root:       supervise(supervisor.Spec{Strategy: supervisor.OneForAll, Intensity: -1, Period: 10 * time.Second}),
+		HideBodies: true,
 		Outboxes:   []actors.Outbox{{Name: "shop", SendTo: []string{"billing.*"}}},
 		Throttles:  map[string]actors.Throttle{"api": {Rate: 0.5, Burst: 5, Running: 2, Per: "header:tenant"}},
 		AckTimeout: 45 * time.Minute,

@@ -45,8 +45,12 @@ func Example_store() {
 	check(err)
 	status, err := magne.Status(ctx, m, id) // status.State, status.Progress, status.Error
 	check(err)
-	fmt.Println(file, status.State)
-	// Output: 2026-11.csv done
+	page, err := magne.List(ctx, m, store.Filter{State: store.Done, Task: "export", Limit: 20})
+	check(err)
+	counts, err := magne.Counts(ctx, m, "export")
+	check(err)
+	fmt.Println(file, status.State, len(page.Jobs), counts.Failed)
+	// Output: 2026-11.csv done 1 0
 }
 
 func Example_storeUnique() {

@@ -122,7 +122,7 @@ func TestListingInEachLanguageOnRabbitMQ(t *testing.T) {
 	sender.User = url.UserPassword(user, "secret")
 	dir := testenv.File(t, "test/clienttest/testdata/listing")
 	env := append(sdks(t), "NODE_PATH="+amqplib(t), "BROKER="+address, "SENDER="+sender.String())
-	succeed(t, dir, env, "python3", "cases.py")
+	succeed(t, dir, env, testenv.Conda(t, "python-old", "python3"), "-B", "cases.py")
 	succeed(t, dir, env, "node", "cases.js")
 }
 
@@ -158,10 +158,10 @@ func TestListingFollowsTheConfiguration(t *testing.T) {
 	const hidden = "MAGNE_CONTROL_WEB_BODIES=false "
 	for _, c := range []struct{ env, grep, want string }{
 		{"", "text", "<nil>"},
-		{"MAGNE_STORE_READERS=ops", "", "may not list"},
+		{"MAGNE_STORE_READERS=[ops]", "", "may not list"},
 		{hidden, "", "may not list"},
-		{hidden + "MAGNE_STORE_READERS=guest", "", "<nil>"},
-		{hidden + "MAGNE_STORE_READERS=guest", "text", "control.web.bodies hides"},
+		{hidden + "MAGNE_STORE_READERS=[guest]", "", "<nil>"},
+		{hidden + "MAGNE_STORE_READERS=[guest]", "text", "control.web.bodies hides"},
 	} {
 		f, err := config.Parse(strings.NewReader("version: 1\npools: {mail: {store: true}}"), "magne.yaml", strings.Fields(c.env))
 		if err != nil {

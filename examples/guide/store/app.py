@@ -5,6 +5,10 @@ status = jobs.status(job_id, export)  # status.state, status.progress, status.re
 file = jobs.wait(job_id, export, timeout=60)
 print(file, jobs.status(job_id).state)
 
+page = jobs.list(state="done", task=export, limit=20)  # for the next page, pass after=page.next
+counts = jobs.counts("work")  # counts.queued, counts.running, counts.waiting, counts.failed
+print(len(page.jobs), counts.failed)
+
 print(jobs.wait(jobs.send(reindex, product=17)))
 
 jobs.options(id="reminder-17", delay=3600, replace=True).send(remind, "call Ada")

@@ -9,6 +9,10 @@ const file = await jobs.wait(jobId, exportCsv, { timeout: 60 })
 status = await jobs.status(jobId, exportCsv)
 console.log(file, status.state)
 
+const page = await jobs.list({ state: 'done', task: exportCsv, limit: 20 }) // for the next page, pass after: page.next
+const counts = await jobs.counts('work')
+console.log(page.jobs.length, counts.failed)
+
 console.log(await jobs.wait(await jobs.send(reindex, { product: 17 })))
 
 await jobs.options({ id: 'reminder-17', delay: 3600, replace: true }).send(remind, 'call Ada')
