@@ -303,6 +303,6 @@ func chainOf(id, parent string) string {
 	return id
 }
 
-// givenID returns the id that the publisher gave to a decoded job. An id that a pool generates is of
+// givenID returns the id that the publisher gave to a job. An id that a pool generates is of
 // no use here, because it means a different job on each instance.
-func (x *run) givenID() string { return cmp.Or(x.message.MessageID, x.task.Load().ID) }
+func (x *run) givenID() string { return job.MessageID(x.message, x.task.Load()) }

@@ -1,8 +1,6 @@
 package actors
 
 import (
-	"cmp"
-	"strconv"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
@@ -338,9 +336,4 @@ func (d *dispatcher) over(x *run) {
 		d.pool.system.Send(w.pid, &abandon{x})
 	}
 	d.checkSlots()
-}
-
-// name returns an id for the run that does not require decoding its message.
-func (x *run) name(p *pool) string {
-	return cmp.Or(x.message.MessageID, p.Name+"#"+strconv.FormatInt(x.number, 10))
 }

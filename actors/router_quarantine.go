@@ -94,12 +94,12 @@ func (d *dispatcher) reportGroup(x *run, i int) {
 	lost := max(x.deaths, 1)
 	p.workers.all()[i].alone.Store(&suspect{lost, x.groupSize, time.Now()})
 	if x.groupSize == 1 {
-		p.log.Info("a suspect runs alone", "task_id", x.name(p), "worker", p.workerID(i), "lost", lost)
-		d.emit(EventQuarantined, x.name(p), fmt.Sprintf("runs alone in %s: its worker died %s", p.workerID(i), times(lost)))
+		p.log.Info("a suspect runs alone", "task_id", p.id(x), "worker", p.workerID(i), "lost", lost)
+		d.emit(EventQuarantined, p.id(x), fmt.Sprintf("runs alone in %s: its worker died %s", p.workerID(i), times(lost)))
 		return
 	}
-	p.log.Info("a group of suspects runs apart from other jobs", "task_id", x.name(p), "worker", p.workerID(i), "most", x.groupSize)
-	d.emit(EventQuarantined, x.name(p), fmt.Sprintf("runs in %s in a group of up to %d suspects", p.workerID(i), x.groupSize))
+	p.log.Info("a group of suspects runs apart from other jobs", "task_id", p.id(x), "worker", p.workerID(i), "most", x.groupSize)
+	d.emit(EventQuarantined, p.id(x), fmt.Sprintf("runs in %s in a group of up to %d suspects", p.workerID(i), x.groupSize))
 }
 
 // leaveQuarantine reports the outcome of a suspect. It ignores runs taken over from the previous

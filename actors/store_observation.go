@@ -37,6 +37,7 @@ func (p *pool) describe(x *run) durable.Observation {
 		read = describeCelery
 	}
 	o := read(x.message)
+	o.ID = x.givenID()
 	o.Queue = nextQueue(p)
 	o.Node = p.node
 	return o
@@ -48,7 +49,7 @@ func describeCelery(d *broker.Delivery) durable.Observation {
 		return text
 	}
 	o := durable.Observation{
-		ID: cmp.Or(header("id"), d.CorrelationID), Task: cmp.Or(header("shadow"), header("task"), "celery"), Attempt: retriesOf(d.Headers["retries"]) + 1,
+		Task: cmp.Or(header("shadow"), header("task"), "celery"), Attempt: retriesOf(d.Headers["retries"]) + 1,
 	}
 	isJSON := d.ContentType == "application/json" && header("compression") == ""
 	args, hasArgs := d.Headers["argsrepr"].(string)
@@ -60,7 +61,7 @@ func describeCelery(d *broker.Delivery) durable.Observation {
 		o.Args = clip.Prefix(strings.TrimSuffix(args+" "+kwargs, " {}"), maxShownArgs)
 	case isJSON && header("task") == "": // protocol 1
 		body := rawjson.Fields(d.Body, "task", "args", "kwargs", "retries")
-		o.Task = cmp.Or(jsonText(body[0]), o.Task)
+		o.Task = cmp.Or(job.JSONText(body[0]), o.Task)
 		o.Args = shownArguments(body[1], body[2])
 		o.Attempt = count(string(body[3]), 0) + 1
 	case isJSON: // a publisher in another language may send no argsrepr
@@ -86,16 +87,9 @@ func retriesOf(header any) int {
 }
 
 func describeDramatiq(d *broker.Delivery) durable.Observation {
-	body := rawjson.Fields(d.Body, "message_id", "actor_name", "args", "kwargs", "options")
-	retries := rawjson.Fields(body[4], "retries")[0]
-	return durable.Observation{ID: jsonText(body[0]), Task: jsonText(body[1]), Args: shownArguments(body[2], body[3]), Attempt: count(string(retries), 0) + 1}
-}
-
-func jsonText(value []byte) string {
-	if len(value) < 2 || value[0] != '"' {
-		return ""
-	}
-	return rawjson.Text(value)
+	body := rawjson.Fields(d.Body, "actor_name", "args", "kwargs", "options")
+	retries := rawjson.Fields(body[3], "retries")[0]
+	return durable.Observation{Task: job.JSONText(body[0]), Args: shownArguments(body[1], body[2]), Attempt: count(string(retries), 0) + 1}
 }
 
 func shownArguments(args, kwargs []byte) string {
@@ -138,7 +132,7 @@ func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) 
 		}
 	case own != nil:
 		o.After = own.after
-		setError(o, &verdict{err: own.err, kind: task.ErrorKind(own.err), traceback: tail(jsonText(body), maxTracebackHeader)})
+		setError(o, &verdict{err: own.err, kind: task.ErrorKind(own.err), traceback: tail(job.JSONText(body), maxTracebackHeader)})
 		o.Failed = o.Kind != kindSnooze
 	case string(body) == revokedMarker:
 		o.State = string(store.Cancelled)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -111,7 +112,7 @@ func (r *revoker) cancels(x *run, m *task.Message) bool {
 	if pending == nil {
 		return false
 	}
-	at, found := (*pending)[m.ID]
+	at, found := (*pending)[job.MessageID(x.message, m)]
 	return found && !replayedSince(x.message, at)
 }
 

@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -31,10 +32,10 @@ type Task struct {
 
 // id returns the job's id, or a generated one that is unique within the pool.
 func (p *pool) id(x *run) string {
-	if m := x.task.Load(); x.message.MessageID == "" && m != nil && m.ID != "" {
-		return m.ID
+	if id := x.givenID(); id != "" {
+		return id
 	}
-	return x.name(p)
+	return p.Name + "#" + strconv.FormatInt(x.number, 10)
 }
 
 // logAttrs returns the log attributes that identify the task of x, followed by attrs. The message

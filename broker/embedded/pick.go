@@ -6,8 +6,8 @@ import (
 )
 
 // An extension of AMQP for fetching messages by id. pickArgument is an argument of basic.consume that
-// holds a list of message ids. Such a consumer receives the ready messages with those ids and nothing
-// else. They all arrive before the reply to the client's next request. The server capability
+// holds a list of message ids. Such a consumer receives the ready messages that engine.Channel.Pick
+// selects. They all arrive before the reply to the client's next request. The server capability
 // pickCapability advertises the extension.
 const (
 	pickArgument   = "x-magne-message-ids"

@@ -44,12 +44,13 @@ func (f *Filter) Check() error {
 // SelectsExplicitly reports whether the filter selects a matching dead letter by its id, or by a
 // reason that is not a failure. Only then may a replay undo a cancellation.
 func (f *Filter) SelectsExplicitly(l *Letter) bool {
-	return slices.Contains(f.IDs, l.ID) || !job.IsFailure(l.Reason) && slices.Contains(f.Reasons, l.Reason)
+	return slices.ContainsFunc(f.IDs, l.HasID) || !job.IsFailure(l.Reason) && slices.Contains(f.Reasons, l.Reason)
 }
 
 // Match reports whether the dead letter matches the filter.
 func (f *Filter) Match(l *Letter) bool {
 	fits := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
-	return fits(f.IDs, l.ID) && fits(f.Groups, l.Group) && fits(f.Reasons, l.Reason) && fits(f.Tasks, l.Task) &&
+	hasID := len(f.IDs) == 0 || slices.ContainsFunc(f.IDs, l.HasID)
+	return hasID && fits(f.Groups, l.Group) && fits(f.Reasons, l.Reason) && fits(f.Tasks, l.Task) &&
 		(f.Before.IsZero() || l.FirstSeen != nil && l.FirstSeen.Before(f.Before))
 }

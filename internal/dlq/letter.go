@@ -45,6 +45,7 @@ const (
 // Letter is the information in the headers and properties of a dead letter. Missing values are zero.
 type Letter struct {
 	ID          string `json:"id"`    // see IDOf
+	Alias       string `json:"-"`     // also selects the message, because release 0.5.0 may have shown it as the id
 	Group       string `json:"group"` // see Groups
 	Task        string `json:"task,omitempty"`
 	Reason      string `json:"reason,omitempty"` // from x-reason, or else from RabbitMQ's x-death
@@ -84,7 +85,7 @@ type Death struct {
 func Read(d *broker.Delivery) Letter {
 	h := d.Headers
 	l := Letter{
-		ID: IDOf(d), Task: taskOf(d), Reason: text(h, headerReason), Error: text(h, headerError), Kind: text(h, headerKind), CrashReport: text(h, headerCrashReport), Traceback: text(h, headerTraceback),
+		ID: IDOf(d), Alias: aliasOf(d), Task: taskOf(d), Reason: text(h, headerReason), Error: text(h, headerError), Kind: text(h, headerKind), CrashReport: text(h, headerCrashReport), Traceback: text(h, headerTraceback),
 		Attempts: number(h, headerAttempt), Lost: number(h, headerLost), Queue: text(h, headerQueue), Node: text(h, headerNode),
 		FirstSeen: parseTime(h[headerFirstSeen]),
 		Replays:   number(h, headerReplays), ReplayedAt: parseTime(h[headerReplayedAt]), FirstReason: text(h, headerFirstReason),
@@ -117,14 +118,22 @@ const (
 	reasonUndelivered = "undelivered" // a delayed job or a child job whose destination queue does not exist
 )
 
-// IDOf returns the message id, or else Celery's task id. For a message with neither, it returns
-// "sha:" and twelve hexadecimal digits of a hash of the routing key and body. Ids need not be unique.
+// HasID reports whether id selects the message.
+func (l *Letter) HasID(id string) bool { return id == l.ID || id != "" && id == l.Alias }
+
+// IDOf returns the job's id; see job.MessageID. For a message without one, it returns "sha:" and twelve
+// hexadecimal digits of a hash of the routing key and body. Ids need not be unique.
 func IDOf(d *broker.Delivery) string {
+	if id := job.MessageID(d, nil); id != "" {
+		return clip.Prefix(id, maxErrorText)
+	}
+	return aliasOf(d)
+}
+
+// aliasOf returns the AMQP message id, or else the hash.
+func aliasOf(d *broker.Delivery) string {
 	if d.MessageID != "" {
 		return d.MessageID
-	}
-	if id := text(d.Headers, "id"); id != "" && text(d.Headers, "task") != "" { // a Celery message
-		return id
 	}
 	h := sha256.New()
 	for _, part := range [][]byte{[]byte(d.RoutingKey), {0}, d.Body} {

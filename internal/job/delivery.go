@@ -52,7 +52,7 @@ func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) du
 	}
 	revision := text(HeaderRevision)
 	if m != nil {
-		out.ID = cmp.Or(out.ID, m.ID)
+		out.ID = MessageID(d, m)
 		out.Task = m.Name
 		out.Digest = Digest(m)
 		revision = cmp.Or(m.Headers[HeaderRevision], revision)

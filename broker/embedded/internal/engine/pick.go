@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/routing"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
@@ -15,6 +16,9 @@ const pickBatch = 10_000
 
 // Pick delivers the ready messages that have one of the given message ids, wherever they are in the
 // queue. Other messages keep their positions, and so do picked messages that are requeued.
+//
+// Celery and Dramatiq set no message id, and have their ids in a header or the body. So Pick also delivers the
+// messages without a message id that may contain one of the ids, and the client has to check those.
 //
 // Pick calls started before the first delivery, unless the queue cannot be used, and then got for
 // each message. The rules for Out.Deliver apply to got.
@@ -30,8 +34,8 @@ func (ch *Channel) Pick(queue string, ids []string, started func(), got func(*De
 	p := picker{ch: ch, q: q, ids: make(map[string]bool, len(ids)), got: got}
 	for _, id := range ids {
 		p.ids[id] = true
-		p.idBytes = append(p.idBytes, []byte(id))
 	}
+	p.patterns = patternsOf(ids)
 	for i := len(q.byPriority) - 1; i >= 0; i-- {
 		for seq := uint64(1); seq > 0 && err == nil; {
 			seq, err = p.scanBatch(&q.byPriority[i], seq)
@@ -42,20 +46,33 @@ func (ch *Channel) Pick(queue string, ids []string, started func(), got func(*De
 
 // picker holds the state of one call of Pick.
 type picker struct {
-	ch      *Channel
-	q       *Queue
-	ids     map[string]bool
-	idBytes [][]byte // the ids as byte slices, for mayMatch
-	got     func(*Delivery)
-	reader  store.Reader
+	ch       *Channel
+	q        *Queue
+	ids      map[string]bool
+	patterns [][]byte // for mayMatch
+	got      func(*Delivery)
+	reader   store.Reader
 }
 
 // maxPrefilterIDs is the largest number of ids for which mayMatch searches the raw bytes of a stored
 // message, so that messages without any of the ids need not be decoded.
 const maxPrefilterIDs = 8
 
+// patternsOf returns the ids, and the signs that a message may contain one in compressed or escaped form.
+func patternsOf(ids []string) [][]byte {
+	patterns := [][]byte{[]byte("gzip"), []byte("deflate")}
+	mayBeEscaped := func(c rune) bool { return c < ' ' || c > '~' || strings.ContainsRune(`"\/<>&`, c) }
+	if strings.ContainsFunc(strings.Join(ids, ""), mayBeEscaped) {
+		patterns = append(patterns, []byte(`\`))
+	}
+	for _, id := range ids {
+		patterns = append(patterns, []byte(id))
+	}
+	return patterns
+}
+
 func (p *picker) mayMatch(raw []byte) bool {
-	return len(p.idBytes) > maxPrefilterIDs || slices.ContainsFunc(p.idBytes, func(w []byte) bool { return bytes.Contains(raw, w) })
+	return len(p.ids) > maxPrefilterIDs || slices.ContainsFunc(p.patterns, func(w []byte) bool { return bytes.Contains(raw, w) })
 }
 
 // scanBatch examines up to pickBatch messages, starting at seq, and delivers those that match. It
@@ -87,11 +104,12 @@ func (p *picker) scanBatch(pq *priorityQueue, seq uint64) (next uint64, err erro
 	return 0, nil
 }
 
-// matches reports whether a message has one of the requested ids.
+// matches reports whether a message has one of the requested ids, or may contain one.
 func (p *picker) matches(ent *entry) (bool, error) {
-	var props []byte
+	var props, body []byte
 	if ent.msg != nil {
 		props = ent.msg.props
+		body = ent.msg.body
 	} else {
 		r, err := p.reader.ReadIf(p.q.e.store, ent.loc, p.mayMatch)
 		if err != nil {
@@ -101,8 +119,12 @@ func (p *picker) matches(ent *entry) (bool, error) {
 			return false, nil
 		}
 		props = r.Props
+		body = r.Body
 	}
 	v, err := wire.ViewProperties(props)
+	if err == nil && len(v.MessageID) == 0 {
+		return p.mayMatch(props) || p.mayMatch(body), nil
+	}
 	return err == nil && p.ids[string(v.MessageID)], nil
 }
 

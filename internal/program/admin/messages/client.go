@@ -110,6 +110,11 @@ func (c *Client) searchFor(ids []string) {
 	}
 }
 
+func (c *Client) noteFound(l *dlq.Letter) {
+	delete(c.missing, l.ID)
+	delete(c.missing, l.Alias)
+}
+
 // foundAll reports whether the operation searches by id and has found every id.
 func (c *Client) foundAll() bool { return c.missing != nil && len(c.missing) == 0 }
 

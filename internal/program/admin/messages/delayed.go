@@ -14,7 +14,8 @@ import (
 // DelayedMessage describes a message in the delay queues, or one that waits for a limit in the job store.
 // It is the JSON output of `delayed list`.
 type DelayedMessage struct {
-	ID       string     `json:"id"` // the message id, or a hash of the content if there is none
+	ID       string     `json:"id"` // see dlq.IDOf
+	Alias    string     `json:"-"`  // see dlq.Letter
 	Task     string     `json:"task,omitempty"`
 	Queue    string     `json:"queue"` // the destination queue
 	Kind     DelayKind  `json:"kind"`
@@ -37,7 +38,7 @@ type DelayedMessage struct {
 // is a test message of the probe.
 func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) {
 	_, queue, ok := delayqueue.Parse(d.RoutingKey)
-	m = DelayedMessage{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
+	m = DelayedMessage{ID: l.ID, Alias: l.Alias, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
 	m.Kind, m.Attempt = delayKind(d, l)
 	if d.Queue == InStore {
 		m.Queue = d.RoutingKey
@@ -77,7 +78,8 @@ func (f *DelayedFilter) Empty() bool {
 
 func (f *DelayedFilter) match(m *DelayedMessage) bool {
 	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
-	return allows(f.IDs, m.ID) && allows(f.Queues, m.Queue) && allows(f.Tasks, m.Task) && (f.Kind == "" || f.Kind == m.Kind)
+	hasID := allows(f.IDs, m.ID) || allows(f.IDs, m.Alias)
+	return hasID && allows(f.Queues, m.Queue) && allows(f.Tasks, m.Task) && (f.Kind == "" || f.Kind == m.Kind)
 }
 
 // CountDelayed counts the delayed messages that match filter.

@@ -155,7 +155,7 @@ func shares(lengths []int, limit int) []int {
 
 func (s *DelayedScan) inspect(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 	m, ok := readDelayed(d, l)
-	return s.count(ackIn(t), d, &m, ok && s.filter.match(&m) && !s.visited[m.ID])
+	return s.count(ackIn(t), d, &m, ok && s.filter.match(&m) && !s.visited[m.ID] && !s.visited[m.Alias])
 }
 
 // count counts a message, and visits it if it matches.

@@ -73,7 +73,7 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 			m.State = string(store.Expired)
 		}
 		err = s.count(page.remove, d, &m, s.filter.match(&m))
-		delete(c.missing, l.ID)
+		c.noteFound(&l)
 	}
 	if s.finish != nil {
 		err = s.finish(nil, err)

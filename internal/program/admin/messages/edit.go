@@ -20,7 +20,7 @@ func (c *Client) EditableText(ctx context.Context, queue, id string) ([]byte, er
 	c.searchFor([]string{id})
 	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) (err error) {
 		t.Pass(d.Tag)
-		if l.ID != id {
+		if !l.HasID(id) {
 			return nil
 		}
 		if l.Unreadable {
@@ -67,7 +67,7 @@ func (c *Client) Replace(ctx context.Context, queue, id string, old []byte, d *b
 	found := false
 	c.searchFor([]string{id})
 	_, err = c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if found || l.ID != id {
+		if found || !l.HasID(id) {
 			t.Pass(d.Tag)
 			return nil
 		}

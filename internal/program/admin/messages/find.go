@@ -53,5 +53,5 @@ func (s Service) FindDelayed(ctx context.Context, id string, see func(*broker.De
 }
 
 func hasID(id string) func(*broker.Delivery, *dlq.Letter) bool {
-	return func(_ *broker.Delivery, l *dlq.Letter) bool { return l.ID == id }
+	return func(_ *broker.Delivery, l *dlq.Letter) bool { return l.HasID(id) }
 }

@@ -160,8 +160,6 @@ func (r *records) describe(d *broker.Delivery, queue string) durable.Message {
 	l := dlq.Read(d)
 	m, _ := codec.JSON{}.Decode(job.Raw(d)) // the store also accepts a message that cannot be decoded
 	described := job.Describe(d, m, queue, max(l.Attempts, 1))
-	if described.ID == "" && !isContentID(l.ID) {
-		described.ID = l.ID
-	}
+	described.ID = job.MessageID(d, m)
 	return described
 }

@@ -77,7 +77,7 @@ func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish
 			continue
 		}
 		err = visit(t, d, &l)
-		delete(c.missing, l.ID)
+		c.noteFound(&l)
 		s.Found = c.foundAll() && !s.Searched // a search by the broker may return duplicates of an id
 	}
 	s.Limited = s.Seen == t.Most && s.Seen < s.Ready && !s.Found && !s.Searched

@@ -103,7 +103,7 @@ func (sel Selection) restrict(c *Client) *dlq.Filter {
 		return &dlq.Filter{}
 	}
 	c.only = func(_ *broker.Delivery, l *dlq.Letter) bool {
-		selected := sel.Max > 0 && l.Group == sel.Group && (sel.ID == "" || l.ID == sel.ID)
+		selected := sel.Max > 0 && l.Group == sel.Group && (sel.ID == "" || l.HasID(sel.ID))
 		if selected {
 			sel.Max--
 		}

@@ -63,7 +63,7 @@ func (g *group) index(id string) int {
 	if id == "" {
 		return -1
 	}
-	return slices.IndexFunc(g.letters, func(l letter) bool { return l.ID == id })
+	return slices.IndexFunc(g.letters, func(l letter) bool { return l.HasID(id) })
 }
 
 type letter struct {
@@ -152,7 +152,7 @@ func (p *Page) readQueue(ctx context.Context, read *deadSnapshot, q deadQueue) e
 		if kept := letters[l.Group]; len(kept) > 0 && kept[0].Error != l.Error {
 			differ[l.Group] = true
 		}
-		wanted := l.ID == read.wanted
+		wanted := l.HasID(read.wanted)
 		if wanted {
 			read.wanted = "" // ids need not be unique, so keep only the first
 		}
