@@ -311,6 +311,25 @@ class Dramatiq(DramatiqCase):
             self.assertEqual(answer(s)[1]["t"], want)
             self.assertEqual(self.notes(), ["enqueue long 1 True"] if want == "ok" else [])
 
+    def test_a_cancellation_stops_only_its_own_thread(self):
+        s = self.worker("""
+            @dramatiq.actor
+            def wait():
+                note("started")
+                while not os.path.exists("go"): time.sleep(0.01)
+        """, "--threads", "3")
+        for _ in range(3):
+            self.send(s, "wait")
+        self.notes(3)
+        for id in 2, 3:  # first while all threads are busy, and then while one reads
+            s.send({"t": "cancel", "id": id, "reason": "revoked"})
+            s.process.send_signal(signal.SIGUSR1)
+            head = answer(s)[1]
+            self.assertEqual((head["id"], head["kind"], head["permanent"]), (id, "Revoked", True))
+        open(os.path.join(self.folder, "go"), "w").close()
+        self.assertEqual(answer(s)[1], {"t": "ok", "id": 1})
+        self.assertEqual(self.notes(), [])  # no retry was sent
+
     def test_cancelled_before_it_began(self):
         s = self.worker("""
             @dramatiq.actor

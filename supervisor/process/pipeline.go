@@ -269,7 +269,9 @@ func (p *pipeline) cancel(c *call, reason string) {
 func (p *pipeline) sendCancel(c *call) {
 	p.stopQueueing()
 	if p.canCancel { // frames that the worker never reads would fill the pipe
-		p.do(effCancel{p.worker, c, c.cancelled, p.canSignal && c == p.open[0]})
+		pullsSeveral := p.pull && p.slots > 1
+		needsSignal := c == p.open[0] || pullsSeveral
+		p.do(effCancel{p.worker, c, c.cancelled, p.canSignal && needsSignal})
 	}
 }
 

@@ -6,6 +6,7 @@ them. This module uses private parts of magne_worker, which is in the same distr
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import inspect
 import json
@@ -18,7 +19,7 @@ import signal
 import sys
 import threading
 import time
-from typing import Any, Callable, Iterator, List, Optional, Set
+from typing import Any, Callable, Dict, Iterator, List, Optional, Set
 
 import magne_worker
 from magne_worker import Frame
@@ -49,6 +50,7 @@ class Link:
         self._task = 0  # the id of the task that tasks() has yielded; 0 for none
         self.running = 0  # the id of the current task while it may be interrupted; otherwise 0
         self.interrupted: Callable[[str], None] = lambda reason: None  # raises inside the running task
+        self.on_cancel: Optional[Callable[[Dict[str, Any]], None]] = None  # gets the cancel frames that tasks() reads
         self.busy: Callable[[], bool] = lambda: self._task != 0  # for the watchdog
         self.unconfirmed: Set[int] = set()  # the tasks that have published a message without getting a confirm
         self._held = b""
@@ -79,6 +81,7 @@ class Link:
             caps.append("term-signal")
         if concurrency == 1:
             signal.signal(signal.SIGUSR1, self._signalled)
+        if concurrency == 1 or self.on_cancel:
             caps += ["cancel", "cancel-signal"]
         if sum(len(json.dumps(name)) + 1 for name in tasks) > _HELLO:
             tasks = []  # the list is only for display, so it can be omitted
@@ -100,6 +103,8 @@ class Link:
                 if "mark" in head:
                     magne_worker._mark("")
                 self._task = 0
+            elif kind == "cancel" and self.on_cancel:
+                self.on_cancel(head)
             elif kind == "welcome":
                 magne_worker._beat(channel, head, self.busy)
             elif kind == "drain":
@@ -162,12 +167,22 @@ class Link:
         """Return the reason if the task has been cancelled, or None."""
         if not self._cancels:
             return None
+        self._cancels = bool(self._read_cancels())
+        return self.channel.cancelled(id)
+
+    def take_cancels(self) -> Iterator[Dict[str, Any]]:
+        """Yield the cancel frames that have arrived, without waiting. No other thread may read meanwhile."""
+        for frame in self._read_cancels():
+            self.channel._frames.remove(frame)
+            yield frame[0]
+
+    def _read_cancels(self) -> List[Frame]:
         channel, readable = self.channel, _native.poll()  # gevent's poll cannot be called from a signal handler
         readable.register(channel.fd_in, select.POLLIN)
         while not channel.ended and readable.poll(0):
-            channel.fill()
-        self._cancels = any(head["t"] == "cancel" for head, _ in channel._frames)
-        return channel.cancelled(id)
+            with contextlib.suppress(BlockingIOError):  # magne-actors has taken a task back
+                channel.fill()
+        return [frame for frame in channel._frames if frame[0]["t"] == "cancel"]
 
     def cancel_signal(self, id: int) -> str:
         """Return the name of the signal that a cancelled task was terminated with, or ""."""

@@ -2,7 +2,7 @@
 
 Serial runs one task at a time in the main thread. Threads and _gevent.Greenlets run many. They
 enforce time limits and cancellations for each task, so that no task ends the process of the others.
-Readers runs short tasks faster than Threads, but leaves interrupting them to the framework.
+Readers runs short tasks faster than Threads, but leaves their time limits to the framework.
 """
 
 from __future__ import annotations
@@ -12,11 +12,12 @@ import ctypes
 import math
 import os
 import queue
+import signal
 import sys
 import threading
 import time
 import traceback
-from typing import Any, Callable, ContextManager, Dict, Iterator, List, NoReturn, Optional, Protocol, Set, Type, TypeVar
+from typing import Any, Callable, ContextManager, Dict, Iterator, List, NoReturn, Optional, Protocol, Set, Tuple, Type, TypeVar
 
 from magne_worker import Frame
 
@@ -125,8 +126,13 @@ class Serial:
             raise error()
 
 
+def _raise_in_thread(thread: int, error: Optional[Type[BaseException]]) -> None:
+    """Raise error when the thread next runs Python code. None discards an exception that has not been raised yet."""
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), error and ctypes.py_object(error))
+
+
 class Readers:
-    """Runs tasks in a fixed number of threads, and interrupts none of them.
+    """Runs tasks in a fixed number of threads. It interrupts a cancelled task as Threads does.
 
     A free thread reads the next task itself. The tasks therefore wait in the pipe, where magne-actors
     can take them back, and none is handed from one thread to another. The whole life of each thread is
@@ -142,7 +148,13 @@ class Readers:
         self._open: Set[int] = set()  # the ids of the tasks that have not been replied to
         self._taken = self._seen = 0  # the number of reads, and its value when a spare thread last checked
         self._since = 0.0  # when _seen last changed
+        self._running: Dict[int, Tuple[Interruptible, int]] = {}  # the tasks that may be interrupted, with their threads
+        self._cancelled: Dict[int, str] = {}  # the reasons, by task
+        self._lock = _native.Lock()  # for both, so that no exception reaches a thread after its task has ended
+        self._signalled = False  # whether a cancel frame may be waiting in the pipe
         link.busy = lambda: bool(self._open)
+        link.on_cancel = self._cancel
+        signal.signal(signal.SIGUSR1, self._on_signal)
 
     def serve(self, run: Run) -> None:
         threads = [threading.Thread(target=self._work, args=(run,), daemon=True) for _ in range(self.concurrency)]
@@ -152,7 +164,53 @@ class Readers:
             thread.join()  # magne-actors enforces the shutdown timeout
 
     def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
-        return function()
+        try:
+            try:
+                with self._lock:
+                    self._running[id] = task, threading.get_ident()
+                    reason = self._cancelled.get(id)
+                error = reason and task.exception(reason, "")
+                if error:
+                    raise error()
+                return function()
+            finally:
+                self._leave(id)
+        finally:
+            if id in self._running:  # the exception arrived inside _leave
+                self._leave(id)
+
+    def _leave(self, id: int) -> None:
+        if self._link.channel.forked:  # another thread may have held the lock when the task forked
+            return
+        with self._lock:
+            if id in self._cancelled:
+                _raise_in_thread(threading.get_ident(), None)
+            self._running.pop(id, None)
+
+    def _cancel(self, head: Dict[str, Any]) -> None:
+        id = head["id"]
+        with self._lock:
+            self._cancelled[id] = head.get("reason") or "cancelled"
+            if id in self._running:
+                task, thread = self._running[id]
+                error = task.exception(self._cancelled[id], "")
+                if error:
+                    _raise_in_thread(thread, error)
+
+    def _on_signal(self, *_: Any) -> None:
+        """Handle the SIGUSR1 that follows a cancel frame, because no thread reads while all are busy."""
+        self._signalled = not self._link.channel.forked
+        self._apply_cancels()
+
+    def _apply_cancels(self) -> None:
+        """Read the cancel frames. If another thread is reading, that one finds them or calls this afterwards."""
+        while self._signalled and self._reading.acquire(blocking=False):
+            try:
+                self._signalled = False
+                for head in self._link.take_cancels():
+                    self._cancel(head)
+            finally:
+                self._reading.release()
 
     def _work(self, run: Run) -> None:
         try:
@@ -164,6 +222,7 @@ class Readers:
                     with self._replying:
                         self._link.channel.write(reply)
                     self._open.discard(id)
+                    self._cancelled.pop(id, None)
                 self._finished.wait()
         except BaseException:
             crash()
@@ -173,7 +232,10 @@ class Readers:
             self._stand_by()
         with self._reading:
             self._taken += 1
-            return next(self._tasks, None)
+            frame = next(self._tasks, None)
+        if self._signalled:
+            self._apply_cancels()
+        return frame
 
     def _attended(self) -> bool:
         return self._reading.locked() or self._replying.locked()
@@ -420,11 +482,11 @@ class Threads(Concurrent):
         threading.Thread(target=function, args=args, daemon=True).start()
 
     def _throw(self, job: Job) -> None:
-        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(job.runner), ctypes.py_object(job.error))
+        _raise_in_thread(job.runner, job.error)
         job.error = None
 
     def _forget(self, job: Job) -> None:
-        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(job.runner), None)
+        _raise_in_thread(job.runner, None)
 
     def _current(self) -> Any:
         return threading.get_ident()
