@@ -19,12 +19,13 @@ import (
 // This file describes the jobs of Celery and Dramatiq for their records. It reads only headers and JSON.
 
 // headerRecord tells the worker of an application to put more into the body of an ok frame: the result as
-// text, the traceback of a retry as a JSON string, or one of the two markers below.
+// text, the traceback of a retry as a JSON string, or one of the markers below.
 const headerRecord = "magne-record"
 
 const (
-	revokedMarker = `{"magne":"revoked"}`
-	expiredMarker = `{"magne":"expired"}`
+	revokedMarker  = `{"magne":"revoked"}`
+	replacedMarker = `{"magne":"replaced"}`
+	expiredMarker  = `{"magne":"expired"}`
 )
 
 // maxShownArgs is a little more than a record keeps, so that the store marks where it cuts the text off.
@@ -114,6 +115,28 @@ func (p *pool) observe(x *run, v *verdict, started bool) {
 		o.Attempt--
 	}
 	p.records.observer.add(o)
+	if o.State == string(store.Failed) {
+		for _, dependent := range dependentsOf(&o, job.WorkflowOf(x.message)) {
+			p.records.observer.add(dependent)
+		}
+	}
+}
+
+// dependentsOf describes the jobs that Celery fails together with a job, without ever sending them.
+func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []durable.Observation) {
+	add := func(s *job.CelerySignature, kind, message string) {
+		all = append(all, durable.Observation{
+			ID: s.Options.ID, Task: s.Task, Queue: cmp.Or(s.Options.Queue, failed.Queue), State: failed.State, At: failed.At,
+			Kind: kind, Message: message, Reason: durable.ReasonDependency,
+		})
+	}
+	for i := range w.Chain {
+		add(&w.Chain[i], failed.Kind, "the earlier job "+failed.ID+" of its chain has failed: replay that job to continue the chain")
+	}
+	if w.Chord != nil {
+		add(w.Chord, "ChordError", "the job "+failed.ID+" of its chord has failed, and a replay does not run the chord's body: send the chord again")
+	}
+	return all
 }
 
 // setOutcome adds to o the state that follows from a verdict. own is the retry that the framework has
@@ -135,8 +158,9 @@ func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) 
 		setError(o, &verdict{err: own.err, kind: task.ErrorKind(own.err), traceback: tail(job.JSONText(body), maxTracebackHeader)})
 		o.Failed = o.Kind != kindSnooze
 	case string(body) == revokedMarker:
-		o.State = string(store.Cancelled)
-		setError(o, new(deadLetter(o.Attempt, reasonCancelled, errors.New("the job was revoked"))))
+		setRevoked(o)
+	case string(body) == replacedMarker: // the record waits for the replacement, which has the same id and may have ended by now
+		o.At = o.Started
 	case string(body) == expiredMarker:
 		o.State = string(store.Expired)
 		o.Started = time.Time{}
@@ -145,6 +169,11 @@ func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) 
 		o.State = string(store.Done)
 		o.Result = body
 	}
+}
+
+func setRevoked(o *durable.Observation) {
+	o.State = string(store.Cancelled)
+	setError(o, new(deadLetter(o.Attempt, reasonCancelled, errors.New("the job was revoked"))))
 }
 
 func setError(o *durable.Observation, v *verdict) {

@@ -79,8 +79,12 @@ func (b *observer) written(batch []durable.Observation) {
 // run writes observations until ctx ends, and then tries once more.
 func (b *observer) run(ctx context.Context) {
 	var seen map[*run]bool
+	checked := time.Now()
 	repeat(ctx, observeEvery, func() {
 		seen = b.addRunning(seen)
+		since := checked.Add(-observeEvery) // a job may be observed as waiting just after it was revoked
+		checked = time.Now()
+		b.addRevoked(since)
 		b.flush(ctx)
 	})
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
@@ -111,6 +115,23 @@ func (b *observer) addRunning(seen map[*run]bool) map[*run]bool {
 		}
 	}
 	return running
+}
+
+// addRevoked observes the jobs that a Celery application has revoked. A delayed one reaches no worker until it is due.
+func (b *observer) addRevoked(since time.Time) {
+	asked := map[broadcaster]bool{}
+	for _, p := range b.records.system.pools.all() {
+		app, ok := p.Codec.(broadcaster)
+		if !ok || !p.RecordOnly || asked[app] {
+			continue
+		}
+		asked[app] = true
+		for _, id := range app.RevokedSince(since) {
+			o := durable.Observation{ID: id, At: time.Now(), OnlyIfWaiting: true}
+			setRevoked(&o)
+			b.add(o)
+		}
+	}
 }
 
 // flush writes batches until one is not full, so that it does not chase single jobs.

@@ -27,6 +27,8 @@ const (
 type broadcaster interface {
 	// BroadcastRevoke revokes jobs on all workers of the application, and in its result backend.
 	BroadcastRevoke(ctx context.Context, ids []string) error
+	// RevokedSince returns the ids that the remote control has revoked since a time. It does not block.
+	RevokedSince(t time.Time) []string
 }
 
 // revoker holds the pending cancellations.

@@ -79,6 +79,7 @@ type PoolStats struct {
 	DeferredUntil time.Time // when the last of them is due
 
 	Reorders bool // the pool has fair queuing or priorities, so a new job may overtake the backlog
+	Revokes  bool // the pool keeps the records of a Celery application, whose cancelled jobs leave no dead letters
 
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
 	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
@@ -224,6 +225,7 @@ func (p *pool) stats() PoolStats {
 	if dead := p.Queue.Dead; dead != nil {
 		s.DeadQueue = dead.Name
 	}
+	s.Revokes = p.RecordOnly && p.Codec.Name() == "celery"
 	s.Suspensions = c.suspensions.Load()
 	s.NetDeadLetters = c.netDead.Load()
 	if p.Store {

@@ -43,17 +43,45 @@ func (s runtime) Observe(ctx context.Context, all []durable.Observation) error {
 			byID[o.ID] = append(byID[o.ID], o)
 		}
 	}
-	for old := (map[string]*row{}); len(byID) > 0; {
-		refused, err := s.writeObservations(ctx, byID, old)
+	old, err := s.readConditional(ctx, byID)
+	for err == nil && len(byID) > 0 {
+		var refused []string
+		refused, err = s.writeObservations(ctx, byID, old)
 		if err == nil && len(refused) > 0 {
 			old, err = s.recordsByKey(ctx, refused)
 		}
-		if err != nil {
-			s.fail(ctx, err)
-			return fmt.Errorf("store: write job records: %w", err)
-		}
+	}
+	if err != nil {
+		s.fail(ctx, err)
+		return fmt.Errorf("store: write job records: %w", err)
 	}
 	return nil
+}
+
+// readConditional reads the records whose observations all have OnlyIfWaiting.
+func (s *Store) readConditional(ctx context.Context, byID map[string][]*durable.Observation) (map[string]*row, error) {
+	var ids []string
+	for id, all := range byID {
+		if onlyIfWaiting(all) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return map[string]*row{}, nil
+	}
+	return s.recordsByKey(ctx, ids)
+}
+
+func onlyIfWaiting(all []*durable.Observation) bool {
+	return !slices.ContainsFunc(all, func(o *durable.Observation) bool { return !o.OnlyIfWaiting })
+}
+
+// ignores reports whether observations leave a record as it is. r is nil if there is none.
+func (r *row) ignores(all []*durable.Observation) bool {
+	claimed := r != nil && r.digest != 0 // a job with a claim has the id, and depends on its record
+	waiting := r != nil && r.State == Waiting
+	inapplicable := !waiting && onlyIfWaiting(all)
+	return claimed || inapplicable
 }
 
 // writeObservations applies observations to the old records, and removes those that are done from byID. It
@@ -62,11 +90,14 @@ func (s *Store) writeObservations(ctx context.Context, byID map[string][]*durabl
 	now := time.Now()
 	ids := make([]string, 0, len(byID))
 	for id := range byID {
-		if r := old[id]; r != nil && r.digest != 0 { // a job with a claim has the id, and depends on its record
+		if old[id].ignores(byID[id]) {
 			delete(byID, id)
 		} else {
 			ids = append(ids, id)
 		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
 	}
 	slices.Sort(ids) // instances that lock rows in the same order cannot deadlock
 	rows := make([][]any, len(ids))
@@ -128,6 +159,13 @@ func (r *row) observedValues() []any {
 // observe applies an observation to r. now is the time by the instance's clock at which r was read.
 func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
 	inDatabase := func(t time.Time) time.Time { return time.UnixMilli(r.now).Add(t.Sub(now)).UTC() }
+	if o.OnlyIfWaiting {
+		if r.State == Waiting {
+			r.setObservedState(o, inDatabase(o.At), options.Lease)
+			r.setObservedOutcome(o, options.MaxResult)
+		}
+		return
+	}
 	if o.Failed {
 		r.addFailure(o)
 	}
@@ -152,6 +190,12 @@ func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
 // isAhead reports whether r already shows a later point in the life of its job than an observation that
 // began at that time. An observation that began after the last change is of a job that was sent again.
 func (r *row) isAhead(o *durable.Observation, began time.Time) bool {
+	switch {
+	case o.Reason == durable.ReasonDependency && r.State == Cancelled:
+		return true
+	case r.State == Failed && r.Error != nil && r.Error.Reason == durable.ReasonDependency: // it has no attempt to compare
+		return !began.After(r.Updated)
+	}
 	ended := r.State.Final() && r.Task != "" && !r.awaitsCancellation()
 	earlier := o.Attempt < r.Attempt || o.Attempt == r.Attempt && ended && !State(o.State).Final()
 	return earlier && !began.After(r.Updated)

@@ -21,7 +21,7 @@ var (
 
 // Replay returns the copy of a dead letter to publish to a work queue. The copy has no failure
 // headers, so the task starts again at attempt 1. It records how often and when the message was
-// replayed, and why it was first dead-lettered. The error wraps ErrUnreadable, or ErrLoop if the
+// replayed, and why it was first dead-lettered. The error wraps ErrUnreadable, ErrExpired, or ErrLoop if the
 // message was already replayed maxReplays times (0 means no limit).
 func Replay(d *broker.Delivery, queue string, maxReplays int, now time.Time) (*broker.Publication, error) {
 	l := Read(d)
@@ -32,6 +32,9 @@ func Replay(d *broker.Delivery, queue string, maxReplays int, now time.Time) (*b
 		return nil, fmt.Errorf("message %q: %w: %d times; it was last dead-lettered with the reason %q", l.ID, ErrLoop, l.Replays, l.Reason)
 	}
 	p := copyOf(d, queue)
+	if err := removeCeleryExpiry(p, now); err != nil {
+		return nil, fmt.Errorf("message %q: %w", l.ID, err)
+	}
 	for _, name := range []string{headerAttempt, headerReason, headerError, headerQueue, headerNode, headerLost, job.HeaderLostAmong, job.HeaderInterruptions, headerCrashReport, headerTraceback, headerSnoozes, headerKind, job.HeaderExpires, job.HeaderBulkReplay} {
 		delete(p.Headers, name)
 	}

@@ -19,7 +19,13 @@ type Observation struct {
 	Result                           json.RawMessage
 	Kind, Message, Reason, Traceback string // of the error; Kind is empty if there is none
 	Failed                           bool   // the attempt belongs in the history of failed attempts
+
+	// OnlyIfWaiting changes the state and the error of a waiting record, and leaves any other id alone.
+	OnlyIfWaiting bool
 }
+
+// ReasonDependency is the reason of a Celery job that was never sent, because a job before it has failed.
+const ReasonDependency = "dependency_failed"
 
 // Cancellation is a request to cancel a job.
 type Cancellation struct {

@@ -30,6 +30,7 @@ from kombu.exceptions import ContentDisallowed, DecodeError, OperationalError
 from kombu.serialization import loads, prepare_accept_content, registry
 from kombu.utils import json as kombu_json
 
+from magne_actors import _stored_state
 from magne_actors._events import Events
 from magne_actors._link import Link, done, failure, later, not_run, retried, traceback_body
 from magne_actors._make_pool import make_pool
@@ -103,6 +104,7 @@ class Attempt:
 
     def run(self) -> Any:
         request = self.request
+        _stored_state.latest.set(_stored_state.NOTHING)
         return self.task.trace(request["id"], request["args"], request["kwargs"], request)
 
     def exception(self, reason: str, name: str) -> Optional[Type[BaseException]]:
@@ -324,14 +326,31 @@ class Worker:
             return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
         if info.state == "REJECTED" and isinstance(info.retval.reason, OperationalError) and not task.late:
             return self._failed(id, info.retval.reason, result)  # its retry could not be published, so keep the job as a dead letter
-        if info.state in ("RETRY", "IGNORED") or info.state == "REJECTED" and not task.late:
+        if info.state == "RETRY":
             return self._ok(id)
-        if info.state == "REJECTED" and info.retval.requeue:
+        if info.state == "IGNORED":
+            return self._ignored(id, info.retval, result)
+        if info.state == "REJECTED" and info.retval.requeue and task.late:
             return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
         acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
         rejected = info.state == "REJECTED" or not (task.task.acks_on_failure_or_timeout if acks is None else acks)
         expected = info.state == "FAILURE" and isinstance(getattr(info.retval, "exc", None) or info.retval, tuple(task.task.throws or ()))
         return self._failed(id, info.retval, result, reject=task.late and rejected, expected=expected)
+
+    def _ignored(self, id: int, ignore: BaseException, info: Any) -> bytes:
+        """Return the reply for a task that raised Ignore, which leaves its state as the task has stored it."""
+        if ignore.args == ("Replaced by new task",):  # Task.replace has no exception of its own
+            return self._ok(id, '{"magne":"replaced"}')
+        state, error = _stored_state.latest.get()
+        if state == "REVOKED":
+            return self._ok(id, '{"magne":"revoked"}')
+        if state != "FAILURE":
+            return self._ok(id, f"ignored in the state {state}" if state else "ignored")
+        if isinstance(error, BaseException):
+            return self._failed(id, error, info)
+        meta = error if isinstance(error, dict) else {}
+        message = meta.get("exc_message") or "the task stored the state FAILURE and raised Ignore"
+        return failure(self._link, id, str(meta.get("exc_type") or "Ignore"), str(message), str(info.traceback))
 
     def _ok(self, id: int, result: Optional[str] = None) -> bytes:
         """Return the reply for a message that is done. result is what its record shows."""
@@ -386,6 +405,7 @@ class Worker:
             known = f" (it has {similar})" if similar else ""
             e = Refused(f"the application has no task {name}{known}: does it import the module of that task, with include or autodiscover_tasks?")
             raise e from NotRegistered(name)
+        _stored_state.watch(task.backend)
         task.__trace__ = trace = tracing.build_tracer(name, task, self._app.loader, self._hostname, app=self._app)
         found = self._tasks[name] = Task(task, trace, *self._limits, self._alone)
         return found

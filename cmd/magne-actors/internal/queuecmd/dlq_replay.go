@@ -112,6 +112,9 @@ func replayText(o *messages.ReplayResult) string {
 	for _, to := range slices.Sorted(maps.Keys(o.To)) {
 		fmt.Fprintf(&b, "   %d for queue %s\n", o.To[to], display.Printable(to))
 	}
+	if o.InChords > 0 {
+		fmt.Fprintf(&b, "   %s\n", messages.ChordWarning(o.InChords))
+	}
 	if o.Superseded > 0 {
 		fmt.Fprintf(&b, "   %d will not run and return as id_reused, because another job has their id; `dlq show` then says how to run them\n", o.Superseded)
 	}

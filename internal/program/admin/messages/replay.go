@@ -45,6 +45,15 @@ type ReplayResult struct {
 	Searched   bool `json:"-"`                    // the broker has searched the whole queue for the ids
 	Restored   int  `json:"restored,omitempty"`   // cancellations that were undone before their jobs had become dead letters
 	Superseded int  `json:"superseded,omitempty"` // jobs in Replayed that become dead letters again, because another job has their id
+	InChords   int  `json:"in_chords,omitempty"`  // jobs in To that belong to Celery's chords
+}
+
+// ChordWarning says that n replayed jobs do not complete their chords, or returns "" for none.
+func ChordWarning(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return "That includes " + display.Count(n, "chord member") + ". Celery does not run the body of a chord that has failed: send the chord again."
 }
 
 // Replay moves the dead letters that match filter back to their work queue. The result is nil if
@@ -156,6 +165,9 @@ func (r *replay) copyOf(d *broker.Delivery, l *dlq.Letter) *broker.Publication {
 		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
 	}
 	r.result.To[to]++
+	if job.WorkflowOf(d).Chord != nil {
+		r.result.InChords++
+	}
 	return p
 }
 
@@ -174,6 +186,8 @@ func (r *replay) check(s *Scan) error {
 	case errors.Is(r.refusal, dlq.ErrLoop):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal),
 			"the job keeps failing: inspect it with `magne-actors dlq show`, or use --force to replay it anyway")
+	case errors.Is(r.refusal, dlq.ErrExpired):
+		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "remove that time with `magne-actors dlq edit`")
 	case r.refusal != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "if the destination queue is unknown, name it with --to")
 	case r.result.Matched == 0 && r.result.Skipped > 0 && !r.filter.Empty():

@@ -114,15 +114,15 @@ func (sel Selection) restrict(c *Client) *dlq.Filter {
 
 // Replay replays the selected dead letters. It does not limit how often a message is replayed,
 // because a user has confirmed the action.
-func (s Service) Replay(ctx context.Context, sel Selection) (n int, err error) {
+func (s Service) Replay(ctx context.Context, sel Selection) (result ReplayResult, err error) {
 	err = s.open(ctx, NoLimit, func(ctx context.Context, c *Client) error {
 		out, err := c.Replay(ctx, DeadQueue{Name: sel.Queue, Work: sel.Work}, sel.restrict(c), ReplayOptions{Explicit: sel.ID != "" || sel.Anyway})
 		if out != nil {
-			n = out.Replayed
+			result = *out
 		}
 		return err
 	})
-	return n, err
+	return result, err
 }
 
 // Drop deletes the selected dead letters.

@@ -103,6 +103,20 @@ func (r *revoked) covers(id string, hasETA bool) bool {
 	return e != nil && (hasETA || !e.Value.(entry).etaOnly) //nolint:forcetypeassert // the list holds only entry values
 }
 
+// since returns the ids that were added at or after t.
+func (r *revoked) since(t time.Time) (ids []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for element := r.order.Back(); element != nil; element = element.Prev() {
+		e, _ := element.Value.(entry)
+		if e.at.Before(t) {
+			break
+		}
+		ids = append(ids, e.id)
+	}
+	return ids
+}
+
 // everything returns all entries, oldest first.
 func (r *revoked) everything() []entry {
 	r.mu.Lock()

@@ -195,6 +195,9 @@ func (c marking) BroadcastRevoke(ctx context.Context, ids []string) error {
 	return c.node.Broadcast(ctx, ids, false)
 }
 
+// RevokedSince is called by a pool with records, which marks the waiting jobs among them as cancelled.
+func (c marking) RevokedSince(t time.Time) []string { return c.node.revoked.since(t) }
+
 // Decode implements [task.Codec].
 func (c marking) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := c.Codec.Decode(r)

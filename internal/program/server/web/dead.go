@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"weak"
 
@@ -204,7 +205,17 @@ func (p *Page) selectionOf(r *http.Request) (messages.Selection, error) {
 }
 
 func (p *Page) replay(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDead(w, r, "Replayed", p.o.Messages.Replay)
+	inChords := 0
+	done, err := p.changeDead(w, r, "Replayed", func(ctx context.Context, which messages.Selection) (int, error) {
+		out, err := p.o.Messages.Replay(ctx, which)
+		inChords = out.InChords
+		return out.Replayed, err
+	})
+	return withChordWarning(done, inChords), err
+}
+
+func withChordWarning(done string, inChords int) string {
+	return strings.TrimSpace(done + " " + messages.ChordWarning(inChords))
 }
 
 func (p *Page) drop(w http.ResponseWriter, r *http.Request) (string, error) {

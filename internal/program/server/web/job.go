@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -99,6 +100,11 @@ func (v *jobView) MayBeDead() bool {
 	return v.State == store.Failed || v.State == store.Cancelled && v.Task != ""
 }
 
+// NeverSent reports whether the job has failed only because an earlier job of its Celery workflow has.
+func (v *jobView) NeverSent() bool {
+	return v.Error != nil && v.Error.Reason == durable.ReasonDependency
+}
+
 // Cancellable reports whether the store can cancel the job.
 func (v *jobView) Cancellable() bool {
 	if v.Recorded() {
@@ -121,11 +127,11 @@ func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error)
 	if err := store.CheckID(which.ID); err != nil {
 		return "", err
 	}
-	n, err := p.o.Messages.Replay(detached(r), which)
+	out, err := p.o.Messages.Replay(detached(r), which)
 	_, _ = p.searchQueues(w, r) // if it fails, the view shows the time of the earlier search
 	switch {
-	case n > 0:
-		return "The job is back in its queue.", nil
+	case out.Replayed > 0:
+		return withChordWarning("The job is back in its queue.", out.InChords), nil
 	case err != nil:
 		return "", err
 	}

@@ -61,6 +61,7 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 		f.extraRest = refreshPerQueryTime * time.Since(begin)
 	}
 	v.Bulk = bulkOf(r.URL.Query(), filter, counts)
+	p.excludeRevoked(r.Context(), &v.Bulk, filter)
 	v.States = stateLinks(r.URL.Query(), counts)
 	if err != nil {
 		v.Failure = sentence(strings.TrimPrefix(err.Error(), "store: "))

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/store"
@@ -22,6 +23,7 @@ type bulk struct {
 	Filter           string // the query of the view
 	Cancel, Replay   int64  // the number of jobs
 	ReplaysCancelled bool
+	Revoked          int64 // cancelled Celery jobs, which cannot be replayed
 }
 
 func bulkOf(q url.Values, filter store.Filter, counts map[store.State]int) bulk {
@@ -34,6 +36,33 @@ func bulkOf(q url.Values, filter store.Filter, counts map[store.State]int) bulk 
 		b.Replay += int64(counts[state])
 	}
 	return b
+}
+
+// excludeRevoked takes the cancelled jobs of Celery applications out of a replay, because they have no dead letters.
+func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter store.Filter) {
+	if !b.ReplaysCancelled || b.Replay == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	wanted := filter.Queue
+	for filter.Queue = range p.revokingQueues() {
+		if wanted == "" || wanted == filter.Queue {
+			counts, _ := p.o.CountJobs(ctx, filter) // without the count, the replay reports what it has left out
+			b.Revoked += int64(counts[store.Cancelled])
+		}
+	}
+	b.Replay = max(b.Replay-b.Revoked, 0)
+}
+
+func (p *Page) revokingQueues() map[string]bool {
+	queues := map[string]bool{}
+	for _, pool := range p.o.Source.Work().Pools {
+		if pool.Revokes {
+			queues[pool.Queue] = true
+		}
+	}
+	return queues
 }
 
 // cancellable returns the states of the matching jobs that a bulk cancellation changes.
@@ -76,6 +105,10 @@ func (p *Page) selectJobs(r *http.Request, states func(store.Filter) []store.Sta
 		if all, err = p.appendJobs(detached(r), all, filter); err != nil {
 			return nil, 0, err
 		}
+	}
+	if filter.State == store.Cancelled {
+		revoking := p.revokingQueues()
+		all = slices.DeleteFunc(all, func(j selectedJob) bool { return revoking[j.queue] })
 	}
 	slices.SortStableFunc(all, func(a, b selectedJob) int { return cmp.Compare(a.updated, b.updated) })
 	return all[:min(len(all), confirmed)], confirmed, nil
@@ -128,18 +161,24 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 		}
 		reasons[j.queue][j.id] = j.reason
 	}
-	n := 0
+	var n, inChords int
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
 		if of := reasons[q.Work]; len(of) > 0 && q.Work != "" && err == nil {
-			var replayed int
-			replayed, err = p.o.Messages.Replay(detached(r), messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: r.PostForm.Has("anyway")})
-			n += replayed
+			var out messages.ReplayResult
+			out, err = p.o.Messages.Replay(detached(r), messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: r.PostForm.Has("anyway")})
+			n += out.Replayed
+			inChords += out.InChords
 		}
 	}
 	if n > 0 {
 		p.dead.Store(nil) // it lists messages that are gone
 	}
-	return bulkOutcome("Replayed", n, confirmed, "The others have no dead letter in a pool of this instance, or ended with an expected error.", err)
+	others := "The others have no dead letter in a pool of this instance, or ended with an expected error."
+	if slices.ContainsFunc(jobs, func(j selectedJob) bool { return j.reason == durable.ReasonDependency }) {
+		others += " The later jobs of a chain need none: they run after the replayed job."
+	}
+	done, err := bulkOutcome("Replayed", n, confirmed, others, err)
+	return withChordWarning(done, inChords), err
 }
 
 // bulkOutcome reports that n of the confirmed jobs were changed. others explains the rest.

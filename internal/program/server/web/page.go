@@ -47,7 +47,7 @@ const (
 type Messages interface {
 	ReadDead(ctx context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
 	FindDead(ctx context.Context, queue, id string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
-	Replay(ctx context.Context, which messages.Selection) (int, error)
+	Replay(ctx context.Context, which messages.Selection) (messages.ReplayResult, error)
 	Drop(ctx context.Context, which messages.Selection) (int, error)
 	Export(ctx context.Context, which messages.Selection, to io.Writer) (int, error)
 	ReadDelayed(ctx context.Context, see func(*broker.Delivery, messages.DelayedJob)) (messages.Coverage, error)
