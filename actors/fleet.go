@@ -44,6 +44,7 @@ type Fleet struct {
 	schedules schedules
 	overrides fleetOverrides
 	joined    atomic.Bool
+	required  atomic.Bool   // the System has not joined only for joinForListing
 	resets    atomic.Int64  // how often a throttle has been reset
 	wanted    chan struct{} // closed by join
 
@@ -79,8 +80,17 @@ func (f *Fleet) Status() *FleetStatus {
 // join makes the System join the fleet. Pools that have not started consuming wait until the fleet
 // has said whether they are paused.
 func (f *Fleet) join() {
+	f.required.Store(true)
 	if f.joined.CompareAndSwap(false, true) {
 		f.overrides.awaited.Store(true)
+		close(f.wanted)
+	}
+}
+
+// joinForListing makes the System join the fleet, through which commands reach its scheduled jobs. No job depends
+// on that, so no pool waits for the fleet, and the System stays healthy if it cannot join.
+func (f *Fleet) joinForListing() {
+	if f.joined.CompareAndSwap(false, true) {
 		close(f.wanted)
 	}
 }
@@ -128,6 +138,8 @@ func (f *Fleet) inspect(n *supervisor.Node) {
 	n.Warnings = append(n.Warnings, f.unusedThrottles()...)
 	switch leader, members, problem := f.member.Brief(); {
 	case n.State != treenode.Up:
+	case problem != "" && !f.required.Load():
+		n.Detail = "`delayed` does not reach the jobs that wait in this instance: " + problem
 	case problem == fleet.Joining:
 		n.State = "joining"
 	case problem != "":

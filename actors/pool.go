@@ -63,6 +63,7 @@ type poolConfig struct {
 	pools       *poolList
 	stop        *shutdownState
 	overrides   *fleetOverrides
+	onScheduled func() // called for each job that begins to wait in the router
 	delayQueues *delayqueue.Declarer
 	shares      *credit.Shares
 	crashes     *crashEvidence
@@ -110,6 +111,7 @@ type routerStats struct {
 	announced atomic.Int64           // the concurrency of the worker processes, if they choose it; otherwise 0
 	backlog   atomic.Int64           // runs that wait for a worker
 	suspects  atomic.Int64           // runs in the backlog that are suspected of causing a crash
+	scheduled atomic.Int64           // jobs that wait in the router until they are due
 	orphans   atomic.Int64           // running tasks whose delivery is lost
 	settled   atomic.Int64           // deliveries settled so far
 	numbers   atomic.Int64           // sequence number of the latest run
@@ -233,7 +235,8 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{poolConfig: poolConfig{
 		Pool: o, log: log.With("pool", o.Name), overrides: new(fleetOverrides), delayQueues: new(delayqueue.Declarer), shares: new(credit.Shares),
-		stop: new(shutdownState), broker: new(address), taskThrottles: new(configuredThrottles),
+		onScheduled: func() {},
+		stop:        new(shutdownState), broker: new(address), taskThrottles: new(configuredThrottles),
 	}}
 	p.results = newResults(o.High)
 	p.drained = make(chan struct{})

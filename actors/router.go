@@ -59,7 +59,7 @@ func (r *router) Receive(ctx actor.Context) {
 		r.onNotSuspended((*run)(m))
 	case *publishDue:
 		r.onDue(m.run)
-	case *jobDue, *excessCheckDue, *queueChecked:
+	case *jobDue, *excessCheckDue, *queueChecked, *scheduledRequest:
 		r.onScheduleMessage(m)
 	case *replyCheckDue:
 		r.checkReplies()
@@ -117,7 +117,7 @@ func (r *router) onStarted(self *actor.PID) {
 	r.pool.orphans.Store(0)
 	r.pool.unconfirmed.set(0)
 	r.ledger = newLedger()
-	r.schedule = newSchedule()
+	r.schedule = newSchedule(&r.pool.scheduled)
 	r.workers = newDispatcher(r.pool, r.ledger)
 	r.prefetch = adaptivePrefetch{pool: r.pool, workers: r.workers, tell: r.tell}
 	r.prefetch.scheduleCheck()

@@ -1,8 +1,12 @@
 package actors
 
 import (
+	"crypto/rand"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
 )
 
 // This file keeps the jobs of Celery and Dramatiq applications in the router while they are due soon,
@@ -33,17 +37,28 @@ type jobDue struct{ run *run }
 // nor towards the prefetch count, also after they have become due; router_schedule_excess.go gives
 // those to other instances. Only the router uses it.
 type schedule struct {
-	timers map[*run]*time.Timer // of the runs in the stage scheduled
-	sizes  map[delivery]int     // the body sizes of the deliveries that are not counted
-	bytes  int                  // the sum of sizes
-	short  *subscription        // the subscription that has less than its full prefetch count, or nil
+	jobs  map[*run]scheduledJob // the runs in the stage scheduled
+	count *atomic.Int64         // len(jobs), for other goroutines
+	sizes map[delivery]int      // the body sizes of the deliveries that are not counted
+	bytes int                   // the sum of sizes
+	short *subscription         // the subscription that has less than its full prefetch count, or nil
 
 	checking  bool      // an excessCheckDue or a queueChecked is to come
 	refusedAt time.Time // when the broker last refused a job that was republished for another instance
 }
 
-func newSchedule() schedule {
-	return schedule{timers: map[*run]*time.Timer{}, sizes: map[delivery]int{}}
+// scheduledJob describes a scheduled run. It does not change.
+type scheduledJob struct {
+	message *broker.Delivery
+	queue   string // in which it runs
+	due     time.Time
+	key     string // random, so that only a client that has listed the job can delete it
+	timer   *time.Timer
+}
+
+func newSchedule(count *atomic.Int64) schedule {
+	count.Store(0)
+	return schedule{jobs: map[*run]scheduledJob{}, count: count, sizes: map[delivery]int{}}
 }
 
 // scheduleWindow returns the longest time for which a job of the pool waits in the router, or 0.
@@ -91,7 +106,12 @@ func (r *router) scheduleRun(x *run) {
 	fresh := x.renewed(r.pool.generation.Load())
 	r.ledger.replace(x, fresh)
 	r.ledger.move(fresh, scheduled)
-	s.timers[fresh] = time.AfterFunc(wait, func() { r.tell(&jobDue{fresh}) })
+	s.jobs[fresh] = scheduledJob{
+		message: fresh.message, queue: nextQueue(r.pool), due: time.Now().Add(wait), key: rand.Text(),
+		timer: time.AfterFunc(wait, func() { r.tell(&jobDue{fresh}) }),
+	}
+	s.count.Add(1)
+	r.pool.onScheduled()
 	r.pool.log.Debug("the job is scheduled", r.pool.logAttrs(fresh, "in", wait)...)
 	for _, d := range fresh.deliveries {
 		s.exclude(d, len(fresh.message.Body))
@@ -136,12 +156,13 @@ func (s *schedule) release(d delivery) {
 
 // stopTimer ends the wait of x, and reports whether x was waiting.
 func (s *schedule) stopTimer(x *run) bool {
-	timer := s.timers[x]
-	if timer == nil {
+	j, found := s.jobs[x]
+	if !found {
 		return false
 	}
-	timer.Stop()
-	delete(s.timers, x)
+	j.timer.Stop()
+	delete(s.jobs, x)
+	s.count.Add(-1)
 	return true
 }
 
@@ -153,6 +174,8 @@ func (r *router) onScheduleMessage(message any) {
 		if !r.schedule.checking {
 			r.checkExcessIn(excessCheckEvery)
 		}
+	case *scheduledRequest:
+		m.reply <- r.onScheduledRequest(m)
 	case *excessCheckDue:
 		r.checkExcess()
 	case *queueChecked:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -258,5 +259,38 @@ func TestAnUrgentMessageIsForwardedDirectlyAfterALongDelay(t *testing.T) {
 			t.Errorf("got %+v, want one message with the priority 9 from the default exchange", got)
 		}
 		r.expect(r.finish())
+	})
+}
+
+func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = durable.BacklogBatch + 2
+		r := startScheduling(t, Pool{})
+		for i := range jobs {
+			r.send("note", fmt.Sprint(i), time.Minute)
+		}
+		wait(10 * time.Second)
+		if got := r.stats().Scheduled; got != jobs {
+			t.Errorf("got %d scheduled jobs, want %d", got, jobs)
+		}
+		var keys []string
+		for next := new(durable.BacklogCursor); next != nil; {
+			page, err := r.system.listScheduled(t.Context(), &durable.BacklogQuery{After: *next})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, j := range page.Jobs {
+				keys = append(keys, j.Key)
+			}
+			next = page.Next
+		}
+		if deleted, err := r.system.deleteScheduled(t.Context(), keys[1:]); len(keys) != jobs || len(deleted) != jobs-1 {
+			t.Errorf("got %d listed and %d deleted jobs, %v, want %d and one fewer", len(keys), len(deleted), err, jobs)
+		}
+		wait(time.Minute)
+		if s := r.stats(); s.Scheduled != 0 || s.Acked != 1 {
+			t.Errorf("got %d scheduled jobs and %d that have run, want 0 and 1", s.Scheduled, s.Acked)
+		}
+		r.expectNothingInFlight()
 	})
 }

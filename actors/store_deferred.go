@@ -30,6 +30,11 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 			p.endPurgePause(r.Client)
 		}
 	case r.List == nil && len(r.Delete) == 0:
+		out.Scheduled = s.countScheduled()
+	case r.Scheduled && r.List != nil:
+		out.Listing, err = s.listScheduled(ctx, r.List)
+	case r.Scheduled:
+		out.Deleted, err = s.deleteScheduled(ctx, r.Delete)
 	case !out.HasStore:
 		err = errors.New("this instance does not have the fleet's job store")
 	case r.List != nil:

@@ -127,6 +127,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	}
 	p := newPool(o, s.log)
 	p.overrides = &s.fleet.overrides
+	p.onScheduled = s.fleet.joinForListing
 	p.pools = &s.pools
 	p.node = s.node
 	p.system = s.system

@@ -81,6 +81,8 @@ type PoolStats struct {
 	Reorders bool // the pool has fair queuing or priorities, so a new job may overtake the backlog
 	Revokes  bool // the pool keeps the records of a Celery application, whose cancelled jobs leave no dead letters
 
+	Scheduled int64 // jobs of Celery or Dramatiq that are due soon and wait in this process; not in InFlight
+
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
 	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
 	NextRetry    time.Time // when the first of Retrying is due
@@ -226,6 +228,7 @@ func (p *pool) stats() PoolStats {
 		s.DeadQueue = dead.Name
 	}
 	s.Revokes = p.RecordOnly && p.Codec.Name() == "celery"
+	s.Scheduled = p.scheduled.Load()
 	s.Suspensions = c.suspensions.Load()
 	s.NetDeadLetters = c.netDead.Load()
 	if p.Store {

@@ -374,6 +374,7 @@ components:
         size: {type: integer, description: Workers that it is to have.}
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
+        scheduled: {type: integer, description: Jobs of Celery or Dramatiq that are due within 5 minutes and wait in this instance.}
         sleeping: {type: integer, description: "Jobs with steps that sleep, on all instances."}
         awaiting: {type: integer, description: Jobs with steps that wait for a signal or for the jobs that they gather.}
         backlog: {type: object, additionalProperties: {type: integer}, description: "Jobs of all instances that wait in the job store, by the name of their limit."}

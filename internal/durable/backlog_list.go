@@ -1,5 +1,7 @@
 package durable
 
+import "time"
+
 // BacklogBatch is the largest number of jobs, ids or keys in a command's request about backlogs, and in its reply.
 const BacklogBatch = 500
 
@@ -33,4 +35,6 @@ type ListedJob struct {
 	Encoded []byte `json:"message"` // see dlq.Encode
 	// OmittedBytes is the size of the body if that is too large for a reply, and so is missing from Encoded.
 	OmittedBytes int `json:"omitted_bytes,omitempty"`
+	// Due is set for a job that waits in an instance instead.
+	Due time.Time `json:"due,omitzero"`
 }

@@ -15,12 +15,15 @@ const OpDeferred = "deferred"
 // PurgePause is how long a DeferredRequest pauses a pool. The command repeats its request while it runs.
 const PurgePause = 10 * time.Second
 
-// DeferredRequest has at most one subject. Without one, it finds the instances that have a job store.
+// DeferredRequest has at most one subject. Without one, it finds the instances that have a job store or scheduled jobs.
 type DeferredRequest struct {
 	List   *durable.BacklogQuery `json:"list,omitempty"`
 	Delete []string              `json:"delete,omitempty"` // keys from a listing
 	Pause  string                `json:"pause,omitempty"`  // a queue; ignored unless the user is an operator
 	Resume string                `json:"resume,omitempty"` // ends only this client's Pause
+
+	// Scheduled applies List or Delete to the jobs that wait in the instance, instead of those in the store.
+	Scheduled bool `json:"scheduled,omitempty"`
 
 	Client string `json:"-"` // set by the receiver
 }
@@ -31,6 +34,8 @@ type DeferredResult struct {
 	Listing  durable.BacklogListing `json:"listing,omitzero"`
 	Deleted  []string               `json:"deleted,omitempty"`
 	Paused   bool                   `json:"paused,omitempty"`
+
+	Scheduled map[string]int `json:"scheduled,omitempty"` // the jobs that wait in the instance, by queue
 }
 
 // DeferredHandler is implemented by an Instance that executes OpDeferred.

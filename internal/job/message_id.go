@@ -35,8 +35,13 @@ func celeryID(d *broker.Delivery) string {
 	return id
 }
 
+// maxDecompressed limits the work for the id of a compressed message that has not been decoded.
+const maxDecompressed = 1 << 20
+
 func idInBody(d *broker.Delivery) string {
-	body, err := codec.Plain(Raw(d))
+	raw := Raw(d)
+	raw.MaxBody = maxDecompressed
+	body, err := codec.Plain(raw)
 	if err != nil {
 		body = d.Body
 	}

@@ -47,6 +47,8 @@ type PoolWork struct {
 	Backlog      Backlog `json:"backlog,omitempty"`       // jobs that wait in the job store, on all instances; not in Deferred
 	OtherDelayed int64   `json:"other_delayed,omitempty"` // messages in the delay queues that may be jobs deferred before a restart
 
+	Scheduled int64 `json:"scheduled,omitempty"` // jobs of Celery or Dramatiq that are due soon and wait in this instance
+
 	Sleeping int64 `json:"sleeping,omitempty"` // jobs with steps that sleep, on all instances
 	Awaiting int64 `json:"awaiting,omitempty"` // those that wait for a signal or for the jobs that they gather
 

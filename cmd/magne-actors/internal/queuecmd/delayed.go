@@ -20,7 +20,8 @@ func NewDelayedCmd(e *term.Env) *cobra.Command {
 			"  later      sent with a delay, for example by `publish --in` or `--at`\n" +
 			"  retry      has run and waits for its next attempt\n" +
 			"  deferred   deferred by a limit or by fair queuing\n\n" +
-			"With job records, deferred jobs wait in the job store, and these commands reach them through a running instance.\n\n" +
+			"With job records, deferred jobs wait in the job store, and these commands reach them through a running instance.\n" +
+			"They also reach the jobs of Celery and Dramatiq that wait in an instance because they are due within 5 minutes.\n\n" +
 			"These commands read a message by taking it from its queue and returning it, so a command that is killed\n" +
 			"loses nothing. A message that becomes due meanwhile is delivered when the command ends. Reading very many\n" +
 			"messages can therefore make some late. --limit bounds how many are read, and a command that was given\n" +

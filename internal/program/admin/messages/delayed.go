@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 )
 
-// DelayedMessage describes a message in the delay queues, or one that waits for a limit in the job store.
+// DelayedMessage describes a message that waits in the delay queues, in an instance, or in the job store.
 // It is the JSON output of `delayed list`.
 type DelayedMessage struct {
 	ID       string     `json:"id"` // see dlq.IDOf
@@ -24,7 +24,7 @@ type DelayedMessage struct {
 	Attempts int        `json:"attempts,omitempty"` // the header x-attempt
 	Error    string     `json:"error,omitempty"`    // the error of its last failed attempt
 	Bytes    int        `json:"body_bytes"`
-	In       string     `json:"waits_in"`         // the delay queue that holds it now, or InStore
+	In       string     `json:"waits_in"`         // the delay queue that holds it now, InInstance or InStore
 	Passed   *time.Time `json:"passed,omitempty"` // when it left the previous delay queue
 
 	// Limit names what a job in the job store waits for; see durable.KindLimit.
@@ -38,6 +38,10 @@ type DelayedMessage struct {
 // is a test message of the probe.
 func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) {
 	_, queue, ok := delayqueue.Parse(d.RoutingKey)
+	if d.Queue == InInstance {
+		queue = d.RoutingKey
+		ok = true
+	}
 	m = DelayedMessage{ID: l.ID, Alias: l.Alias, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
 	m.Kind, m.Attempt = delayKind(d, l)
 	if d.Queue == InStore {

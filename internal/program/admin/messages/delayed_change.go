@@ -104,13 +104,17 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: due})
 		})
 	}
-	expiring := 0
+	var expiring, imminent int
 	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}
 	s := changeScan(filter, records, dryRun)
 	s.finish = mv.finish
 	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		if m.Due != nil && m.Due.Equal(due) {
 			out.AlreadyDue++ // for example a copy that this call has published
+			return nil
+		}
+		if m.In == InInstance && time.Until(*m.Due) < rescheduleMargin {
+			imminent++
 			return nil
 		}
 		p, err := dlq.Again(d, m.Queue)
@@ -124,6 +128,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		if dryRun {
 			return nil
 		}
+		dlq.SetETA(p, due)
 		delayqueue.Postpone(p, m.Queue, due, time.Now())
 		mv.onConfirm = records.afterConfirm(remove, d.Tag, records.describe(d, m.Queue))
 		return mv.publish(ctx, d.Tag, p)
@@ -135,6 +140,9 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 	}
 	if err := records.close(c.ctx); err != nil && *out.Rescheduled > 0 { //nolint:contextcheck // also after an interrupt
 		c.warn(fmt.Sprintf("the jobs are rescheduled, but their records may still show the old time: %v", err))
+	}
+	if imminent > 0 {
+		c.warn(fmt.Sprintf("did not reschedule %s that will be due within %v", display.Count(imminent, "job"), rescheduleMargin))
 	}
 	if expiring > 0 {
 		c.warn(fmt.Sprintf("the new time is after the expiry time of %s, which will not run: choose an earlier time; `magne-actors delayed show ID` shows it as %s",

@@ -15,7 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-// DelayedScan is a scan of all delay queues and of the backlogs in the job store. Its exported fields describe the result.
+// DelayedScan is a scan of all delay queues, the instances and the job store. Its exported fields describe the result.
 type DelayedScan struct {
 	Seen, Matched int
 	Kinds         KindCounts // the matched messages by kind
@@ -30,19 +30,20 @@ type DelayedScan struct {
 	// that would become due during a long scan. The second pass reads those messages again.
 	headsFirst bool
 
-	records  *records    // if nil, the scan opens its own
-	unread   *storeError // why the jobs in the store were not scanned, or nil
-	client   *Client
-	progress Progress
-	queues   []string        // the delay queues that exist
-	total    int             // messages in all delay queues at the start
-	visited  map[string]bool // the searched ids that the first pass has found
+	records   *records    // if nil, the scan opens its own
+	unread    *storeError // why the jobs in the store were not scanned, or nil
+	unreached string      // a warning if an instance could not be asked for its jobs
+	client    *Client
+	progress  Progress
+	queues    []string        // the delay queues that exist
+	total     int             // messages in all delay queues at the start
+	visited   map[string]bool // the searched ids that the first pass has found
 }
 
 // firstPassLimit is how many messages the first pass reads if headsFirst is set.
 const firstPassLimit = 10_000
 
-// run scans the delay queues and then the job store. The limit applies to each of the two.
+// run scans the delay queues, the instances and the job store. The limit applies to each of them.
 func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	s.client = c
 	s.progress = c.progress(scanTitle)
@@ -56,7 +57,12 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	if err := s.scanQueues(ctx, limit); err != nil || c.foundAll() {
 		return err
 	}
-	return s.scanStore(ctx, limit)
+	in := &instances{dialer: c.opts.Dialer}
+	defer in.close(ctx)
+	if err := s.scanInstances(ctx, in, limit); err != nil || c.foundAll() {
+		return err
+	}
+	return s.scanStore(ctx, in, limit)
 }
 
 // scanQueues scans the delay queues. With a limit, it reads the messages at the head of each queue.

@@ -12,13 +12,11 @@ import (
 
 // scanStore continues a scan with up to limit jobs that wait in the job store. If the store fails, it sets
 // s.unread, because the result from the delay queues is still useful.
-func (s *DelayedScan) scanStore(ctx context.Context, limit int) error {
+func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) error {
 	filter := cmp.Or(s.client.storeFilter, s.filter)
 	if filter.Kind != "" && filter.Kind != KindDeferred {
 		return nil
 	}
-	in := &instances{dialer: s.client.opts.Dialer}
-	defer in.close(ctx)
 	if s.records == nil {
 		s.records = s.client.openRecords(ctx, stateTimeout)
 		defer func() { _ = s.records.close(ctx) }() // openBacklog reports a failure
@@ -50,7 +48,7 @@ func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, filter *Delayed
 		}
 		if tooMany {
 			s.Limited = true
-			s.client.warn(fmt.Sprintf("scanned only the oldest %d of the jobs that wait in the job store: raise --limit to scan more; `magne-actors status` counts them", limit))
+			s.client.warn(fmt.Sprintf("scanned only the oldest %d of the jobs that wait in %s: raise --limit to scan more; `magne-actors status` counts them", limit, b.place()))
 			break
 		}
 	}
@@ -79,7 +77,7 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		err = s.finish(nil, err)
 	}
 	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
-		return failure.explained("some of the selected jobs may still wait in the job store")
+		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place())
 	}
 	return err
 }

@@ -18,6 +18,7 @@ type instances struct {
 	dialer amqp.Dialer
 	mu     sync.Mutex // a fleet.Client sends one command at a time
 	client *fleet.Client
+	silent []string // the names of the members that have not answered the last askAll
 }
 
 func (in *instances) close(ctx context.Context) {
@@ -40,6 +41,10 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 	replies, err := in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
 	if err != nil {
 		return nil, err
+	}
+	in.silent = nil
+	for _, member := range replies.Silent {
+		in.silent = append(in.silent, member.Name)
 	}
 	results := map[string]fleet.DeferredResult{}
 	for _, a := range replies.Answers {

@@ -72,6 +72,9 @@ func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (out
 		return out, exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
 			"run the command again; a longer --timeout helps if there are very many")
 	}
+	if !paused && p.isConsumed(ctx) { // the pools of Celery and Dramatiq do not pause
+		p.warnOfScheduled(ctx)
+	}
 	if p.storeErr != nil {
 		return out, c.warnIfStopped(storeError{p.storeErr}.explained("jobs that wait for a limit may be left in the job store"))
 	}

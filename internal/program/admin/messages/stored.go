@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
@@ -51,6 +53,15 @@ func (c *Client) warnIfStopped(err error) error {
 type backlog struct {
 	instances *instances
 	member    string
+	scheduled bool // the jobs are those that wait in that instance itself
+}
+
+// place returns DelayedMessage.In of the jobs.
+func (b *backlog) place() string {
+	if b.scheduled {
+		return InInstance
+	}
+	return InStore
 }
 
 // openBacklog returns nil if no job of the queue waits in a store. An empty name stands for all queues.
@@ -68,7 +79,7 @@ func (c *Client) openBacklog(ctx context.Context, r *records, in *instances, que
 	results, err := in.askAll(ctx, fleet.DeferredRequest{})
 	for member, result := range results {
 		if result.HasStore {
-			return &backlog{in, member}, nil
+			return &backlog{instances: in, member: member}, nil
 		}
 	}
 	if !known { // older releases keep no backlogs, and return those that they find to the queue
@@ -107,7 +118,7 @@ func (b *backlog) pages(ctx context.Context, f *DelayedFilter) iter.Seq2[*stored
 		for _, ids := range idBatches(f.IDs) {
 			for next := new(durable.BacklogCursor); next != nil && b != nil; {
 				query := &durable.BacklogQuery{IDs: ids, Queues: f.Queues, Tasks: f.Tasks, After: *next}
-				result, err := b.instances.ask(ctx, b.member, fleet.DeferredRequest{List: query})
+				result, err := b.instances.ask(ctx, b.member, fleet.DeferredRequest{List: query, Scheduled: b.scheduled})
 				if err != nil {
 					yield(nil, storeError{err})
 					return
@@ -141,10 +152,13 @@ func (p *storedPage) delivery(i int) *broker.Delivery {
 		d.Headers = map[string]any{}
 	}
 	if err != nil || j.OmittedBytes > 0 {
-		d.Headers[broker.HeaderDropped] = "the message in the job store is too large to show, or damaged"
+		d.Headers[broker.HeaderDropped] = "the message in " + p.backlog.place() + " is too large to show, or damaged"
 	}
 	d.Tag = uint64(i)
-	d.Queue = InStore
+	if !j.Due.IsZero() {
+		d.Headers[delayqueue.HeaderETA] = j.Due.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+	}
+	d.Queue = p.backlog.place()
 	d.RoutingKey = j.Queue
 	return d
 }
@@ -165,7 +179,7 @@ func (p *storedPage) commit(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*storeTimeout)
 	defer cancel()
-	result, err := p.backlog.instances.ask(ctx, p.backlog.member, fleet.DeferredRequest{Delete: p.acked})
+	result, err := p.backlog.instances.ask(ctx, p.backlog.member, fleet.DeferredRequest{Delete: p.acked, Scheduled: p.backlog.scheduled})
 	if err != nil {
 		return storeError{err}
 	}

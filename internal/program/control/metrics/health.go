@@ -21,6 +21,8 @@ func (f *families) ofHealth() {
 	h.waiting = f.gauge("tasks_waiting", "The backlog: magne_queue_messages plus magne_tasks_queued plus magne_tasks_deferred.", "pool")
 	h.waits = f.add("histogram", prometheus.UntypedValue, "queue_wait_seconds", "How long jobs waited from being sent or due until they started; up to 1 s too low.", "pool")
 	h.retries = f.gauge("retries_waiting", "Retries that are not yet due. With job records, one instance reports those of all instances.", "pool")
+	f.pool(prometheus.GaugeValue, "tasks_scheduled", "Jobs and retries of Celery or Dramatiq that are due within 5 minutes and wait in this instance.",
+		func(s *actors.PoolStats) float64 { return float64(s.Scheduled) })
 	h.dead = f.gauge("dead_letters", "Messages in the pool's dead-letter queue; the same on every instance.", "pool")
 	f.pool(prometheus.CounterValue, "attempts_failed_total", "Attempts that ended with an error, a timeout or a crash.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Failed) })

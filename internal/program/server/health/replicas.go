@@ -74,6 +74,8 @@ func addFigures(sum, p *control.PoolWork) {
 	}
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
+	sum.Scheduled += p.Scheduled
+	sum.Revokes = sum.Revokes || p.Revokes
 	sum.Queued += p.Queued
 	sum.Running += p.Running
 	sum.Deferred += p.Deferred

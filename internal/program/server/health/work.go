@@ -22,7 +22,7 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 	w := control.PoolWork{
 		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool}, Revokes: s.Revokes,
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
-		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry,
+		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry, Scheduled: s.Scheduled,
 		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather,
 		LastError: o.LastError, FailedInARow: o.FailedInARow, FailingSince: o.FailingSince, Crashes: o.Crashes, LastCrash: o.LastCrash,
 		PerMinute: h.perMinute(), Predictable: h.steady() && !s.Reorders, Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
@@ -98,16 +98,16 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 // tasks are failing, or is "" if they are not.
 func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition, control.Stage, string) {
 	if failure != "" {
-		return control.Failing, control.AtTasks, failure + stored(w.Backlog) + retries(w, now)
+		return control.Failing, control.AtTasks, failure + stored(w.Backlog) + retries(w, now) + scheduled(w)
 	}
 	condition, stage, text := throughput(w, now)
-	return condition, stage, strings.TrimSpace(text+stored(w.Backlog)) + retries(w, now) + suspended(w) + replacements(w)
+	return condition, stage, strings.TrimSpace(text+stored(w.Backlog)) + retries(w, now) + scheduled(w) + suspended(w) + replacements(w)
 }
 
 // throughput returns the condition of a pool whose tasks are not failing.
 func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
 	active := w.Running > 0 || w.PerMinute > 0
-	waitsForLater := w.Retrying+w.Sleeping+w.Awaiting+w.Replacements > 0
+	waitsForLater := w.Retrying+w.Scheduled+w.Sleeping+w.Awaiting+w.Replacements > 0
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
 		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more jobs have arrived than it has finished."
@@ -162,6 +162,18 @@ func retries(w *control.PoolWork, now time.Time) string {
 		return " 1 retry is due at " + precisely(w.NextRetry, now) + "."
 	}
 	return " " + Number(w.Retrying) + " retries are waiting; the next is due at " + precisely(w.NextRetry, now) + "."
+}
+
+// scheduled returns a sentence about the jobs that wait in the instance, with a leading space, or "".
+func scheduled(w *control.PoolWork) string {
+	if w.Scheduled == 0 {
+		return ""
+	}
+	text := " This instance holds " + Count(w.Scheduled, "job") + " that will be due within 5 minutes"
+	if w.Retrying > 0 {
+		text += ", counting retries"
+	}
+	return text + "."
 }
 
 // suspended returns a sentence about the jobs that sleep or wait, with a leading space, or "".

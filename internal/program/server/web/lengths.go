@@ -14,7 +14,7 @@ import (
 )
 
 // counts holds the lengths of the dead-letter and delay queues. Getting them reads no message. Delayed includes
-// the pools' backlogs in the job store.
+// the pools' backlogs in the job store, and the jobs that wait in this instance.
 type counts struct {
 	Dead, Delayed int64
 	queues        map[string]health.Queue // nil if the broker has not reported them
@@ -64,7 +64,7 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 		c.Delayed += int64(c.queues[name].Ready)
 	}
 	for i := range pools {
-		c.Delayed += pools[i].Backlog.Total()
+		c.Delayed += pools[i].Backlog.Total() + pools[i].Scheduled
 	}
 	l.last.Store(&c)
 	return c
