@@ -9,9 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 const (
@@ -33,6 +35,8 @@ type jobsView struct {
 	Rows     []jobRecord
 	Bulk     bulk
 	Failure  string
+	// Counts from the broker, or "" if they are not known.
+	Queued, Delayed string
 	// Links to other pages, or "".
 	First, Next string
 }
@@ -47,7 +51,10 @@ type stateLink struct {
 func (p *Page) jobs(f *frame, r *http.Request) any {
 	f.Title = "Jobs"
 	q := r.URL.Query()
-	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q}
+	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, Queued: queued(f.Pools, strings.TrimSpace(q.Get("queue")))}
+	if f.queues != nil {
+		v.Delayed = health.Number(f.Delayed)
+	}
 	if !v.HasStore {
 		return v
 	}
@@ -79,6 +86,30 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 		v.Next = "jobs?" + link.Encode()
 	}
 	return v
+}
+
+// queued counts the jobs that wait for a worker, on the broker or prefetched by this instance. An empty queue name
+// stands for all queues. The result is "" if a queue's length is not known.
+func queued(pools []control.PoolWork, queue string) string {
+	var n int64
+	counted := map[string]bool{} // several pools may consume one queue
+	for i := range pools {
+		switch p := &pools[i]; {
+		case p.Queue == store.Queue, queue != "" && p.Queue != queue:
+		case codec.DramatiqForward(p.Queue) != "": // its jobs are delayed
+		case p.Messages == nil:
+			return ""
+		case counted[p.Queue]:
+			n += p.Queued
+		default:
+			counted[p.Queue] = true
+			n += p.Waiting()
+		}
+	}
+	if len(counted) == 0 {
+		return ""
+	}
+	return health.Number(n)
 }
 
 // readJobs returns one page of records, and the counts by state. The counts are nil if they take too

@@ -257,3 +257,36 @@ func TestJobDataStaysText(t *testing.T) {
 		lacks(t, body, "<script>alert")
 	}
 }
+
+func TestQueuedJobsAreCountedOnce(t *testing.T) {
+	pools := []control.PoolWork{
+		{Queue: "mail", Messages: new(1000), Queued: 1},
+		{Queue: "mail", Messages: new(1000), Queued: 2},
+		{Queue: "video", Messages: new(40)},
+		{Queue: "video.DQ", Messages: new(500)},
+		{Queue: store.Queue, Messages: new(500)},
+	}
+	for queue, want := range map[string]string{"": "1,043", "video": "40", "elsewhere": ""} {
+		if got := queued(pools, queue); got != want {
+			t.Errorf("queue %q: got %q, want %q", queue, got, want)
+		}
+	}
+	if got := queued(append(pools, control.PoolWork{Queue: "unknown"}), ""); got != "" {
+		t.Errorf("with an unknown length: got %q, want no count", got)
+	}
+}
+
+func TestAViewThatWithholdsSomethingNamesTheCommand(t *testing.T) {
+	p := read(newShop().page(t))
+	hiding := newShop()
+	hiding.Options.HideBodies = true
+	hidden := read(hiding.page(t))
+	for _, view := range []string{"pool?name=mail", "jobs", "job?id=" + deadID, "dead", "delayed", "schedules"} {
+		instance.Contains(t, text(new(Gate).Before(p), view), "run magne-actors ui")
+		lacks(t, text(p, view), "magne-actors ui")
+	}
+	for _, view := range []string{"jobs", "job?id=" + deadID, "dead"} {
+		instance.Contains(t, text(new(Gate).Before(p), view), "Run magne-actors ui to see them.")
+		instance.Contains(t, text(hidden, view), "control.web.bodies: false hides them, also in magne-actors ui")
+	}
+}

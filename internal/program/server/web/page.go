@@ -169,6 +169,7 @@ type frame struct {
 	Now                       time.Time
 	MayChange, Bodies         bool
 	SignedIn                  bool
+	HideBodies                bool // nobody may see bodies
 	View                      any
 
 	status    int
@@ -205,6 +206,7 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 		f := &frame{
 			Work: p.o.Source.Work(), Tab: name, Instance: p.o.Instance, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
 			MayChange: who.role >= operator, Bodies: who.role >= reader && !p.o.HideBodies, SignedIn: who.signedIn, status: http.StatusOK,
+			HideBodies: p.o.HideBodies,
 		}
 		f.counts = p.lengths.of(r.Context(), f.Pools, len(p.scanning) > 0)
 		if p.o.Source.Fleet != nil {
