@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -292,5 +293,34 @@ func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 			t.Errorf("got %d scheduled jobs and %d that have run, want 0 and 1", s.Scheduled, s.Acked)
 		}
 		r.expectNothingInFlight()
+	})
+}
+
+// fleetRefuser refuses only the fleet's connection.
+type fleetRefuser struct {
+	broker.Dialer
+	refuses bool
+}
+
+func (d fleetRefuser) Single(string, time.Duration, time.Duration) broker.Dialer {
+	return fleetRefuser{refuses: true}
+}
+
+func (d fleetRefuser) Dial(ctx context.Context) (broker.Session, error) {
+	if d.refuses {
+		return nil, broker.ErrDenied
+	}
+	return d.Dialer.Dial(ctx)
+}
+
+func TestScheduledJobsDoNotNeedTheFleet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startScheduling(t, Pool{}, func(o *Options) { o.Dialer = fleetRefuser{Dialer: o.Dialer} })
+		due := r.send("note", "a", 5*time.Second)
+		wait(time.Minute)
+		r.expectStart("a", due)
+		if n := r.system.Inspect(fleetID); n.State != "up" || !strings.Contains(n.Detail, "does not reach") {
+			t.Errorf("got the fleet's node %+v, want it up and with an explanation", n)
+		}
 	})
 }

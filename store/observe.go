@@ -193,6 +193,8 @@ func (r *row) isAhead(o *durable.Observation, began time.Time) bool {
 	switch {
 	case o.Reason == durable.ReasonDependency && r.State == Cancelled:
 		return true
+	case o.Reason == durable.ReasonDependency && !r.State.Final(): // the record is that of a task which has replaced itself
+		return false
 	case r.State == Failed && r.Error != nil && r.Error.Reason == durable.ReasonDependency: // it has no attempt to compare
 		return !began.After(r.Updated)
 	}

@@ -166,10 +166,14 @@ func TestDramatiqMiddlewareForks(t *testing.T) {
 	a.Stop()
 }
 
+func hasDramatiq(python string) bool {
+	return exec.Command(python, "-c", "import dramatiq").Run() == nil
+}
+
 func needDramatiq(t *testing.T) {
 	t.Helper()
 	testenv.Integration(t)
-	if exec.Command(python, "-c", "import dramatiq").Run() != nil {
+	if !hasDramatiq(python) {
 		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
 	}
 }

@@ -82,3 +82,14 @@ func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
 	observe(t, s, durable.Observation{ID: "a", Task: "add", State: "failed", Attempt: 2, At: time.Now()})
 	claim(t, s, j, store.AlreadyDone)
 }
+
+// The first task of a replacing chain may fail on another instance, which may write first.
+func testObservedFailureOfADependency(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	began := time.Now().Add(-time.Hour)
+	observe(t, s, durable.Observation{ID: "a", Task: "last", State: "failed", At: began.Add(time.Minute), Kind: "KeyError", Reason: durable.ReasonDependency})
+	observe(t, s, durable.Observation{ID: "a", Task: "replaced", State: "waiting", Attempt: 1, Started: began, At: began})
+	want(t, "after an earlier observation", must(s.Get(t.Context(), "a"))(t).State, store.Failed)
+	observe(t, s, durable.Observation{ID: "a", Task: "last", State: "done", Attempt: 1, Started: time.Now(), At: time.Now()})
+	want(t, "after a replay", must(s.Get(t.Context(), "a"))(t).State, store.Done)
+}

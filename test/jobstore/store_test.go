@@ -46,6 +46,7 @@ func storeCases() []testCase {
 		{"deleted jobs", testCancelDeleted},
 		{"observations give the same record in any order", testObservationsInAnyOrder},
 		{"observations keep a cancellation", testObservedCancellation},
+		{"the observed failure of a dependency", testObservedFailureOfADependency},
 		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
 		{"a job replaces one that has not started", testReplaceWaiting},
 		{"a replacement waits for a job that has started", testReplaceStarted},
