@@ -33,7 +33,7 @@ func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id s
 	if gate.Address == "" {
 		return
 	}
-	in.log.Info("serving the web UI", "url", gate.URL())
+	in.log.Info("serving the web UI", "url", gate.URL(), "hint", "for tracebacks and to replay or cancel jobs, run `magne-actors ui`")
 	if tcp.Page == nil {
 		serve(webID, in.api.keep(func(ctx context.Context) error { return gate.Serve(ctx, in.source.Page, in.log) }))
 	}
