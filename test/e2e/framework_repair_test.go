@@ -35,7 +35,7 @@ func runBrokenApp(t *testing.T, url, command string, flags ...string) brokenApp 
 	}
 	env := []string{"APP_BROKER=" + url}
 	interpreter := python
-	if command != "dramatiq" { // only that Python has gevent
+	if strings.Contains(fmt.Sprint(command, flags), "gevent") { // only that Python has gevent
 		interpreter = testenv.Conda(t, "python-new", "python3")
 	}
 	if framework == "dramatiq" && !hasDramatiq(interpreter) {
