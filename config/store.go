@@ -19,7 +19,7 @@ type Store struct {
 	KeepFailed time.Duration `mapstructure:"keep_failed"`
 	MaxResult  int           `mapstructure:"max_result"` // bytes
 	Lease      time.Duration
-	Readers    *[]string // nil: the default. A slice would keep Stores from being compared
+	Readers    *[]string `mapstructure:"readers"` // nil: the default. A slice would keep Stores from being compared
 }
 
 // storeFile is the name of the default database in the embedded broker's directory.

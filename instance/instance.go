@@ -64,7 +64,7 @@ func (in *Instance) start(ctx context.Context, o *magne.Options, roles []magne.R
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(apply(f, o), checkAddresses(ctx, f)); err != nil {
+	if err := errors.Join(chooseBroker(f, o), apply(f, o), checkAddresses(ctx, f)); err != nil {
 		return err
 	}
 	with := library.Options{StuckAfter: f.Control.StuckAfter, ProbeInterval: f.Control.ProbeInterval}

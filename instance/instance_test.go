@@ -12,6 +12,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 var report = magne.Func[string, string]{Name: "report"}
@@ -76,5 +77,21 @@ func TestStartRefusesWhatWouldNotWork(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		})
+	}
+}
+
+func TestADeletedStoreIsAWarning(t *testing.T) {
+	isolate(t)
+	for _, deleted := range []bool{false, false, true} {
+		if deleted {
+			check(t, os.Remove("magne-data/jobs.db"))
+		}
+		m, err := instance.Start(t.Context(), magne.Options{}, report.Do(write))
+		check(t, err)
+		testenv.Eventually(t, fmt.Sprint("store_lost is ", deleted), func() (bool, any) {
+			got := fmt.Sprint(supervisor.Warnings(m.System().Tree()))
+			return strings.Contains(got, "store_lost") == deleted, got
+		})
+		check(t, m.Stop(t.Context()))
 	}
 }

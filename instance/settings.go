@@ -63,7 +63,7 @@ func environment(o *magne.Options) []string {
 	return environ
 }
 
-// apply copies the settings to o, and creates the directories.
+// apply copies the settings to o.
 func apply(f *config.File, o *magne.Options) error {
 	dialer, err := f.AMQP(o.Logger)
 	if err != nil {
@@ -72,6 +72,7 @@ func apply(f *config.File, o *magne.Options) error {
 	if f.Metrics.Listen != "" || f.Control.Listen != "" {
 		o.Logger.Warn("a Go program ignores MAGNE_METRICS_LISTEN and MAGNE_CONTROL_LISTEN: serve Instance.Metrics yourself, and use the control socket")
 	}
+	hasDefaultStore := o.Store == nil && f.Store.URL == ""
 	configure := o.Configure
 	o.Configure = func(system *actors.Options) {
 		if !f.Broker.IsEmbedded() {
@@ -83,12 +84,20 @@ func apply(f *config.File, o *magne.Options) error {
 		if f.Store.Readers != nil {
 			system.StoreReaders = *f.Store.Readers
 		}
+		if hasDefaultStore {
+			monitor.WarnIfStoreIsLost(strings.TrimPrefix(f.StoreURL().Reveal(), "sqlite:"), system, o.Logger)
+		}
 		if configure != nil {
 			configure(system)
 		}
 	}
+	return nil
+}
+
+// chooseBroker sets o.URL or o.Dir, and creates the directories.
+func chooseBroker(f *config.File, o *magne.Options) (err error) {
 	if !f.Broker.IsEmbedded() {
-		o.URL = dialer.URL
+		o.URL = f.Broker.All()[0].Reveal()
 	} else if o.Dir, err = filepath.Abs(f.Broker.Embedded.Dir); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -44,7 +45,7 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	if f.Store.URL == "" {
 		u, _ := dburl.Parse(f.StoreURL().Reveal()) // Open has checked it
 		makePrivate(u.Path)
-		warnIfStoreIsLost(u.Path, o, log)
+		monitor.WarnIfStoreIsLost(u.Path, o, log)
 	}
 	return closeStore, nil
 }

@@ -1,4 +1,4 @@
-package server
+package monitor
 
 import (
 	"context"
@@ -32,8 +32,8 @@ func isKnownStore(file, id string) bool {
 	return string(known) == id
 }
 
-// warnIfStoreIsLost adds a service with a warning to o, unless the database is the one of the last run.
-func warnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
+// WarnIfStoreIsLost adds a service with a warning to o, unless the database is the one of the last run.
+func WarnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
 	id := o.Store.ID()
 	file := filepath.Join(filepath.Dir(database), storeIDFile)
 	if id == "" || isKnownStore(file, id) {
