@@ -202,7 +202,11 @@ func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 	case c.overdue && !c.excused: // however the process has ended
 		why, err := c.overdueCause()
 		if why == WhyTimeout { // the exit gives only the age of the process
-			err = fmt.Errorf("the job did not stop at its timeout, and had run for %v", w.now.Sub(c.began).Round(time.Millisecond))
+			what := "did not stop at"
+			if c == w.overdue.cleaning {
+				what = "was cancelled at"
+			}
+			err = fmt.Errorf("the job %s its timeout, and had run for %v", what, w.now.Sub(c.began).Round(time.Millisecond))
 		}
 		return &LostError{Why: why, Exit: exit, Err: err, Company: len(running) - 1}
 	case w.culprit != nil:
