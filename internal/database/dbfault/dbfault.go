@@ -34,7 +34,7 @@ func StoreRemedy(err error) string {
 			"Restore a backup, or copy what is readable with `sqlite3 MOVED_FILE '.clone FILE'`, and start again. " +
 			"Queued jobs are safe. Records and suspended jobs that you cannot recover are lost."
 	case isFull(err):
-		return "Free disk space, and the pool continues by itself. Or restart with a lower store.keep, such as MAGNE_STORE_KEEP=1s, " +
+		return "Free disk space, and the pool continues by itself. If you cannot free enough for the backlog, free 20 MiB and restart with a lower store.keep, such as MAGNE_STORE_KEEP=1s, " +
 			"until the queues are empty. That loses no job, but deletes the records and results of finished jobs, and the signals for jobs that have not started."
 	case IsUnknownParameter(err):
 		return RemedyParameter

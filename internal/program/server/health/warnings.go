@@ -115,6 +115,9 @@ func (f *facts) stuck() (cause, remedy string) {
 		if atConnectionLimit(f.stats) {
 			return w.Sentence + detail("Last error", f.brokerError), "Raise the broker's limit on connections, or run fewer instances. The pool connects by itself when a connection is free."
 		}
+		if hasFullDisk(f.stats) {
+			return w.Sentence, "Free at least 20 MiB of disk space. The pool then continues by itself."
+		}
 		return w.Sentence, "Check the broker and the network. `magne-actors why broker` shows the last error. The pool continues by itself when the broker is back."
 	case control.AtWorkers:
 		return w.Sentence + detail("Last crash", w.LastCrash), fmt.Sprintf("Run `magne-actors logs %s` to see why the workers do not start.", w.Pool)

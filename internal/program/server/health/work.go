@@ -78,6 +78,8 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 		return control.Stuck, control.AtBroker, "The TLS connection to the broker fails."
 	case v.offline && atConnectionLimit(s):
 		return control.Stuck, control.AtBroker, "The broker allows no more connections."
+	case v.offline && hasFullDisk(s):
+		return control.Stuck, control.AtBroker, "The broker's disk is full."
 	case v.offline:
 		return control.Stuck, control.AtBroker, "The broker does not answer."
 	case !p.Ready && s.Workers == 0 && s.Size > 0 && p.State != Failed:
