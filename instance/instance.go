@@ -81,7 +81,7 @@ func (in *Instance) start(ctx context.Context, o *magne.Options, roles []magne.R
 		return errors.New("this process runs no jobs: use magne.Start in a program that only sends them")
 	}
 	with.Broker = in.Broker()
-	if in.server, err = library.New(in.System(), with); err != nil { //nolint:contextcheck // each request has its own context
+	if in.server, err = library.New(in.System(), with); err != nil {
 		return err
 	}
 	in.serve(ctx, f, o.Logger)
