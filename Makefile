@@ -51,7 +51,7 @@ help: ## list the targets
 check: ## what CI runs: test, lint, surface, race, test-all and newcomer
 	@.ci/run
 
-check-release: test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
+check-release: test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest amqp091-suite demo-rabbitmq bench-smoke packages install-from-git portable cross ## the checks that ordinary changes rarely break
 
 amqp091-suite: ## the tests of the Go AMQP client, against the embedded broker
 	scripts/amqp091-suite
@@ -150,6 +150,9 @@ portable: ## test the process code for macOS and the BSDs, on Linux
 
 newcomer: deps ## the commands of the README and of `init`, as an ordinary user in an empty home
 	@scripts/newcomer.sh
+
+install-from-git: deps ## the commands of docs/install.md that install from a git URL
+	@scripts/install-from-git.sh
 
 test-chaos: ## the chaos tests alone, under the race detector, three times
 	@scripts/install-deps.sh --race

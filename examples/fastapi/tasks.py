@@ -1,6 +1,5 @@
 import asyncio
 import logging
-import os
 from datetime import date, timedelta
 from decimal import Decimal
 from uuid import UUID
@@ -9,7 +8,7 @@ from pydantic import BaseModel
 
 from magne_actors import Jobs, Worker, current
 
-jobs = Jobs(os.environ.get("AMQP_URL", "amqp://guest:guest@127.0.0.1:5672/"), queue="exports")
+jobs = Jobs(queue="exports")
 worker = Worker(concurrency=20, jobs=jobs)
 
 

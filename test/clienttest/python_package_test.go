@@ -123,7 +123,7 @@ func startPythonExample(t *testing.T, dir string, env []string, contentType stri
 	address := instance.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(address)
 	cmd := instance.Prepare(dir, "./run.sh")
-	cmd.Env = instance.Environment(append([]string{"PORT=" + port, "LISTEN=" + instance.FreeAddress(t)}, env...)...)
+	cmd.Env = instance.Environment(append([]string{"PORT=" + port, "LISTEN=" + instance.FreeAddress(t), "MAGNE_CONTROL_WEB_LISTEN=" + instance.FreeAddress(t)}, env...)...)
 	app := instance.Follow(t, cmd)
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // the script stops the programs that it has started

@@ -13,7 +13,7 @@
 //   - text and others: not checked.
 //
 // scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md, and
-// `make packages` its block "js save:FILE".
+// `make packages` its block "js save:FILE". `make install-from-git` runs the block "sh from-git".
 // TestTutorial runs docs/tutorial.md, which has these kinds besides sh and "sh service":
 //
 //   - save:FILE after any language: the block is written to that file.

@@ -1,6 +1,4 @@
-from django.conf import settings
-
 from magne_actors import Jobs, Worker
 
-jobs = Jobs(settings.AMQP_URL, queue="mail")
+jobs = Jobs(queue="mail")
 worker = Worker(jobs=jobs)

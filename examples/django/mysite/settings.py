@@ -1,5 +1,3 @@
-import os
-
 DEBUG = True
 SECRET_KEY = "only for this example"
 ROOT_URLCONF = "mysite.urls"
@@ -7,4 +5,3 @@ INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "magne_a
 SQLITE = {"init_command": "PRAGMA journal_mode=WAL", "transaction_mode": "IMMEDIATE"}  # the outbox relay also writes to the file
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db.sqlite3", "OPTIONS": SQLITE}}
 EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
-AMQP_URL = os.environ.get("AMQP_URL", "amqp://guest:guest@127.0.0.1:5672/")

@@ -4,8 +4,10 @@ import { Jobs } from 'magne-actors'
 import { worker } from './handlers.js'
 import { exportCsv } from './tasks.js'
 
+const jobs = new Jobs({ queue: 'work' })
+
 test('an export sends a mail', async () => {
-  const jobs = Jobs.fake({ queue: 'work', worker })
-  await jobs.send(exportCsv, { account: 'ada', since: '2030-01-01' })
-  assert.deepEqual((await jobs.drain()).map((done) => done.task), ['export', 'mail'])
+  await using fake = jobs.useFake({ worker })
+  await jobs.send(exportCsv, { account: 'ada', since: '2030-01-01' }) // or call the code that sends it
+  assert.deepEqual((await fake.drain()).map((done) => done.task), ['export', 'mail'])
 })

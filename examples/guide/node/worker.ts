@@ -1,4 +1,4 @@
 // worker.ts
 import { worker } from './handlers.js'
 
-await worker.run()
+void worker.run()

@@ -51,6 +51,8 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
         importing(settings, "check TASKS in the settings", lambda: importlib.import_module("magne_actors.django._run").add_tasks(worker))
     if settings and "MAGNE_DESCRIBE" in os.environ:
         worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes()
+        if not target and worker._tasks:
+            worker._described.update(importlib.import_module("magne_actors.django._run").description(worker))
     if not worker._tasks and not worker._schedules:
         if not target:
             raise Unusable("no tasks of django.tasks were found", "use magne_actors.django.backend.Backend in TASKS, and define tasks in an app's tasks.py")

@@ -19,6 +19,7 @@ from django.utils.json import normalize_json
 from magne_worker import Retry, Worker, _Task, _text, current
 
 from .._status import Status
+from .._worker import Worker as JobsWorker
 from .backend import Backend, loaded_tasks
 
 _MESSAGE = 500  # bytes of an error's kind and message that fit into a job's record
@@ -51,6 +52,16 @@ def add_tasks(worker: Worker) -> None:
         worker._load_task = load
         for task in loaded_tasks():
             add(task)
+
+
+def description(worker: Worker) -> Dict[str, Any]:
+    """Return what `magne-actors run` must know about the backends, if the project has no Worker of its own."""
+    backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
+    if not backends:
+        return {}
+    described = JobsWorker(jobs=backends[0].jobs)._description()
+    queues = [task.queue for task in worker._tasks.values()] + [queue for backend in backends for queue in backend.queues]
+    return {"queues": queues, "default_queue": "default", **{key: described[key] for key in ("priorities", "max_body", "other_broker")}}
 
 
 class _DjangoTask(_Task):

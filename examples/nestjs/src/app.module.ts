@@ -1,0 +1,24 @@
+import { Injectable, Module, type OnModuleDestroy } from '@nestjs/common'
+
+@Injectable()
+export class Templates {
+  greeting(name: string): string {
+    return `Welcome, ${name}`
+  }
+}
+
+@Injectable()
+export class MailService implements OnModuleDestroy {
+  constructor(private readonly templates: Templates) {}
+
+  welcome(name: string): string {
+    return this.templates.greeting(name)
+  }
+
+  onModuleDestroy(): void {
+    console.log('the mail service is closed')
+  }
+}
+
+@Module({ providers: [Templates, MailService] })
+export class AppModule {}
