@@ -42,7 +42,7 @@ export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
 
 .DEFAULT_GOAL := help
-.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
+.PHONY: help install-from-git check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults steps-cases test-sdk-newest race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \

@@ -90,6 +90,7 @@ if [ -n "$bench" ]; then
 fi
 if [ -n "$databases" ]; then
 	command -v redis-server >/dev/null || need+=(redis-server)
+	command -v ip >/dev/null || need+=(iproute2)
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || need+=(postgresql)
 fi
 if [ "${1:-}" = --all ]; then

@@ -42,7 +42,8 @@ func TestNestJS(t *testing.T) {
 const djangoSettings = `
 import os, urllib.parse
 u = urllib.parse.urlsplit(os.environ["DATABASE"])
-postgres = {"ENGINE": "django.db.backends.postgresql", "NAME": u.path[1:], "USER": u.username, "PASSWORD": u.password or "", "HOST": u.hostname, "PORT": u.port}
+query = dict(urllib.parse.parse_qsl(u.query))
+postgres = {"ENGINE": "django.db.backends.postgresql", "NAME": u.path[1:], "USER": u.username, "PASSWORD": "p@ss/${x}", "HOST": query["host"], "PORT": query["port"]}
 SECRET_KEY = "test"
 INSTALLED_APPS = ["magne_actors.django", "shop"]
 DATABASES = {
