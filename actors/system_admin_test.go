@@ -330,6 +330,7 @@ func TestAPoolThatEscalatesEndsTheSystem(t *testing.T) {
 		if took := time.Since(begin); took < 4*6*time.Second || took > time.Minute {
 			t.Errorf("it took %v, want four times what one pool needs to give up", took)
 		}
+		synctest.Wait() // a root that gives up does not wait for its connection to close
 		if r.broker.Len("sick") != 1 {
 			t.Errorf("%d messages are back in the queue", r.broker.Len("sick"))
 		}

@@ -12,7 +12,7 @@ test('useFake reaches earlier copies until it is restored', async (t) => {
   const mail = jobs.options({ queue: 'mail' })
   const fake = jobs.useFake({ worker })
   assert.equal(await jobs.wait(await mail.send('double', 1)), 2)
-  await jobs.within({}).send('double', 2)
+  await jobs.within({ query: async () => ({}) }).send('double', 2)
   fake.restore()
   await mail.send('double', 3)
   assert.deepEqual(fake.sent.map(({ queue }) => queue), ['mail', 'work'])
@@ -20,7 +20,7 @@ test('useFake reaches earlier copies until it is restored', async (t) => {
 })
 
 test('a request whose reply is lost is repeated with its id', async (t) => {
-  const outcomes = [new Unknown('lost', ''), '{"state": "done", "result": {"state": "waiting"}}', new Unsent('down', '')]
+  const outcomes = [new Unknown('lost'), '{"state": "done", "result": {"state": "waiting"}}', new Unsent('down')]
   const ids = []
   t.mock.method(Broker.prototype, 'publish', async ({ id }) => {
     ids.push(id)

@@ -24,7 +24,7 @@ def fail() -> None:
 
 
 def replying(*replies):
-    return mock.patch.object(Jobs, "_publish", side_effect=[[json.dumps(r).encode() if isinstance(r, dict) else r] for r in replies])
+    return mock.patch.object(Jobs, "_publish", mock.AsyncMock(side_effect=[[json.dumps(r).encode() if isinstance(r, dict) else r] for r in replies]))
 
 
 def record(state, **more):
