@@ -310,7 +310,7 @@ func (w *workerRow) usesProcess() bool { return w.slot != nil || w.borrows != ni
 // process returns the worker's own process or the shared one that has its jobs, or nil.
 func (w *workerRow) process() *process.Slot {
 	if p := w.borrows; p != nil {
-		return p.shared.usedBy(p)
+		return p.shared.usedBy(w)
 	}
 	return w.slot
 }
@@ -318,7 +318,7 @@ func (w *workerRow) process() *process.Slot {
 // capacity is for a worker that uses a process.
 func (w *workerRow) capacity() process.Capacity {
 	if p := w.borrows; p != nil {
-		return p.shared.capacityFor(p)
+		return p.shared.capacityFor(w)
 	}
 	return w.slot.Capacity()
 }

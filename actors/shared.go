@@ -15,8 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file lends worker processes to the pools with Size.SharedProcesses. A process runs the jobs of one pool
-// at a time, so a timeout or a crash affects no other pool. shared_tree.go starts and stops the processes.
+// This file lends worker processes to the pools with Size.SharedProcesses. A process runs the jobs of one worker
+// at a time, so a timeout or a crash ends no job of another pool. shared_tree.go starts and stops the processes.
 
 // sharedProcesses is a group of worker processes. Any goroutine may use it.
 type sharedProcesses struct {
@@ -28,7 +28,7 @@ type sharedProcesses struct {
 	mu        sync.Mutex // Mutex: held only to choose a process and to send messages
 	slots     []*sharedSlot
 	size      int // how many of the slots may be lent
-	borrowers map[*pool]*borrower
+	borrowers map[*workerRow]*borrower
 	newest    *declarations // nil until a process has started
 }
 
@@ -36,6 +36,7 @@ type sharedProcesses struct {
 type sharedSlot struct {
 	*process.Slot
 	jobs     int                  // guarded by sharedProcesses.mu
+	row      *workerRow           // the worker that has those jobs; guarded likewise
 	user     atomic.Pointer[pool] // the pool of those jobs, or of the last one
 	restarts localRestarts
 }
@@ -50,12 +51,15 @@ type declarations struct {
 type borrower struct {
 	*worker
 	reported process.Capacity // guarded by sharedProcesses.mu
+	worked   atomic.Bool      // a job has ended normally since the last crash
 }
 
 // Receive never blocks.
 func (b *borrower) Receive(ctx actor.Context) {
 	b.worker.Receive(ctx)
-	switch ctx.Message().(type) {
+	switch m := ctx.Message().(type) {
+	case *keepsCrashing:
+		supervisor.Quit(ctx, m.err)
 	case *actor.Started:
 		b.tasks = make(chan *run, b.pool.Slots+b.pool.Process.Ahead)
 		if err := b.pool.shared.join(b); err != nil {
@@ -66,20 +70,38 @@ func (b *borrower) Receive(ctx actor.Context) {
 	}
 }
 
-// submitBorrowed is like submit, for a borrower.
-func (w *worker) submitBorrowed(ctx context.Context, m *task.Message) error {
+// submit is like that of a worker with its own process.
+func (b *borrower) submit(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
-	slot := w.pool.shared.acquire(w.pool)
-	if slot == nil { // another pool was faster, and the router has been told
+	slot := b.pool.shared.acquire(b.row)
+	if slot == nil { // another worker was faster, and the router has been told
 		return process.ErrNotStarted
 	}
 	slot.Submit(ctx, m, x.onBegin, func(err error) { //nolint:contextcheck // the run has its own context
-		w.pool.shared.release(slot)
+		b.pool.shared.release(slot)
+		b.countCrash(err)
 		x.slotErr = &err
-		w.onAssign(x)
+		b.onAssign(x)
 	})
 	return errSubmitted
 }
+
+// countCrash fails the worker if its jobs keep crashing their processes. The pool's supervisor then applies its
+// backoff and its restart limit, and the processes stay available for the other pools.
+func (b *borrower) countCrash(err error) {
+	lost, crashed := errors.AsType[*process.LostError](err)
+	switch {
+	case errors.Is(err, process.ErrNotStarted):
+	case !crashed:
+		b.worked.Store(true)
+	case lost.Company > 0, slices.Contains([]string{process.WhyTimeout, process.WhyNeighbour, process.WhyOperator, process.WhyShutdown}, lost.Why):
+	case !b.worked.Swap(false):
+		b.pool.system.Send(b.self, &keepsCrashing{err})
+	}
+}
+
+// keepsCrashing ends a borrower. The group has already counted the crash.
+type keepsCrashing struct{ err error }
 
 func (g *sharedProcesses) join(b *borrower) error {
 	g.mu.Lock()
@@ -91,7 +113,7 @@ func (g *sharedProcesses) join(b *borrower) error {
 		}
 		adopt()
 	}
-	g.borrowers[b.pool] = b
+	g.borrowers[b.row] = b
 	g.report()
 	return nil
 }
@@ -99,36 +121,37 @@ func (g *sharedProcesses) join(b *borrower) error {
 func (g *sharedProcesses) leave(b *borrower) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.borrowers[b.pool] == b {
-		delete(g.borrowers, b.pool)
+	if g.borrowers[b.row] == b {
+		delete(g.borrowers, b.row)
 	}
 }
 
-// slotFor returns the ready process that p is using, or else the first free one, or nil. The caller holds mu.
-func (g *sharedProcesses) slotFor(p *pool) (free *sharedSlot) {
+// slotFor returns the ready process that w is using, or else the first free one, or nil. The caller holds mu.
+func (g *sharedProcesses) slotFor(w *workerRow) (free *sharedSlot) {
 	for _, s := range slices.Backward(g.slots[:g.size]) {
 		switch {
 		case s.Capacity().Running == 0:
 		case s.jobs == 0:
 			free = s
-		case s.user.Load() == p:
+		case s.row == w:
 			return s
 		}
 	}
 	return free
 }
 
-// acquire returns the process for one job of p, or nil. The caller must release it.
-func (g *sharedProcesses) acquire(p *pool) *sharedSlot {
+// acquire returns the process for one job of w, or nil. The caller must release it.
+func (g *sharedProcesses) acquire(w *workerRow) *sharedSlot {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.slotFor(p)
+	s := g.slotFor(w)
 	if s == nil {
 		return nil
 	}
 	s.jobs++
 	if s.jobs == 1 {
-		s.user.Store(p)
+		s.row = w
+		s.user.Store(w.borrows)
 		g.report()
 	}
 	return s
@@ -145,14 +168,14 @@ func (g *sharedProcesses) release(s *sharedSlot) {
 
 // report tells the routers whose capacity has changed. The caller holds mu.
 func (g *sharedProcesses) report() {
-	for p, b := range g.borrowers {
+	for w, b := range g.borrowers {
 		var c process.Capacity
-		if s := g.slotFor(p); s != nil {
+		if s := g.slotFor(w); s != nil {
 			c = s.Capacity()
 		}
 		if c != b.reported {
 			b.reported = c
-			p.toRouter(&capacityChanged{b.index, b.self, c.Running > 0})
+			b.pool.toRouter(&capacityChanged{b.index, b.self, c.Running > 0})
 		}
 	}
 	if g.slotFor(nil) == nil {
@@ -160,22 +183,22 @@ func (g *sharedProcesses) report() {
 	}
 }
 
-// capacityFor returns how many jobs the first worker of p can take now.
-func (g *sharedProcesses) capacityFor(p *pool) process.Capacity {
+// capacityFor returns how many jobs w can take now.
+func (g *sharedProcesses) capacityFor(w *workerRow) process.Capacity {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if b := g.borrowers[p]; b != nil {
+	if b := g.borrowers[w]; b != nil {
 		return b.reported
 	}
 	return process.Capacity{}
 }
 
-// usedBy returns the process that has jobs of p, or nil.
-func (g *sharedProcesses) usedBy(p *pool) *process.Slot {
+// usedBy returns the process that has jobs of w, or nil.
+func (g *sharedProcesses) usedBy(w *workerRow) *process.Slot {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.slots {
-		if s.jobs > 0 && s.user.Load() == p {
+		if s.jobs > 0 && s.row == w {
 			return s.Slot
 		}
 	}

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -13,7 +14,7 @@ func TestAutoscalingRemovesNoBusyWorker(t *testing.T) {
 		want int
 	}{
 		{load{workers: 1, waiting: 3}, 1},
-		{load{workers: 1, waiting: 3}, 4},
+		{load{workers: 1, waiting: 3}, 2},
 		{load{workers: 4, idle: 3, lastBusy: true}, 4},
 		{load{workers: 4, idle: 3, lastBusy: true}, 4},
 		{load{workers: 4, idle: 4}, 3},
@@ -21,6 +22,18 @@ func TestAutoscalingRemovesNoBusyWorker(t *testing.T) {
 		now = now.Add(time.Minute)
 		if got := s.next(c.load, now); got != c.want {
 			t.Errorf("step %d: got %d workers, want %d", i, got, c.want)
+		}
+	}
+}
+
+func TestAutoscalingHurriesOnlyAfterASuccessfulStart(t *testing.T) {
+	for want, err := range map[int]error{7: nil, 3: errors.New("no such module")} {
+		s := sizer{Size: Size{Max: 8}.withDefaults()}
+		now := time.Now()
+		s.noteStart(err, now)
+		s.next(load{workers: 3, waiting: 4}, now)
+		if got := s.next(load{workers: 3, waiting: 4}, now.Add(time.Second)); got != want {
+			t.Errorf("after the result %v: got %d workers, want %d", err, got, want)
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 // This file supervises the processes that pools share, and keeps one of them free.
 
-// leastShared processes always run, so that one long job makes no other pool wait for a process to start.
-const leastShared = 2
+// least returns how many processes always run: enough for two busy pools.
+func (g *sharedProcesses) least() int { return 2 * g.first.Size.Min }
 
 // share gives p the group of an equal pool among others, or a new one. A burst shares nothing, because
 // each of its pools must end if the program does not start.
@@ -33,13 +33,14 @@ func (s *System) share(p *pool, others []*pool) (isNew bool) {
 	} else {
 		s.groups++
 		p.shared = &sharedProcesses{
-			id: fmt.Sprint("shared:", s.groups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*pool]*borrower{},
+			id: fmt.Sprint("shared:", s.groups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*workerRow]*borrower{},
 		}
-		p.shared.grow(leastShared)
+		p.shared.grow(p.shared.least())
 	}
-	first := p.workers.all()[0]
-	first.slot = nil
-	first.borrows = p
+	for _, w := range p.workers.all() {
+		w.slot = nil
+		w.borrows = p
+	}
 	return i < 0
 }
 
@@ -85,11 +86,13 @@ func (g *sharedProcesses) stopIfUnused(ctx context.Context) (err error) {
 }
 
 func (g *sharedProcesses) children() []supervisor.Child {
-	spec := *g.first.Supervise
-	spec.Strategy = supervisor.Dynamic
-	spec.OnExhausted = supervisor.ParkAndRetry
+	// The backoff keeps the restarts below the limit. Giving up would stop the healthy jobs of all pools.
+	spec := supervisor.Spec{
+		Strategy: supervisor.Dynamic, Intensity: 1000, Period: time.Second, OnExhausted: supervisor.ParkAndRetry,
+		Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 15 * time.Second, Jitter: 0.2, ResetAfter: 10 * time.Second},
+	}
 	return []supervisor.Child{
-		{ID: g.id, Kind: treenode.Supervisor, Supervisor: &spec, Size: leastShared, Template: g.slotChild},
+		{ID: g.id, Kind: treenode.Supervisor, Supervisor: &spec, Size: g.least(), Template: g.slotChild},
 		{ID: "size:" + g.id, Kind: treenode.Control, Producer: supervisor.Service(g.system.log, g.autoscale)},
 	}
 }
@@ -116,7 +119,7 @@ func (g *sharedProcesses) slotChild(n int) supervisor.Child {
 			s.restarts.inspect(node)
 			s.Inspect(node)
 			node.Running = nil // the worker that uses the process counts its jobs
-			node.Scaling = n > leastShared && isStartingOrStopping(node)
+			node.Scaling = n > g.least() && isStartingOrStopping(node)
 		},
 	}
 }
@@ -131,16 +134,16 @@ func (g *sharedProcesses) grow(n int) {
 	g.size = n
 }
 
-// shrink withdraws the last slot unless it has jobs. The caller then stops its process.
-func (g *sharedProcesses) shrink() bool {
+// shrink withdraws slots without jobs from the end, down to n, and returns how many remain. The caller then
+// stops the other processes.
+func (g *sharedProcesses) shrink(n int) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.slots[g.size-1].jobs > 0 {
-		return false
+	for g.size > n && g.slots[g.size-1].jobs == 0 {
+		g.size--
 	}
-	g.size--
 	g.report()
-	return true
+	return g.size
 }
 
 func (g *sharedProcesses) newSlot(id string) *sharedSlot {
@@ -150,6 +153,7 @@ func (g *sharedProcesses) newSlot(id string) *sharedSlot {
 	o.Scheduler = g
 	o.Logger = slog.New(userLog{o.Logger.Handler(), s})
 	s.Slot = process.NewSlot(id, o)
+	s.NeverFatal()
 	s.WatchCapacity(func(process.Capacity) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -167,8 +171,9 @@ func (g *sharedProcesses) newSlot(id string) *sharedSlot {
 	return s
 }
 
-// load counts the lack of a free process as a waiting job, and does not count one free process as idle.
-func (g *sharedProcesses) load() load {
+// load counts the workers that wait for a process, and at least one if none is free. One free process is not
+// idle. most is the number of processes that the workers can use.
+func (g *sharedProcesses) load() (l load, most int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	free := 0
@@ -177,30 +182,48 @@ func (g *sharedProcesses) load() load {
 			free++
 		}
 	}
-	return load{workers: g.size, idle: max(free-1, 0), waiting: max(1-free, 0), lastBusy: g.slots[g.size-1].jobs > 0}
+	l = load{workers: g.size, idle: max(free-1, 0), lastBusy: g.slots[g.size-1].jobs > 0}
+	if free == 0 {
+		for _, b := range g.borrowers {
+			if b.reported.Running == 0 && b.pool.backlog.Load() > 0 {
+				l.waiting++
+			}
+		}
+		l.waiting = max(l.waiting, 1)
+	}
+	return l, max(len(g.borrowers), g.size)
 }
 
 // autoscale runs until ctx ends.
 func (g *sharedProcesses) autoscale(ctx context.Context) error {
-	sizes := sizer{Size: Size{Min: leastShared, IdleTTL: g.first.Size.IdleTTL, ScaleUpAfter: g.first.Size.ScaleUpAfter}}
+	sizes := sizer{Size: Size{Min: g.least(), IdleTTL: g.first.Size.IdleTTL, ScaleUpAfter: g.first.Size.ScaleUpAfter}}
 	for resting := false; awaitLoadCheck(ctx, resting, g.allBusy); {
-		l := g.load()
-		sizes.Max = max(len(g.pools()), l.workers)
+		l, most := g.load()
+		sizes.Max = most
 		next := sizes.next(l, time.Now())
-		resting = l.workers == leastShared && l.waiting == 0
-		if next == l.workers || g.system.stop.draining.Load() {
-			continue
-		}
-		if next > l.workers {
+		resting = l.workers == sizes.Min && l.waiting == 0
+		switch {
+		case g.system.stop.draining.Load():
+		case next > l.workers:
 			g.grow(next)
-		} else if !g.shrink() {
-			continue
-		}
-		if err := g.system.system.Scale(ctx, g.id, next); err != nil && ctx.Err() == nil {
-			g.system.log.Warn("cannot change the number of shared processes", "id", g.id, "to", next, "err", err)
+			err := g.scale(ctx, next)
+			sizes.noteStart(err, time.Now())
+			if err != nil {
+				_ = g.scale(ctx, g.shrink(l.workers)) // it logs its error
+			}
+		case next < l.workers:
+			_ = g.scale(ctx, g.shrink(next)) // likewise
 		}
 	}
 	return nil
+}
+
+func (g *sharedProcesses) scale(ctx context.Context, size int) error {
+	err := g.system.system.Scale(ctx, g.id, size)
+	if err != nil && ctx.Err() == nil {
+		g.system.log.Warn("cannot change the number of shared processes", "id", g.id, "to", size, "err", err)
+	}
+	return err
 }
 
 // userLog attributes the output of a shared process to the pool whose jobs it runs.

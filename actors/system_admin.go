@@ -62,8 +62,10 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	}
 	if p.Size != nil {
 		size := *p.sizing.Load()
+		size.Min = min(p.Size.Min, workers)
 		size.Max = workers
 		p.sizing.Store(&size)
+		wake(p.jobsWait)
 		return nil
 	}
 	p.workers.grow(workers, p.freshWorker) // in one step: adding 100,000 rows one at a time takes minutes

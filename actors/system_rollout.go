@@ -115,6 +115,7 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 		want.set(p)
 	}
 	p.sizing.Store(o.Size)
+	wake(p.jobsWait)
 	if o.Size != nil || int(p.size.Load()) == o.Workers {
 		return nil
 	}

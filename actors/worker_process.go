@@ -78,6 +78,9 @@ func (p *pool) freshWorker(i int) *workerRow {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
 		s.slot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "slot"))
+		if p.shared != nil { // it starts on demand, perhaps with code that nobody has meant to deploy yet
+			s.slot.NeverFatal()
+		}
 	case Oneshot:
 		s.oneshot = process.NewOneshot(*p.processOptions.Load())
 		s.oneshot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "worker"))
@@ -94,8 +97,9 @@ func newWorker(p *pool, i int) actor.Actor {
 		return w
 	}
 	if w.row.borrows != nil {
-		w.handle = w.submitBorrowed
-		return &borrower{worker: w}
+		b := &borrower{worker: w}
+		w.handle = b.submit
+		return b
 	}
 	switch p.Mode {
 	case Process:

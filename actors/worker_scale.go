@@ -25,6 +25,22 @@ type load struct {
 type sizer struct {
 	Size
 	waitingSince, idleSince time.Time // zero while the condition does not hold
+	started, failed         time.Time // see noteStart
+}
+
+const (
+	trustStartFor = 5 * time.Second  // after a process has started, several more may start at once
+	growthPause   = 30 * time.Second // after a failed start, none is tried for this long
+)
+
+// noteStart records the result of adding processes. The program on disk may be broken while the running
+// processes are healthy, so failed starts must stay below the restart limit.
+func (s *sizer) noteStart(err error, now time.Time) {
+	if err == nil {
+		s.started = now
+	} else {
+		s.failed = now
+	}
 }
 
 // next returns the number of workers that the pool should have now.
@@ -49,9 +65,10 @@ func (s *sizer) next(l load, now time.Time) int {
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
+	case now.Before(s.failed.Add(growthPause)):
 	case l.workers < s.Max && (waited >= s.ScaleUpAfter || l.idle < s.Spare):
 		s.waitingSince = time.Time{}
-		if s.SharedProcesses { // such a pool stands for a fixed size, which it must reach quickly
+		if now.Before(s.started.Add(trustStartFor)) {
 			return min(l.workers+max(l.waiting, 1), s.Max)
 		}
 		return l.workers + 1
@@ -115,7 +132,7 @@ func (s *scaler) run(ctx context.Context) error {
 		if next != size {
 			s.resize(ctx, size, next)
 		}
-		resting = s.shared != nil && next == 1 && s.backlog.Load() == 0
+		resting = s.shared != nil && next == s.sizer.Min && s.backlog.Load() == 0
 	}
 	return nil
 }
@@ -167,8 +184,22 @@ func (s *scaler) resize(ctx context.Context, size, next int) {
 	s.log.Info("autoscaling the pool", "workers", size, "to", next)
 	ctx, cancel := context.WithTimeout(ctx, scaleLimit)
 	defer cancel()
-	if err := s.scale(ctx, next); err != nil && ctx.Err() == nil {
+	err := s.scale(ctx, next)
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
 		s.log.Warn("cannot change the number of workers", "to", next, "err", err)
+	}
+	if !s.sizer.SharedProcesses || next < size {
+		return
+	}
+	s.sizer.noteStart(err, time.Now())
+	for err != nil && next > size && !s.load(next).lastBusy {
+		next--
+	}
+	if err != nil {
+		_ = s.scale(ctx, next) // it fails only if the pool has been parked meanwhile
 	}
 }
 

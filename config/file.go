@@ -290,7 +290,7 @@ func (p *Pool) MinWorkers() int {
 		return p.Size.Min
 	}
 	if p.Shared {
-		return 1
+		return min(p.Workers, 2) // so that one long job makes no other wait for a process to start
 	}
 	return p.Workers
 }

@@ -13,7 +13,7 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.shared", kind: boolean, def: "false", modes: process,
-			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. Its first worker uses processes that it shares " +
+			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. Its first two workers use processes that it shares " +
 				"with the other such pools that have the same process settings. See docs/workers.md.",
 		},
 		{

@@ -65,7 +65,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 	}
 	o.UnknownTaskWait = p.UnknownTaskWait
 	if p.Shared {
-		o.Size = &actors.Size{Min: 1, Max: p.Workers, SharedProcesses: true}
+		o.Size = &actors.Size{Min: p.MinWorkers(), Max: p.Workers, SharedProcesses: true}
 	}
 	if s := p.Size; s != nil {
 		o.Supervise.MaxStarting = s.MaxStarting

@@ -136,7 +136,7 @@ func (in *incarnation) act(e effect) event {
 	case effCommit:
 		in.slot.opts.Store(e.opts)
 	case effQuit:
-		supervisor.Quit(in.ctx, in.exitError(e.err))
+		supervisor.Quit(in.ctx, in.slot.forSupervisor(in.exitError(e.err)))
 	default:
 		in.actChild(e)
 	}

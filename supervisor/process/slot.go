@@ -15,6 +15,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -23,10 +24,11 @@ import (
 // Available, WatchCapacity and WatchCrashes are safe for concurrent use, whatever the state of the
 // actor.
 type Slot struct {
-	id        string
-	available func(bool)     // callback, set before the first actor starts; may be nil
-	watcher   func(Capacity) // callback, set before the first actor starts; may be nil
-	crashed   func(Crash)    // callback, set before the first actor starts; may be nil
+	id         string
+	available  func(bool)     // callback, set before the first actor starts; may be nil
+	watcher    func(Capacity) // callback, set before the first actor starts; may be nil
+	crashed    func(Crash)    // callback, set before the first actor starts; may be nil
+	neverFatal bool           // see NeverFatal
 
 	opts        atomic.Pointer[Options]     // options for the next process, with the defaults filled in
 	incarnation atomic.Pointer[incarnation] // the running actor, or nil
@@ -87,6 +89,17 @@ func (s *Slot) Available(f func(bool)) { s.available = f }
 // WatchCapacity registers f to be called whenever the Capacity changes. f runs on the actor's
 // goroutine and must not block. Call WatchCapacity before the actor is started.
 func (s *Slot) WatchCapacity(f func(Capacity)) { s.watcher = f }
+
+// NeverFatal makes a missing or invalid program an ordinary failure. Otherwise the supervisor gives up at
+// once, and stops its other processes. Call NeverFatal before the actor is started.
+func (s *Slot) NeverFatal() { s.neverFatal = true }
+
+func (s *Slot) forSupervisor(err error) error {
+	if _, fatal := errors.AsType[*supervisor.FatalError](err); fatal && s.neverFatal {
+		return errors.New(err.Error())
+	}
+	return err
+}
 
 // Crash is the unexpected end of a worker process. A process that was killed by an operator, for
 // a task's timeout or at shutdown has not crashed.

@@ -43,6 +43,10 @@ def crash_once():
         os.mkdir("crashed")
         os._exit(1)
 
+@worker.task
+def crash():
+    os._exit(3)
+
 @worker.task(durable=True)
 def sleeps():
     current().sleep("nap", 0.1)
@@ -59,6 +63,14 @@ func (p *project) processes() (n int) {
 	return n
 }
 
+func (p *project) heldJobsAreDone(n int) {
+	p.t.Helper()
+	testenv.Eventually(p.t, "the jobs are done", func() (bool, any) {
+		list := p.command(0, "job", "list", "--state", "done")
+		return strings.Count(list, " hold ") == n, list
+	})
+}
+
 func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "python3")
@@ -69,8 +81,8 @@ func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
 	for n := range 10 {
 		p.command(0, "publish", "--wait", fmt.Sprint("task", n))
 	}
-	if n := p.processes(); n != 4 {
-		t.Errorf("got %d processes, want 2 for work and 2 shared ones", n)
+	if n := p.processes(); n != 6 {
+		t.Errorf("got %d processes, want 2 for work and 4 shared ones", n)
 	}
 	p.shows("ran in q9", "logs", "q9")
 	p.command(4, "publish", "--wait", "--queue", "q3", "fails") // the pool knows the task's policy
@@ -88,9 +100,9 @@ func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
 	p.command(0, "scale", "q0", "4")
 	holds("q0", 4)
 	p.command(0, "scale", "q2", "1")
-	p.command(0, "publish", "--queue", "q1", "hold")
-	holds("q1", 1)
-	p.command(0, "publish", "--wait", "task2") // both shared processes are busy, and q2 may start none of its own
+	p.command(0, "publish", "-n", "2", "--queue", "q1", "hold")
+	holds("q1", 2)
+	p.command(0, "publish", "--wait", "task2") // all shared processes are busy, and q2 may start none of its own
 
 	p.appendTo("tasks.py", "\nVERSION = 'new'\nworker.add(where, 'added', queue='q10')\n")
 	p.command(0, "worker", "restart")
@@ -103,9 +115,7 @@ func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(p.Dir, "enough"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p.UntilNode("router:q0", "done", func(n *supervisor.Node) bool {
-		return instance.Number(n.Settled) >= 6 && instance.Number(n.InFlight) == 0
-	})
+	p.heldJobsAreDone(7)
 	holds("q0", 5)
 	p.Stop()
 }
@@ -120,7 +130,7 @@ func TestSharedProcessesFollowReloadsAndSourceFiles(t *testing.T) {
 	p.run("--watch")
 	p.appendTo("tasks.py", "\nVERSION = 'new'\n")
 	p.shows(`"new"`, "publish", "--wait", "--queue", "q1", "task1")
-	for _, want := range []int{4, 2} { // the pools change their group one after the other
+	for _, want := range []int{8, 4} { // the pools change their group one after the other
 		p.Rewrite("start_timeout: 1m", "start_timeout: 2m")
 		p.command(0, "reload")
 		p.Healthy()
@@ -128,6 +138,40 @@ func TestSharedProcessesFollowReloadsAndSourceFiles(t *testing.T) {
 			t.Errorf("got %d processes, want %d", n, want)
 		}
 		p.command(0, "publish", "--wait", "--queue", "q1", "task1")
+	}
+	p.Stop()
+}
+
+func TestBrokenCodeAndCrashingJobsStopNoHealthySharedProcess(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	source := sourceProgram{file: "tasks.py", text: elevenQueues + "if os.path.exists('broken'): worker.schedule('missing', every=60)\n"}
+	p := newProject(t, source, "MAGNE_SUPERVISION_DEFAULTS_SHUTDOWN=1s")
+	p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
+	p.run("tasks:worker", "--workers", "8")
+	p.Healthy()
+	p.appendTo("broken", "")
+	instance.Contains(t, p.command(1, "worker", "restart"), "missing")
+	p.command(0, "publish", "-n", "8", "--queue", "q0", "hold")
+	p.Says("cannot change the number of workers")
+	p.Healthy()
+	p.command(0, "publish", "--wait", "task1")
+	p.command(0, "scale", "q0", "2")
+	if err := os.Remove(filepath.Join(p.Dir, "broken")); err != nil {
+		t.Fatal(err)
+	}
+
+	p.command(0, "scale", "q2", "2")
+	p.command(0, "publish", "-n", "30", "--queue", "q2", "crash")
+	p.UntilNode("router:q2", "parked", func(n *supervisor.Node) bool { return n.HeldBy == "parked" })
+	p.command(0, "pause", "q2")
+	p.command(0, "publish", "--wait", "task1")
+	p.command(0, "worker", "restart")
+	p.Healthy()
+	p.appendTo("enough", "")
+	p.heldJobsAreDone(8)
+	if n := strings.Count(p.Stderr.String(), "holding in q0"); n != 8 {
+		t.Errorf("got %d runs of 8 jobs", n)
 	}
 	p.Stop()
 }

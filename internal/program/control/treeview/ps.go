@@ -68,7 +68,7 @@ func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 		for _, n := range Flat(p) {
 			if n.Kind == treenode.Slot {
 				slots = append(slots, n)
-			} else if group := sharedBy(root, n); group != nil {
+			} else if group := sharedBy(root, n); group != nil && !slices.ContainsFunc(group.Children, func(c *supervisor.Node) bool { return slices.Contains(slots, c) }) {
 				slots = append(slots, group.Children...)
 			}
 		}
