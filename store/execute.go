@@ -37,7 +37,7 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	for rows.Next() {
 		if st.row != nil {
 			if err := st.row(rows.Rows); err != nil {

@@ -192,7 +192,7 @@ func (f *ownFile) save(ctx context.Context) error {
 	if err != nil {
 		return errors.Unwrap(err) // without the random name, so that the warning stays the same
 	}
-	defer os.Remove(file.Name())
+	defer func() { _ = os.Remove(file.Name()) }()
 	_, err = f.held.ExecContext(ctx, "VACUUM INTO ?", file.Name())
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err

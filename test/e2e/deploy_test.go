@@ -265,3 +265,37 @@ func TestJobsOfARenamedQueueAreReported(t *testing.T) {
 	}
 	p.Stop()
 }
+
+func TestANewStoreBesideTheOldQueuesWaitsForTheRecords(t *testing.T) {
+	d := newDeployment(t)
+	d.run("tasks:worker")
+	d.command(0, "publish", "--id", "order", "order", "once")
+	d.shows("approved", "job", "status", "order")
+	d.command(0, "pause", "work")
+	d.command(0, "publish", "--id", "cancelled", "record", "cancelled")
+	d.command(0, "job", "cancel", "cancelled")
+	d.command(0, "job", "signal", "order", "approved", `"yes"`)
+	d.shows(`"ready": 2`, "queue", "show", "work", "-o", "json")
+	d.Stop()
+	d.env = append(d.env, "MAGNE_STORE_URL=sqlite:new.db")
+	d.Process = instance.Spawn(t, d.Dir, d.env, nil, "run", "tasks:worker")
+	d.shows("the job store has changed", "status")
+	d.command(0, "migrate", "magne-data")
+	instance.Contains(t, d.command(0, "job", "wait", "order"), "yes")
+	d.hasRun("charge-once")
+	d.Stop()
+}
+
+func TestMigrateKeepsASuspendedJobWhoseIDWasSentAgain(t *testing.T) {
+	d := newDeployment(t)
+	for _, dir := range []string{"old", "new"} {
+		d.env = append(d.env, "MAGNE_STATE_DIR="+filepath.Join(d.root, dir))
+		d.run("tasks:worker")
+		d.command(0, "publish", "--id", "order", "order", "same")
+		d.shows("approved", "job", "status", "order")
+		if dir == "new" {
+			instance.Contains(t, d.command(1, "migrate", filepath.Join(d.root, "old/magne-data")), "work: 1 suspended job")
+		}
+		d.Stop()
+	}
+}

@@ -29,6 +29,8 @@ func TestACommandActsOnlyOnTheProjectOfItsDirectory(t *testing.T) {
 			t.Errorf("sending in %s: %v\n%s", p.Dir, err, output)
 		}
 	}
+	neverRun := newProject(t, source, shop.env...)
+	instance.Contains(t, neverRun.command(3, "queue", "purge", "work", "--yes"), shop.Dir)
 	blog.appendTo("magne.yaml", blog.command(0, "run", "tasks:worker", "--print"))
 	instance.Contains(t, blog.command(3, "queue", "purge", "work", "--yes"), "belongs to the project", shop.Dir)
 

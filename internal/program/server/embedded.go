@@ -70,7 +70,7 @@ func openBroker(ctx context.Context, f *config.File, log *slog.Logger) (*ownBrok
 	o.first.Store(&l)
 	if login != nil {
 		// Goroutines: accepts the workers' connections until close, which waits for it.
-		o.servers.all.Go(func() { //nolint:contextcheck // it outlives ctx
+		o.servers.all.Go(func() {
 			if err := b.Serve(o.servers.life, login.listener); err != nil {
 				log.Error("tasks cannot send jobs until the instance is restarted", "err", err)
 			}

@@ -54,12 +54,13 @@ func (in *instance) watchLeftBehind(ctx context.Context) (warnings func() []supe
 		return all
 	}
 	l.shown.Store(new([]supervisor.Warning))
+	changed := in.pauseForOldStore(ctx)
 	// Goroutines: one that reads files, and ends with ctx.
 	go func() {
 		tick := time.NewTicker(leftBehindEvery)
 		defer tick.Stop()
 		for ctx.Err() == nil {
-			l.shown.Store(new(slices.Concat(l.inUnusedDirs(ctx), l.inUnusedQueues(ctx))))
+			l.shown.Store(new(slices.Concat(changed.check(ctx), l.inUnusedDirs(ctx), l.inUnusedQueues(ctx))))
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -102,11 +103,10 @@ func (l *leftBehind) inUnusedDirs(ctx context.Context) (all []supervisor.Warning
 	for _, dir := range localdata.Candidates(l.config) {
 		s, _ := localdata.Unused(l.config, dir)
 		if jobs := l.count(ctx, s, versionOf(s)).Total().String(); jobs != "" {
-			where := cmp.Or(s.Broker, s.Store)
 			all = append(all, supervisor.Warning{
 				Kind: warnLeftBehind, Name: dir,
-				Cause:  fmt.Sprintf("%s holds %s, and no instance uses it.", where, jobs),
-				Remedy: fmt.Sprintf("`magne-actors migrate %s` moves them to this instance. If nobody needs them, delete %s.", dir, where),
+				Cause:  fmt.Sprintf("%s holds %s, which no instance reads.", cmp.Or(s.Broker, s.Store), jobs),
+				Remedy: fmt.Sprintf("`magne-actors migrate %s` moves them to this instance.", dir),
 			})
 		}
 	}

@@ -86,10 +86,10 @@ func exists(path string) bool {
 }
 
 // ReadOrAsk is like Read. If the command has no -c and the default file is missing, it asks the running instance.
-func ReadOrAsk(e *term.Env, cmd *cobra.Command, file string) (f *config.File, asked bool, err error) {
+func ReadOrAsk(ctx context.Context, e *term.Env, cmd *cobra.Command, file string) (f *config.File, asked bool, err error) {
 	flags := &BrokerFlags{File: file, AskWithoutFile: true, given: cmd.Flags().Changed}
 	if flags.asks() {
-		f, err = flags.ask(cmd.Context(), e)
+		f, err = flags.ask(ctx, e)
 	} else {
 		f, err = Read(e, file)
 	}
@@ -102,6 +102,9 @@ func (f *BrokerFlags) readOrAdvise(e *term.Env) (*config.File, error) {
 	file, err := Read(e, f.File)
 	if failure, ok := errors.AsType[*exit.StatusError](err); ok && f.mayAsk && errors.Is(err, fs.ErrNotExist) {
 		failure.Hint = "run this command in the directory of an instance, or name the broker with --url; to start an instance, " + failure.Hint
+		if isStarting() {
+			failure.Hint = startingAdvice
+		}
 	}
 	return file, err
 }

@@ -120,6 +120,8 @@ func NoInstance(err error) error {
 		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
 	case errors.Is(err, control.ErrOtherInstance):
 		return exit.Failed(exit.CodeUnreachable, err, "start this configuration with `magne-actors run`, or select the other instance with -c or --socket")
+	case errors.Is(err, control.ErrUnreachable) && errors.Is(err, fs.ErrNotExist) && isStarting():
+		return exit.Failed(exit.CodeUnreachable, err, startingAdvice)
 	case errors.Is(err, control.ErrUnreachable):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
 	case errors.Is(err, control.ErrAddress):

@@ -1,10 +1,10 @@
 package instancecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -95,28 +95,58 @@ func (l *runner) rollAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	slots := slices.DeleteFunc(treeview.Flat(root), func(n *supervisor.Node) bool { return n.Kind != treenode.Slot })
+	slots := replaceable(root)
 	if len(slots) == 0 {
 		return exit.UsageError(errors.New("the instance has no worker processes"), "restart the instance to load new code")
 	}
-	return l.roll(ctx, "pools", slots)
+	done, err := l.replace(ctx, slots, func(n *supervisor.Node) string {
+		if now, err := l.client.Tree(ctx); err == nil { // a restart would interrupt a worker that has come up meanwhile
+			n = cmp.Or(treeview.Find(now, n.ID), n)
+		}
+		if n.State != treenode.Failed && n.State != treenode.Backoff && n.State != treenode.Down {
+			return "recycle"
+		}
+		return "restart"
+	})
+	if err != nil {
+		return err
+	}
+	return l.Print(operated{Slot: "pools", Done: "restart", Slots: done}, "all pools run new processes\n")
 }
 
-// roll replaces the processes of a pool one at a time. It skips slots that autoscaling has removed in
-// the meantime.
+// replaceable returns the worker processes below n, and the parked pools, which have none.
+func replaceable(n *supervisor.Node) (all []*supervisor.Node) {
+	isParked := n.Kind == treenode.Pool && n.State == treenode.Failed
+	if n.Kind == treenode.Slot || isParked {
+		return []*supervisor.Node{n}
+	}
+	for _, c := range n.Children {
+		all = append(all, replaceable(c)...)
+	}
+	return all
+}
+
+// roll replaces the processes of a pool.
 func (l *runner) roll(ctx context.Context, pool string, slots []*supervisor.Node) error {
-	done := operated{Slot: pool, Done: "restart"}
-	for _, slot := range slots {
-		id := slot.ID
-		switch _, err := l.client.Do(ctx, control.Command{Verb: "recycle", On: id}); {
+	done, err := l.replace(ctx, slots, func(*supervisor.Node) string { return "recycle" })
+	if err != nil {
+		return err
+	}
+	return l.Print(operated{Slot: pool, Done: "restart", Slots: done}, display.Printable(pool)+": "+display.Count(len(done), "worker")+" with a new process\n")
+}
+
+// replace sends a command to one node after the other. It skips those that autoscaling has removed meanwhile.
+func (l *runner) replace(ctx context.Context, nodes []*supervisor.Node, verb func(*supervisor.Node) string) (done []string, err error) {
+	for _, n := range nodes {
+		switch _, err := l.client.Do(ctx, control.Command{Verb: verb(n), On: n.ID}); {
 		case errors.Is(err, control.ErrNotFound):
 		case err != nil:
-			return l.refused(fmt.Errorf("%d of %d processes were replaced: %w", len(done.Slots), len(slots), err), id)
+			return nil, l.refused(fmt.Errorf("%d of %d processes were replaced: %w", len(done), len(nodes), err), n.ID)
 		default:
-			done.Slots = append(done.Slots, id)
+			done = append(done, n.ID)
 		}
 	}
-	return l.Print(done, display.Printable(pool)+": "+display.Count(len(done.Slots), "worker")+" with a new process\n")
+	return done, nil
 }
 
 func newWorkerKillCmd(e *term.Env) *cobra.Command {

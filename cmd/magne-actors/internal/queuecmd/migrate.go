@@ -168,12 +168,12 @@ func (m *migration) moveRecords(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer func() { _ = from.Close() }() // all writes have been committed
 	to, newID, err := openMigrated(ctx, m.to.File.StoreURL().Reveal())
 	if err != nil {
 		return err
 	}
-	defer to.Close()
+	defer func() { _ = to.Close() }()
 	if oldID == newID {
 		return fmt.Errorf("the instance's job store is a copy of %s, so its jobs would run twice", m.from.Store)
 	}

@@ -59,7 +59,7 @@ func newOutboxSchemaCmd(e *term.Env) *cobra.Command {
 	file := connect.AddConfigFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			f, _, err := connect.ReadOrAsk(e, cmd, *file)
+			f, _, err := connect.ReadOrAsk(cmd.Context(), e, cmd, *file)
 			if f == nil && cmd.Flags().Changed("config") {
 				return err
 			}
@@ -118,7 +118,7 @@ func newOutboxListCmd(e *term.Env) *cobra.Command {
 	limit := cmd.Flags().Uint32("limit", 100, "list at most this `number` of rows of each outbox")
 	timeout := cmd.Flags().Duration("timeout", 30*time.Second, "how long to wait for the databases")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, _, err := connect.ReadOrAsk(e, cmd, *file)
+		f, _, err := connect.ReadOrAsk(cmd.Context(), e, cmd, *file)
 		if err != nil {
 			return err
 		}

@@ -73,11 +73,11 @@ func addIdleTimeout(cmd *cobra.Command, timeout *time.Duration) {
 
 // spoolOptions locates the spool. It reads the configuration only if --spool-dir is missing or
 // needsFile is set.
-func spoolOptions(e *term.Env, f *spoolFlags, needsFile bool) (spool.Options, *config.File, error) {
+func spoolOptions(ctx context.Context, e *term.Env, f *spoolFlags, needsFile bool) (spool.Options, *config.File, error) {
 	if f.dir != "" && !needsFile {
 		return spool.Options{Dir: f.dir}, nil, nil
 	}
-	file, _, err := connect.ReadOrAsk(e, f.cmd, f.file)
+	file, _, err := connect.ReadOrAsk(ctx, e, f.cmd, f.file)
 	if err != nil {
 		return spool.Options{}, nil, err
 	}
@@ -113,7 +113,7 @@ func newSpoolStatusCmd(e *term.Env) *cobra.Command {
 	}
 	f := addSpoolFlags(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		o, _, err := spoolOptions(e, f, false)
+		o, _, err := spoolOptions(cmd.Context(), e, f, false)
 		if err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ type flushed struct {
 }
 
 func flushSpool(ctx context.Context, e *term.Env, f *spoolFlags) error {
-	o, file, err := spoolOptions(e, f, f.url == "")
+	o, file, err := spoolOptions(ctx, e, f, f.url == "")
 	if err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ type droppedSpool struct {
 }
 
 func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error {
-	o, _, err := spoolOptions(e, f, false)
+	o, _, err := spoolOptions(ctx, e, f, false)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func NewCheckCmd(e *term.Env) *cobra.Command {
 			return runCheck(e, "-", cmp.Or(strings.Join(args, " "), "the Django project"))
 		}
 		if _, err := os.Stat(*file); err != nil && !cmd.Flags().Changed("config") {
-			if f, asked, err := connect.ReadOrAsk(e, cmd, *file); asked && err == nil {
+			if f, asked, err := connect.ReadOrAsk(cmd.Context(), e, cmd, *file); asked && err == nil {
 				connect.Warn(e, f)
 				return e.Print(describe("", f), summary("the running instance", f))
 			}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
@@ -78,8 +79,10 @@ func In(dir string) (s Source) {
 	if _, err := os.Stat(filepath.Join(dir, "lock")); err == nil {
 		s.Broker = dir
 	}
-	if _, err := os.Stat(filepath.Join(dir, StoreName)); err == nil {
-		s.Store = filepath.Join(dir, StoreName)
+	for _, name := range []string{StoreName + ".saved", StoreName} { // package database saves a store that is deleted while open
+		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+			s.Store = filepath.Join(dir, name)
+		}
 	}
 	return s
 }
@@ -111,16 +114,36 @@ func (s Source) Count(ctx context.Context) (all ByQueue, err error) {
 }
 
 func (all ByQueue) addSuspended(ctx context.Context, file string) error {
-	db, err := database.Open("sqlite:"+file, database.Options{Existing: true})
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	t, err := query(ctx, db, "SELECT queue, COUNT(*) FROM magne_suspended GROUP BY queue")
+	t, err := queryOnce(ctx, "sqlite:"+file, "SELECT queue, COUNT(*) FROM magne_suspended GROUP BY queue")
 	for _, row := range t.rows {
 		queue, _ := row[0].(string)
 		n, _ := row[1].(int64)
 		all[queue] = all[queue].Plus(Counts{Suspended: int(n)})
 	}
 	return err
+}
+
+// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend.
+func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
+	if s.Store == "" {
+		return false, nil
+	}
+	const open = "SELECT 1 FROM magne_job WHERE state IN ('waiting', 'running') OR (state = 'cancelled' AND until > $1) LIMIT 1"
+	t, err := queryOnce(ctx, "sqlite:"+s.Store, open, time.Now().UnixMilli())
+	return len(t.rows) > 0, err
+}
+
+// IsNewStore reports whether no job has run with the job store at url.
+func IsNewStore(ctx context.Context, url string) bool {
+	t, err := queryOnce(ctx, url, "SELECT 1 FROM magne_job WHERE started IS NOT NULL LIMIT 1")
+	return err == nil && len(t.rows) == 0
+}
+
+func queryOnce(ctx context.Context, url, statement string, args ...any) (table, error) {
+	db, err := database.Open(url, database.Options{Existing: true})
+	if err != nil {
+		return table{}, err
+	}
+	t, err := query(ctx, db, statement, args...)
+	return t, errors.Join(err, db.Close())
 }

@@ -25,6 +25,10 @@ type MovedRecords struct {
 // If to has a record of another job with the same id, that one stays, and so does the old one in from.
 func MoveRecords(ctx context.Context, from, to *sql.DB, toPostgres bool) (MovedRecords, error) {
 	m := &recordMover{from: from, to: to, toPostgres: toPostgres}
+	// This table has the ids of a batch from before its commit until its deletion.
+	if _, err := from.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS magne_moving (id TEXT PRIMARY KEY)"); err != nil {
+		return m.moved, err
+	}
 	for _, name := range []string{"magne_key", "magne_start"} {
 		if _, err := m.copyRows(ctx, to, name, "SELECT * FROM "+name); err != nil {
 			return m.moved, err
@@ -121,12 +125,15 @@ func (m *recordMover) moveJobs(ctx context.Context, tx *sql.Tx, ids []any) error
 	if err != nil {
 		return err
 	}
+	if _, err := query(ctx, m.from, "INSERT OR IGNORE INTO magne_moving SELECT id FROM magne_job WHERE id IN "+list(0, len(written)), written...); err != nil {
+		return err
+	}
 	if err := tx.Commit(); err != nil {
 		return err
 	}
 	m.moved.Records += len(written)
 	m.moved.Suspended += suspended
-	return m.deleteMoved(ctx, ids, written)
+	return m.deleteMoved(ctx, ids)
 }
 
 // replaceSignalled returns the clause that overwrites a record which exists only because the application has
@@ -189,23 +196,23 @@ func (m *recordMover) renumberSignals(ctx context.Context, tx *sql.Tx, id any) e
 	return err
 }
 
-// deleteMoved deletes the records that were written, those whose jobs have been cancelled in the new store,
-// and those that an interrupted move has written before. Triggers delete their other rows.
-func (m *recordMover) deleteMoved(ctx context.Context, ids, written []any) error {
-	for _, id := range ids {
-		if slices.Contains(written, id) {
-			continue
-		}
-		var digest sql.NullInt64
-		if err := m.from.QueryRowContext(ctx, "SELECT digest FROM magne_job WHERE id = $1", id).Scan(&digest); err != nil {
-			return err
-		}
-		same, err := query(ctx, m.to, "SELECT id FROM magne_job WHERE id = $1 AND (state = 'cancelled' OR COALESCE(digest, 0) = $2)", id, digest.Int64)
-		if err != nil {
-			return err
-		}
-		written = append(written, same.keys()...)
+// deleteMoved deletes the records that this or an interrupted move has written, and those whose jobs have
+// been cancelled in the new store. Triggers delete their other rows.
+func (m *recordMover) deleteMoved(ctx context.Context, ids []any) error {
+	selected := " WHERE id IN " + list(0, len(ids))
+	written, err := query(ctx, m.from, "SELECT id FROM magne_moving"+selected, ids...)
+	if err != nil {
+		return err
 	}
-	_, err := query(ctx, m.from, "DELETE FROM magne_job WHERE id IN "+list(0, len(written)), written...)
-	return err
+	cancelled, err := query(ctx, m.to, "SELECT id FROM magne_job"+selected+" AND state = 'cancelled' AND task IS NULL", ids...)
+	if err != nil {
+		return err
+	}
+	gone := append(written.keys(), cancelled.keys()...)
+	for _, name := range []string{"magne_job", "magne_moving"} {
+		if _, err := query(ctx, m.from, "DELETE FROM "+name+" WHERE id IN "+list(0, len(gone)), gone...); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -15,8 +15,9 @@ import (
 // configuration f, or before the last deployment.
 func Candidates(f *config.File) []string {
 	all := []string{f.Broker.Embedded.Dir, DirName}
-	if link, rest := workdir.Release(os.Getenv(workdir.Variable)); link != "" {
-		releases := filepath.Dir(workdir.Resolve(link))
+	link, rest := workdir.Release(os.Getenv(workdir.Variable))
+	releases := filepath.Dir(workdir.Resolve(link))
+	if link != "" && !workdir.Same(releases, filepath.Dir(link)) { // directories beside the link may be other projects
 		entries, _ := os.ReadDir(releases) // then there are no others
 		for _, e := range entries {
 			all = append(all, filepath.Join(releases, e.Name(), rest, DirName))
@@ -41,7 +42,7 @@ func StoreFile(f *config.File) string {
 // false if another instance is running there.
 func Unused(f *config.File, dir string) (s Source, ok bool) {
 	s = In(dir)
-	if workdir.Same(s.Store, StoreFile(f)) {
+	if workdir.Resolve(filepath.Join(dir, StoreName)) == workdir.Resolve(StoreFile(f)) {
 		s.Store = ""
 	}
 	switch {

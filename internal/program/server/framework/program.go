@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/statedir"
 	"github.com/magne-actors/magne-actors/internal/workdir"
@@ -149,8 +150,20 @@ func notDescribed(ctx context.Context, command []string, failure error, output s
 	case failure == nil:
 		return exit.UsageError(fmt.Errorf("%s has ended without starting a worker", line), "call worker.run() after defining the tasks")
 	case !aboutOurPackage.MatchString(output):
-		return exit.UsageError(fmt.Errorf("%s: %w", line, failure), "its output above says why")
+		return exit.UsageError(fmt.Errorf("%s: %w: %s", line, failure, reasonIn(output)), "its output above says more")
 	}
 	return exit.UsageError(fmt.Errorf("%s: %w", line, failure),
 		"its output above says why; the application needs the package magne-actors, in the same version as this program")
+}
+
+// reasonIn returns the last line of a program's output that names an error, or else its last line.
+func reasonIn(output string) string {
+	lines := strings.Split(strings.TrimSpace(output), "\n")
+	reason := lines[len(lines)-1]
+	for _, line := range lines {
+		if strings.Contains(line, "Error: ") {
+			reason = line
+		}
+	}
+	return clip.Prefix(strings.TrimSpace(reason), 300)
 }
