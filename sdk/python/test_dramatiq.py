@@ -330,6 +330,12 @@ class Dramatiq(DramatiqCase):
         self.assertEqual(answer(s)[1], {"t": "ok", "id": 1})
         self.assertEqual(self.notes(), [])  # no retry was sent
 
+    def test_threads_keep_the_applications_handler_of_sigusr1(self):
+        for install in "signal.signal(signal.SIGUSR1, lambda *_: note('called'))", "faulthandler.register(signal.SIGUSR1, open('notes', 'a'))":
+            s = self.worker("import faulthandler, signal; " + install, "--threads", "2")
+            s.process.send_signal(signal.SIGUSR1)
+            self.assertTrue(self.notes(1), install)
+
     def test_cancelled_before_it_began(self):
         s = self.worker("""
             @dramatiq.actor

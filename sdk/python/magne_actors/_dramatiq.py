@@ -344,6 +344,8 @@ class Worker(dramatiq.Worker):
 
     def serve(self) -> None:
         """Say hello, and run actors until magne-actors stops the worker."""
+        if isinstance(self._pool, Readers):
+            self._pool.accept_cancels()
         with self._thread_lifetime() if isinstance(self._pool, Serial) else contextlib.nullcontext():
             self.link.hello(sorted(self.broker.get_declared_actors()), self._pool.concurrency, self.stopping, pull=not self._gevent)
             self._pool.serve(self._run)

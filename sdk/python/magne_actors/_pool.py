@@ -131,6 +131,12 @@ def _raise_in_thread(thread: int, error: Optional[Type[BaseException]]) -> None:
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), error and ctypes.py_object(error))
 
 
+def _has_handler(signum: int) -> bool:
+    """Return whether a signal is handled. signal.getsignal would miss the handler of faulthandler.register."""
+    getsig = ctypes.PYFUNCTYPE(ctypes.c_size_t, ctypes.c_int)(("PyOS_getsig", ctypes.pythonapi))
+    return getsig(signum) not in (signal.SIG_DFL, signal.SIG_IGN)
+
+
 class Readers:
     """Runs tasks in a fixed number of threads. It interrupts a cancelled task as Threads does.
 
@@ -153,8 +159,15 @@ class Readers:
         self._lock = _native.Lock()  # for both, so that no exception reaches a thread after its task has ended
         self._signalled = False  # whether a cancel frame may be waiting in the pipe
         link.busy = lambda: bool(self._open)
-        link.on_cancel = self._cancel
-        signal.signal(signal.SIGUSR1, self._on_signal)
+
+    def accept_cancels(self) -> None:
+        """Let cancellations interrupt tasks, if that is safe. Call it after the application has booted, before the hello frame.
+
+        If gevent has patched the threads, the signal handler could wait for a lock that its own thread holds.
+        """
+        if not _native.patched() and not _has_handler(signal.SIGUSR1):
+            self._link.on_cancel = self._cancel
+            signal.signal(signal.SIGUSR1, self._on_signal)
 
     def serve(self, run: Run) -> None:
         threads = [threading.Thread(target=self._work, args=(run,), daemon=True) for _ in range(self.concurrency)]
