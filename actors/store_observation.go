@@ -130,8 +130,12 @@ func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []dura
 			Kind: kind, Message: message, Reason: durable.ReasonDependency,
 		})
 	}
+	remedy := "replay that job to continue the chain"
+	if failed.Reason == job.ReasonExpected { // it usually has no dead letter
+		remedy = "send the chain again to run this job"
+	}
 	for i := range w.Chain {
-		add(&w.Chain[i], failed.Kind, "the earlier job "+failed.ID+" of its chain has failed: replay that job to continue the chain")
+		add(&w.Chain[i], failed.Kind, "the earlier job "+failed.ID+" of its chain has failed: "+remedy)
 	}
 	if w.Chord != nil {
 		add(w.Chord, "ChordError", "the job "+failed.ID+" of its chord has failed, and a replay does not run the chord's body: send the chord again")

@@ -184,7 +184,8 @@ class Tasks(CeleryCase):
         self.assertEqual(self.result(task), ("FAILURE", "ValueError"))
         for name, what, want in (
             ("raises", "Ignore()", "ok"),
-            ("raises", "Reject('x', requeue=True)", "error"),  # it is acknowledged already, so it cannot run again
+            ("raises", "Reject('x', requeue=True)", "ok"),  # it is acknowledged already
+            ("raises", "self.update_state(state='FAILURE', meta=KeyError()) or Ignore()", "ok"),
             ("late", "1", "ok"),
             ("late", "exec('raise Ignore()')", "ok"),
             ("late", "exec('raise Reject(requeue=True)')", "retry"),

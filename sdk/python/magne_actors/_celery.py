@@ -328,18 +328,28 @@ class Worker:
             return self._failed(id, info.retval.reason, result)  # its retry could not be published, so keep the job as a dead letter
         if info.state == "RETRY":
             return self._ok(id)
-        if info.state == "IGNORED":
-            return self._ignored(id, info.retval, result)
-        if info.state == "REJECTED" and info.retval.requeue and task.late:
+        rejected_after_ack = info.state == "REJECTED" and not task.late
+        if info.state == "IGNORED" or rejected_after_ack:
+            return self._dropped(id, info, result) if self._records else self._ok(id)
+        if info.state == "REJECTED" and info.retval.requeue:
             return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
         acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
         rejected = info.state == "REJECTED" or not (task.task.acks_on_failure_or_timeout if acks is None else acks)
         expected = info.state == "FAILURE" and isinstance(getattr(info.retval, "exc", None) or info.retval, tuple(task.task.throws or ()))
         return self._failed(id, info.retval, result, reject=task.late and rejected, expected=expected)
 
-    def _ignored(self, id: int, ignore: BaseException, info: Any) -> bytes:
-        """Return the reply for a task that raised Ignore, which leaves its state as the task has stored it."""
-        if ignore.args == ("Replaced by new task",):  # Task.replace has no exception of its own
+    def _dropped(self, id: int, info: Any, result: Any) -> bytes:
+        """Return the reply that gives a record the outcome of Ignore, or of Reject without acks_late.
+
+        The task has chosen to drop its message, so a failure is expected and leaves no dead letter.
+        """
+
+        def failed(kind: str, message: str) -> bytes:
+            return failure(self._link, id, kind, message, str(result.traceback), expected=True)
+
+        if info.state == "REJECTED":
+            return failed("Reject", magne_worker._text(info.retval))
+        if info.retval.args == ("Replaced by new task",):  # Task.replace has no exception of its own
             return self._ok(id, '{"magne":"replaced"}')
         state, error = _stored_state.latest.get()
         if state == "REVOKED":
@@ -347,10 +357,10 @@ class Worker:
         if state != "FAILURE":
             return self._ok(id, f"ignored in the state {state}" if state else "ignored")
         if isinstance(error, BaseException):
-            return self._failed(id, error, info)
+            return failed(type(error).__name__, magne_worker._text(error))
         meta = error if isinstance(error, dict) else {}
         message = meta.get("exc_message") or "the task stored the state FAILURE and raised Ignore"
-        return failure(self._link, id, str(meta.get("exc_type") or "Ignore"), str(message), str(info.traceback))
+        return failed(str(meta.get("exc_type") or "Ignore"), str(message))
 
     def _ok(self, id: int, result: Optional[str] = None) -> bytes:
         """Return the reply for a message that is done. result is what its record shows."""
@@ -405,7 +415,8 @@ class Worker:
             known = f" (it has {similar})" if similar else ""
             e = Refused(f"the application has no task {name}{known}: does it import the module of that task, with include or autodiscover_tasks?")
             raise e from NotRegistered(name)
-        _stored_state.watch(task.backend)
+        if self._records:
+            _stored_state.watch(task.backend)
         task.__trace__ = trace = tracing.build_tracer(name, task, self._app.loader, self._hostname, app=self._app)
         found = self._tasks[name] = Task(task, trace, *self._limits, self._alone)
         return found
