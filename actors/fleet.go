@@ -44,9 +44,9 @@ type Fleet struct {
 	schedules schedules
 	overrides fleetOverrides
 	joined    atomic.Bool
-	required  atomic.Bool   // the System has not joined only for joinForListing
 	resets    atomic.Int64  // how often a throttle has been reset
 	wanted    chan struct{} // closed by join
+	scheduled chan struct{} // capacity 1: from onScheduled
 
 	uncountedUntil atomic.Int64 // in Unix seconds; see storeSupport
 
@@ -57,7 +57,7 @@ type Fleet struct {
 func (s *System) Fleet() *Fleet { return s.fleet }
 
 func newFleet(s *System) *Fleet {
-	f := &Fleet{system: s, wanted: make(chan struct{}), taskThrottles: new(configuredThrottles)}
+	f := &Fleet{system: s, wanted: make(chan struct{}), scheduled: make(chan struct{}, 1), taskThrottles: new(configuredThrottles)}
 	o := s.opts.Fleet
 	f.member = fleet.New(fleet.Options{
 		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version, Roles: strings.Join(o.Roles, " ")},
@@ -80,17 +80,8 @@ func (f *Fleet) Status() *FleetStatus {
 // join makes the System join the fleet. Pools that have not started consuming wait until the fleet
 // has said whether they are paused.
 func (f *Fleet) join() {
-	f.required.Store(true)
 	if f.joined.CompareAndSwap(false, true) {
 		f.overrides.awaited.Store(true)
-		close(f.wanted)
-	}
-}
-
-// joinForListing makes the System join the fleet, through which commands reach its scheduled jobs. No job depends
-// on that, so no pool waits for the fleet, and the System stays healthy if it cannot join.
-func (f *Fleet) joinForListing() {
-	if f.joined.CompareAndSwap(false, true) {
 		close(f.wanted)
 	}
 }
@@ -112,6 +103,9 @@ func (f *Fleet) children(ctx context.Context) []supervisor.Child {
 			failed(err)
 		}
 	}, failed)
+	goSafe(func() { f.listen(ctx) }, func(err error) {
+		s.log.Error("`delayed` no longer reaches the jobs that wait in this instance: restart it", "err", err)
+	})
 	return nil
 }
 
@@ -138,8 +132,6 @@ func (f *Fleet) inspect(n *supervisor.Node) {
 	n.Warnings = append(n.Warnings, f.unusedThrottles()...)
 	switch leader, members, problem := f.member.Brief(); {
 	case n.State != treenode.Up:
-	case problem != "" && !f.required.Load():
-		n.Detail = "`delayed` does not reach the jobs that wait in this instance: " + problem
 	case problem == fleet.Joining:
 		n.State = "joining"
 	case problem != "":

@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -296,31 +299,38 @@ func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 	})
 }
 
-// fleetRefuser refuses only the fleet's connection.
-type fleetRefuser struct {
-	broker.Dialer
-	refuses bool
-}
-
-func (d fleetRefuser) Single(string, time.Duration, time.Duration) broker.Dialer {
-	return fleetRefuser{refuses: true}
-}
-
-func (d fleetRefuser) Dial(ctx context.Context) (broker.Session, error) {
-	if d.refuses {
-		return nil, broker.ErrDenied
-	}
-	return d.Dialer.Dial(ctx)
-}
-
-func TestScheduledJobsDoNotNeedTheFleet(t *testing.T) {
+func TestCommandsReachScheduledJobsOutsideTheFleet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startScheduling(t, Pool{}, func(o *Options) { o.Dialer = fleetRefuser{Dialer: o.Dialer} })
-		due := r.send("note", "a", 5*time.Second)
+		b, err := embedded.Open(embedded.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer b.Close()
+		r := startScheduling(t, Pool{Queue: amqp.QuorumQueue("work")}, func(o *Options) { o.Dialer = amqp.Local(b.Dial) })
+		defer func() { r.stop(); <-r.result }()
+		<-r.system.Ready()
+		due := time.Now().Add(time.Minute)
+		p := &broker.Publication{RoutingKey: "work"}
+		p.Headers = map[string]any{"task": "note", "id": "a", "eta": due.Format(time.RFC3339Nano)}
+		if err := broker.PublishAndWait(t.Context(), *r.system.status.session.Load(), p); err != nil {
+			t.Fatal(err)
+		}
+		for _, when := range []string{"at first", "after a reconnect"} {
+			wait(10 * time.Second)
+			c, err := fleet.Dial(t.Context(), r.system.opts.Dialer)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := c.Listeners(t.Context()); len(got) != 1 || !strings.Contains(string(got[0].Result), `"work":1`) {
+				t.Errorf("%s: got %+v, %v, want one instance with one job", when, got, err)
+			}
+			c.Close(t.Context())
+			_ = (*r.system.status.session.Load()).Close(t.Context())
+		}
+		if s := r.system.Fleet().Status(); s != nil {
+			t.Errorf("got the fleet %+v, want an instance that has not joined", s)
+		}
 		wait(time.Minute)
 		r.expectStart("a", due)
-		if n := r.system.Inspect(fleetID); n.State != "up" || !strings.Contains(n.Detail, "does not reach") {
-			t.Errorf("got the fleet's node %+v, want it up and with an explanation", n)
-		}
 	})
 }

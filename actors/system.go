@@ -127,7 +127,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	}
 	p := newPool(o, s.log)
 	p.overrides = &s.fleet.overrides
-	p.onScheduled = s.fleet.joinForListing
+	p.onScheduled = s.fleet.onScheduled
 	p.pools = &s.pools
 	p.node = s.node
 	p.system = s.system

@@ -132,7 +132,7 @@ func (c *Client) send(ctx context.Context, cmd command, id string) error {
 	if err != nil {
 		return err
 	}
-	p := message(kindCommand, cmp.Or(cmd.member, keyAll), body)
+	p := message(kindCommand, cmp.Or(cmd.member, cmd.key, keyAll), body)
 	p.User = c.link.user()
 	p.ReplyTo = c.id
 	p.CorrelationID = id

@@ -64,6 +64,7 @@ type command struct {
 	Command
 	ForLeader bool   `json:"for_leader,omitempty"`
 	member    string // the id of its only receiver, or ""
+	key       string // its routing key without member; keyAll by default
 }
 
 // Answer is one instance's reply to a Command.

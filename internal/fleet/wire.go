@@ -22,8 +22,9 @@ const (
 
 // Routing keys, besides the id of a member or a client.
 const (
-	keyLeader = "leader"
-	keyAll    = "all"
+	keyLeader    = "leader"
+	keyAll       = "all"
+	keyListeners = "listeners" // see Member.Listen
 )
 
 // The message types, as sent in the AMQP property "type".

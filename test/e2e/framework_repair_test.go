@@ -234,7 +234,7 @@ func TestRecordsHaveCelerysOutcome(t *testing.T) {
 	b.await("SKIPPED", store.Done)
 	b.await("never-sent", store.Unknown)
 
-	b.prints("would replay 3 of", "dlq", "replay", "default", "--task", "charge", "--dry-run")
+	b.prints("would replay 3 of", "dlq", "replay", "default", "--all", "--dry-run") // rejected and ignored jobs have no dead letters
 	b.fix()
 	b.request("POST", "jobs/replay", "count=1&filter=prefix=member", "That includes 1 chord member.")
 	b.runs("That includes 1 chord member.", "dlq", "replay", "default", "--task", "charge")
@@ -244,11 +244,42 @@ func TestRecordsHaveCelerysOutcome(t *testing.T) {
 
 func TestJobsThatWaitInAnInstanceAreListedWithoutAStore(t *testing.T) {
 	t.Parallel()
-	b := runBrokenApp(t, instance.StartBroker(t).URL, "celery", "-c1")
+	t.Run("embedded", func(t *testing.T) { listsWaitingJobs(t, instance.StartBroker(t).URL) })
+	t.Run("RabbitMQ", func(t *testing.T) {
+		_, url := testenv.SharedNode(t).VirtualHost(t)
+		listsWaitingJobs(t, url)
+	})
+}
+
+func listsWaitingJobs(t *testing.T, url string) {
+	t.Helper()
+	t.Parallel()
+	b := runBrokenApp(t, url, "celery", "-c1")
 	b.send("failing")
 	instance.Contains(t, b.prints("soon-2", "delayed", "list", "--queue", "default"), "soon-1")
 	b.runs("still hold 2 jobs", "queue", "purge", "default", "--yes")
 	b.runs("cancelled 2 jobs", "delayed", "cancel", "--all", "--yes")
 	b.runs("no delayed messages", "delayed", "list")
+	b.app.Stop()
+}
+
+func TestDelayedJobsNeedNoPermissionsForTheFleet(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	node := testenv.SharedNode(t)
+	vhost, url := node.VirtualHost(t)
+	if _, err := node.Eval(t.Context(), fmt.Sprintf(`U = <<"guest">>, P = <<"^(?!magne.v1.(fleet|leader))">>,
+		rabbit_auth_backend_internal:set_permissions(U, <<%q>>, P, P, P, U).`, vhost)); err != nil {
+		t.Fatal(err)
+	}
+	b := runBrokenApp(t, url, "celery", "-c1", "-linfo")
+	b.fix()
+	b.send("failing")
+	b.prints("cannot list the jobs that wait in this instance", "logs")
+	instance.Contains(t, b.prints("holds 2 jobs", "status"), "default: Works.")
+	_, log, _ := strings.Cut(b.prints("consuming", "logs"), "consuming")
+	if strings.Contains(log, "WARN") || strings.Contains(log, "ERROR") {
+		t.Errorf("got a warning or an error, want none:\n%s", log)
+	}
 	b.app.Stop()
 }

@@ -24,7 +24,7 @@ const rescheduleMargin = 5 * time.Second
 
 // scanInstances continues a scan with up to limit jobs of each instance.
 func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit int) error {
-	results, err := in.askAll(ctx, fleet.DeferredRequest{})
+	results, err := in.askScheduled(ctx)
 	switch {
 	case errors.Is(err, fleet.ErrNobody), errors.Is(err, broker.ErrForbidden): // usual where no instance has joined a fleet
 	case err != nil:
@@ -53,7 +53,7 @@ func (s *DelayedScan) missInstances(cause string) {
 
 // warnOfScheduled says how many jobs of the purged queue still wait in the instances.
 func (p *purge) warnOfScheduled(ctx context.Context) {
-	results, _ := p.instances.askAll(ctx, fleet.DeferredRequest{}) // the purge has done its work in any case
+	results, _ := p.instances.askScheduled(ctx) // the purge has done its work in any case
 	n := 0
 	for _, r := range results {
 		n += r.Scheduled[p.queue]

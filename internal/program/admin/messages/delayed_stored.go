@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -78,6 +79,10 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 	}
 	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
 		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place())
+	}
+	if missed := len(page.deleted); missed > 0 && page.backlog.scheduled {
+		c.warn(fmt.Sprintf("could not remove %s that became due or returned to the queue meanwhile: such a job runs at its old time, and also at the new one if it was rescheduled",
+			display.Count(missed, "job")))
 	}
 	return err
 }

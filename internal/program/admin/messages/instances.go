@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -46,14 +47,33 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 	for _, member := range replies.Silent {
 		in.silent = append(in.silent, member.Name)
 	}
+	return resultsOf(replies.Answers), nil
+}
+
+// askScheduled asks for the numbers of scheduled jobs. It also reaches the instances that have not joined the fleet.
+func (in *instances) askScheduled(ctx context.Context) (map[string]fleet.DeferredResult, error) {
+	members, err := in.askAll(ctx, fleet.DeferredRequest{})
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	failed := err != nil && !errors.Is(err, fleet.ErrNobody)
+	if failed || in.client == nil {
+		return nil, err
+	}
+	listeners, err := in.client.Listeners(ctx)
+	results := resultsOf(listeners)
+	maps.Copy(results, members)
+	return results, err
+}
+
+func resultsOf(answers []fleet.Answer) map[string]fleet.DeferredResult {
 	results := map[string]fleet.DeferredResult{}
-	for _, a := range replies.Answers {
+	for _, a := range answers {
 		var result fleet.DeferredResult
 		if a.Error == "" && json.Unmarshal(a.Result, &result) == nil {
 			results[a.ID] = result
 		}
 	}
-	return results, nil
+	return results
 }
 
 // ask sends a request to a member that has answered askAll.

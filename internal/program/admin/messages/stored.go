@@ -187,6 +187,7 @@ func (p *storedPage) commit(ctx context.Context) error {
 		if then := p.deleted[key]; then != nil {
 			then()
 		}
+		delete(p.deleted, key)
 	}
 	return nil
 }
