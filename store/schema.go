@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,8 +36,8 @@ type schemaState struct {
 	// disappears and cannot be added again, that is an outage.
 	latest atomic.Int32
 
-	mu     sync.Mutex // held by prepare
-	failed time.Time  // when a migration last failed
+	mu     lock      // held by prepare
+	failed time.Time // when a migration last failed
 	warned jobschema.ID
 }
 
@@ -61,8 +60,10 @@ func (s *Store) Prepare(ctx context.Context) error {
 func (s *Store) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
-	s.schema.mu.Lock()
-	defer s.schema.mu.Unlock()
+	if err := s.schema.mu.acquire(ctx); err != nil {
+		return err
+	}
+	defer s.schema.mu.release()
 	d, err := s.dialectOf(ctx)
 	if err != nil {
 		return err

@@ -73,6 +73,7 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	o.Lease = cmp.Or(o.Lease, 15*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	s := &Store{db: pooler.Wrap(db), options: o, writing: make(lock, 1), finishing: make(lock, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
+	s.schema.mu = make(lock, 1)
 	s.suspended.notice = make(chan struct{}, 1)
 	return s, nil
 }
