@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -13,7 +15,7 @@ import (
 // TestCloseEndsWithItsContext although somebody else is ending the channels, and does not
 // get on with it.
 func TestCloseEndsWithItsContext(t *testing.T) {
-	s := &session{d: Dialer{ChannelSpan: 1}, consumers: map[*consumer]struct{}{}}
+	s := &session{d: Dialer{ChannelSpan: 1}, connection: &connection{Connection: new(amqp091.Connection)}, consumers: map[*consumer]struct{}{}}
 	c := newConsumer(s, broker.Source{Queue: broker.Queue{Name: "work"}, Credit: 1})
 	close(c.started)
 	c.cancelled = make(chan struct{})

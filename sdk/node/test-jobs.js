@@ -189,7 +189,7 @@ test('a repeated send is the same message', async (t) => {
     return true
   }
   t.mock.method(Link, 'load', () => {})
-  t.mock.method(Link, 'open', async () => ({ publish }))
+  t.mock.method(Link, 'open', async () => ({ publish, server: {} }))
   await new Jobs(undefined, { queue: 'images', timeout: 60 }).options({ expires: 60 }).send('resize')
   assert.equal(sent.length, 2)
   assert.deepEqual(sent[1], sent[0])
