@@ -235,12 +235,20 @@ func (h *history) freeAt(job *event, first *run) (at time.Duration) {
 		case other == job:
 		case other.task == unique:
 			return forever
+		case r == nil && h.wasStarting(other, job): // it may have had a claim, which it gave up without running
+			at = max(at, job.end+firstDeferral)
 		case r == nil:
 		case r.outcome != succeeded || r.end+h.margin > job.start:
 			at = max(at, r.end+backoffOf(other.task)+longestDeferral)
 		}
 	}
 	return at
+}
+
+// wasStarting reports whether a job became due while its replacement was being sent.
+func (h *history) wasStarting(job, replacement *event) bool {
+	due := job.end + seconds(job.delay)
+	return replacement.op == replace && due+h.margin >= replacement.start && due <= replacement.end
 }
 
 func (h *history) checkStatus(id string) {
