@@ -237,13 +237,12 @@ func TestEmbeddedUsers(t *testing.T) {
 	}
 	a.Again(t, instance.Setup{Env: env})
 	a.Healthy()
-	r = instance.CommandIn(t, a.Dir, env, nil, "publish", "-c", a.Config, "hello").Want(t, 3)
-	if !strings.Contains(r.Stderr, "MAGNE_BROKER_URL=") {
-		t.Errorf("as guest: stderr: %s", r.Stderr)
-	}
+	instance.CommandIn(t, a.Dir, env, nil, "publish", "-c", a.Config, "hello").Want(t, 0) // through the control socket
+	asGuest := "amqp://guest:guest@" + a.Listen + "/"
+	instance.CommandIn(t, t.TempDir(), nil, nil, "publish", "--url", asGuest, "--queue", "p", "hello").Want(t, 3)
 	who := "MAGNE_BROKER_URL=amqp://alice:hunter2@" + a.Listen + "/"
 	instance.CommandIn(t, a.Dir, []string{who}, nil, "publish", "-c", a.Config, "hello").Want(t, 0)
-	a.Settled("p", 1)
+	a.Settled("p", 2)
 	for _, args := range []string{"queue list", "dlq list", "dlq groups p", "delayed list"} { // only the socket says where the broker is
 		instance.CommandIn(t, t.TempDir(), nil, nil, append(strings.Fields(args), "--socket", a.Socket)...).Want(t, 0)
 	}

@@ -276,7 +276,7 @@ func TestDelayedJobsNeedNoPermissionsForTheFleet(t *testing.T) {
 	b.fix()
 	b.send("failing")
 	b.prints("cannot list the jobs that wait in this instance", "logs")
-	instance.Contains(t, b.prints("holds 2 jobs", "status"), "default: Works.")
+	instance.Contains(t, b.prints("holds 2 jobs", "status"), " HEALTHY")
 	_, log, _ := strings.Cut(b.prints("consuming", "logs"), "consuming")
 	if strings.Contains(log, "WARN") || strings.Contains(log, "ERROR") {
 		t.Errorf("got a warning or an error, want none:\n%s", log)
