@@ -22,7 +22,7 @@ func (m *machine) advance() {
 
 // startFrom starts the children at positions p and above, each after the previous one is up. A
 // dynamic supervisor starts its children concurrently and does not wait for them;
-// docs/internals/architecture.md#decisions explains why.
+// docs/internals/supervision.md#decisions explains why.
 func (m *machine) startFrom(p int) {
 	if m.spec.Strategy != Dynamic {
 		m.plan = plan{step: startAll, from: p, cursor: p}

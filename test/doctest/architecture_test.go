@@ -4,7 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"maps"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -117,26 +117,45 @@ func TestLifeOfADeliveryHasAtMost12StepsWithOneFileEach(t *testing.T) {
 	}
 }
 
-func TestTestsNamedInArchitectureExist(t *testing.T) {
-	exists := map[string]bool{}
-	for _, pattern := range []string{"*/*_test.go", "*/*/*_test.go", "*/*/*/*_test.go"} {
-		files, err := filepath.Glob(pattern)
+// namedTest is `TestName` or `path/to/package:TestName` in a document. Many packages have tests of the same name.
+var namedTest = regexp.MustCompile("`((?:[\\w./-]+:)?[Tt]est[A-Z]\\w+)`")
+
+func TestTestsNamedInDocumentsExist(t *testing.T) {
+	exists := testFunctions(t)
+	checked := 0
+	for _, doc := range documents(t) {
+		if strings.HasPrefix(doc, "docs/reference/") {
+			continue // these name other projects' classes, such as Django's TestCase
+		}
+		for _, m := range namedTest.FindAllStringSubmatch(read(t, doc), -1) {
+			checked++
+			if !exists[m[1]] {
+				t.Errorf("%s: there is no %s", doc, m[1])
+			}
+		}
+	}
+	if checked < 20 {
+		t.Errorf("the documents name %d tests: is the pattern right?", checked)
+	}
+}
+
+// testFunctions returns the names in all test files, each with and without the directory of its package.
+func testFunctions(t *testing.T) map[string]bool {
+	t.Helper()
+	names := map[string]bool{}
+	for depth := range 6 {
+		files, err := fs.Glob(os.DirFS("."), strings.Repeat("[^.]*/", depth)+"*_test.go")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, file := range files {
-			maps.Copy(exists, declarations(t, "a witness", file))
+			for name := range declarations(t, file, file) {
+				names[name] = true
+				names[filepath.Dir(file)+":"+name] = true
+			}
 		}
 	}
-	called := regexp.MustCompile("`(Test\\w+)`").FindAllStringSubmatch(read(t, "docs/internals/architecture.md"), -1)
-	if len(called) < 10 {
-		t.Errorf("%d tests are called: is the pattern right?", len(called))
-	}
-	for _, m := range called {
-		if !exists[m[1]] {
-			t.Errorf("docs/internals/architecture.md: there is no %s", m[1])
-		}
-	}
+	return names
 }
 
 // The tables of headers and reasons in docs/reference/dead-letters.md are the

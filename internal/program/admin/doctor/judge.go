@@ -121,7 +121,7 @@ func (o *findings) version(f *Facts) {
 		o.add(Info, "version", "", "", "RabbitMQ %s requires the configure permission for a passive declaration: a worker without it cannot check its dead-letter queue, and continues with a warning", b.Version)
 	}
 	if b.atLeast(4, 3) {
-		o.add(Info, "delayed_retry", "", "", "RabbitMQ 4.3 and later can delay messages that are returned to a quorum queue; retries still use the delay queues, see docs/internals/architecture.md#decisions")
+		o.add(Info, "delayed_retry", "", "", "RabbitMQ 4.3 and later can delay messages that are returned to a quorum queue; retries still use the delay queues, see docs/internals/retries.md#decisions")
 	}
 }
 
