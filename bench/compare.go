@@ -33,6 +33,7 @@ type comparison struct {
 	otherRuns   int  // rounds of the trials that are slow or matter less
 	sized       bool // whether -n was given
 	bound, time time.Duration
+	idle        time.Duration
 	url         string
 	file        string // results file; empty means that results are not saved
 
@@ -57,14 +58,15 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 			}
 			return nil
 		})
-		fs.IntVar(&c.otherRuns, "other-runs", 1, "how often to measure sleep and the secondary rows, to which -runs does not apply")
+		fs.IntVar(&c.otherRuns, "other-runs", 1, "how often to measure the secondary rows, to which -runs does not apply; 0 leaves them out")
+		fs.DurationVar(&c.idle, "idle", 5*time.Second, "how long the workload idle counts wake-ups, after it has waited half as long")
 		fs.DurationVar(&c.bound, "bound", 90*time.Second, "time limit of one run; a run that exceeds it is not repeated")
 		fs.DurationVar(&c.time, "time", 0, "do not start new runs after this much time (default: no limit)")
 		fs.StringVar(&c.file, "results", defaultResults, "results `file` to append to; runs that it already contains are skipped")
 		fs.StringVar(&c.url, "url", "", urlUsage)
 	}, func() error {
-		if c.bound <= 0 || c.time < 0 || c.otherRuns < 1 {
-			return errors.New("-bound, -time and -other-runs must be positive")
+		if c.bound <= 0 || c.idle <= 0 || c.time < 0 || c.otherRuns < 0 {
+			return errors.New("-bound and -idle must be positive, and -time and -other-runs must not be negative")
 		}
 		c.sized = sizes != nil
 		slices.Sort(sizes)
@@ -158,9 +160,7 @@ func (c *comparison) measureTrial(ctx context.Context, v *environment, t *trial)
 		r.LeastSeconds = least.Seconds()
 		return r, nil
 	}
-	if err := t.fit(c.results); err != nil {
-		return r, err
-	}
+	t.fit(c.results)
 	return v.runTrial(ctx, t)
 }
 

@@ -36,7 +36,7 @@ func TestCompareResumesWhereItStopped(t *testing.T) {
 	file, common := filepath.Join(t.TempDir(), "runs.jsonl"), " -n 10 -url "+testenv.RabbitMQ(t)
 	compared(t, file, "-only magne-go -work empty,live,latency -runs 1"+common)
 	var got []string
-	for _, r := range compared(t, file, "-only magne-go,bare -work empty -runs 2"+common) {
+	for _, r := range compared(t, file, "-only magne-go,bare -work empty -other-runs 2"+common) {
 		got = append(got, r.Work+" "+r.System)
 		if r.Done != 10 || r.TasksPerS+r.MedianMS <= 0 || r.PSSMiB <= 0 || r.Broker == "" {
 			t.Errorf("a figure is missing: %#v", r)
@@ -55,7 +55,7 @@ func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery, pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery or python3-pika is missing: %v %s", err, out)
 	}
-	want := "magne-node,magne-celery,celery-prefork,python-send-many,calls,chains,magne-embedded,go-send,amqp091"
+	want := "magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
 	var got []string
 	for _, r := range compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work empty,send,features -n 50 -runs 1 -only "+want+" -url "+testenv.RabbitMQ(t)) {
 		got = append(got, r.System)
@@ -78,7 +78,7 @@ func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 
 func trialOf(name string, n int) *trial {
 	i := slices.IndexFunc(workloads(), func(w workload) bool { return w.name == name })
-	return &trial{work: workloads()[i], target: targets()[0], n: n, round: 3}
+	return &trial{work: workloads()[i], target: goTargets()[0], n: n, round: 3}
 }
 
 func TestCompareDoesNotRepeatWhatWasGivenUp(t *testing.T) {
@@ -98,24 +98,12 @@ func TestCompareFitsTheSize(t *testing.T) {
 	for _, c := range []struct {
 		work       string
 		rate, want int
-	}{{report.Empty, 10, 2000}, {report.Empty, 7000, 14_000}, {report.Empty, 900_000, 100_000}, {report.Large, 7000, 2000}, {report.Send, 13_333, 30_000}} {
+	}{{report.Empty, 10, 2000}, {report.Empty, 7000, 14_000}, {report.Empty, 900_000, 100_000}, {report.Large, 7000, 2000}, {report.Send, 13_333, 30_000}, {report.Live, 7000, 21_000}} {
 		tr := trialOf(c.work, 0)
-		if err := tr.fit([]report.Run{{Work: c.work, System: "magne-go", N: 1, Done: 1, TasksPerS: float64(c.rate)}}); err != nil || tr.n != c.want {
-			t.Errorf("%s at %d a second: got %d tasks and %v, want %d", c.work, c.rate, tr.n, err, c.want)
+		tr.fit([]report.Run{{Work: c.work, System: "magne-go", N: 1, Done: 1, TasksPerS: float64(c.rate)}})
+		if tr.n != c.want {
+			t.Errorf("%s at %d a second: got %d tasks, want %d", c.work, c.rate, tr.n, c.want)
 		}
-	}
-}
-
-func TestPacedWorkloadsGetTheirRate(t *testing.T) {
-	live := trialOf(report.Live, 0)
-	if err := live.fit(nil); err == nil || !strings.Contains(err.Error(), "add empty to -work") {
-		t.Errorf("without a rate of empty jobs: got %v, want an error that names that workload", err)
-	}
-	if live.fit([]report.Run{{Work: report.Empty, System: "magne-go", N: 1, Done: 1, TasksPerS: 30_000}}) != nil || live.rate != 30_000 {
-		t.Errorf("live: got the rate %v, want that of empty jobs", live.rate)
-	}
-	if latency := trialOf(report.Latency, 2500); latency.fit(nil) != nil || latency.rate != 500 {
-		t.Errorf("latency: got the rate %v, want 500", latency.rate)
 	}
 }
 
@@ -127,14 +115,15 @@ func TestNestedJSON(t *testing.T) {
 
 func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 	for args, want := range map[string][]string{
-		"-runs 2": {
-			"empty bare 0", "empty asynq 0", "empty asynq 0", "empty bare 0", "sleep bare 100000", "100kb bare 0", "100kb asynq 0",
-			"latency bare 2500", "latency asynq 2500", "sleep bare 10000", "sleep asynq 10000", "latency asynq 2500", "latency bare 2500",
+		"-work empty,live,sleep -runs 2": {
+			"live huey 0", "live huey 0", "sleep bare 100000", "empty huey 0", "empty bare 0", "empty asynq 0", "live asynq 0",
+			"sleep bare 10000", "sleep asynq 10000",
 		},
+		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1500", "one-send huey 1000", "disk huey 60"},
 		"-work sleep -n 100000 -other-runs 2": {"sleep bare 100000", "sleep asynq 100000", "sleep asynq 100000", "sleep bare 100000"},
 	} {
 		c := new(comparison)
-		if err := c.parse(strings.Fields("-only bare,asynq "+args), io.Discard); err != nil {
+		if err := c.parse(strings.Fields("-only huey,bare,asynq "+args), io.Discard); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
@@ -174,7 +163,7 @@ func TestCompareEvaluates(t *testing.T) {
 	}
 	for _, want := range []report.Run{
 		{Work: report.Empty, Seconds: 1.5, TasksPerS: 18},
-		{Work: report.Latency, Seconds: 1.5, IntendedPerS: 1000, MedianMS: 1000, P99MS: 1498},
+		{Work: report.Latency, Seconds: 1.5, IntendedPerS: 1000, MeanMS: 1062.375, MedianMS: 1000, P99MS: 1498},
 		{Work: report.Live, Seconds: 1.5, TasksPerS: 6},
 		{Work: report.Sleep, Seconds: 1.5},
 	} {

@@ -154,7 +154,7 @@ func (v *environment) missing(ctx context.Context, c *target) string {
 		}
 	}
 	for _, name := range []string{c.store.server, c.uses} {
-		if (name == serverRedis || name == serverPostgres) && serverProgram(name) == "" {
+		if slices.Contains([]string{serverRedis, serverRedisFsync, serverPostgres}, name) && serverProgram(name) == "" {
 			return name
 		}
 	}
@@ -212,7 +212,7 @@ func (v *environment) versions(c *target) []string {
 	if info, err := buildinfo.ReadFile(v.programs["peers"]); err == nil {
 		for _, dep := range info.Deps {
 			if dep.Path == c.store.module {
-				all = append(all, c.Label+" "+dep.Version)
+				all = append(all, filepath.Base(dep.Path)+" "+dep.Version)
 			}
 		}
 	}

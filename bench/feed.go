@@ -33,6 +33,9 @@ type batch struct {
 	First   int // index of the first job
 	Seconds []float64
 	Text    string
+	// Timed is empty, or the name of a timed workload. A childFeed then performs that operation for one
+	// job after another, and its line is a JSON list of the milliseconds that each took.
+	Timed string
 
 	nested []byte // if not nil, this JSON replaces Text; only amqpFeed supports it
 }
@@ -117,14 +120,15 @@ type childFeed struct {
 	cmd     *exec.Cmd
 	in      io.WriteCloser
 	out     *bufio.Reader
-	pending int // batches whose line has not been read
+	pending int    // batches whose line has not been read
+	last    []byte // the line that was read last
 }
 
 // maxPending limits the batches in a childFeed. If the server is slow, the Latency workload therefore
 // sends larger batches, instead of piling up small transactions.
 const maxPending = 4
 
-func startChildFeed(cmd *exec.Cmd) (feed, error) {
+func startChildFeed(cmd *exec.Cmd) (*childFeed, error) {
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -154,15 +158,27 @@ func (f *childFeed) flush(ctx context.Context) error {
 	return f.await(0)
 }
 
+// timeEach sends a batch with Timed set, and returns the milliseconds for each job.
+func (f *childFeed) timeEach(ctx context.Context, b batch) (times []float64, err error) {
+	if err := errors.Join(f.send(ctx, b), f.flush(ctx)); err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(f.last, &times)
+	return times, err
+}
+
+// processes returns the child and its descendants.
+func (f *childFeed) processes() processGroup { return processGroup{{Cmd: f.cmd}} }
+
 // await blocks until at most n batches are pending.
 func (f *childFeed) await(n int) (err error) {
 	for ; f.pending > n && err == nil; f.pending-- {
-		_, err = f.out.ReadString('\n')
+		f.last, err = f.out.ReadBytes('\n')
 	}
 	return err
 }
 
 // kill interrupts a blocked read or write.
-func (f *childFeed) kill() { _ = f.cmd.Process.Kill() } // the child may have exited already
+func (f *childFeed) kill() { f.processes().sendKill() }
 
 func (f *childFeed) close(context.Context) error { return errors.Join(f.in.Close(), f.cmd.Wait()) }

@@ -25,20 +25,32 @@ func workloads() []workload {
 		{report.Steps, 16, []int{0}},
 		{report.Sleep, 16, []int{10_000, manySleepers}},
 		{report.Live, 16, []int{0}},
-		{report.Latency, 16, []int{2500}},
+		{report.Latency, 16, []int{1500}},
+		{report.OneSend, 16, []int{1000}},
+		{report.Wait, 16, []int{500}},
+		{report.Call, 16, []int{500}},
+		{report.Disk, 16, []int{60}},
+		{report.Idle, 16, []int{10}},
 		{report.StepLatency, 16, []int{100}},
 	}
 }
 
 func (w workload) sleeps() bool { return w.name == report.Sleep }
 
-// paced reports whether the jobs are sent at a fixed rate while the workers run.
-func (w workload) paced() bool { return w.name == report.Live || w.latencyRate() > 0 }
+// warmsUp reports whether the workers first run a tenth of the jobs, and get the others while they run.
+func (w workload) warmsUp() bool {
+	return w.name == report.Live || w.name == report.Idle || w.timed() || w.rate() > 0
+}
 
-// latencyRate returns the jobs per second at which the workload measures latency, or 0 if it does not.
-// The rate is the same for all targets. With steps it is so low that one job runs at a time.
-func (w workload) latencyRate() float64 {
-	return map[string]float64{report.Latency: 500, report.StepLatency: 20}[w.name]
+// timed reports whether the workload measures how long an operation of the client library takes.
+func (w workload) timed() bool {
+	return w.name == report.OneSend || w.name == report.Wait || w.name == report.Call
+}
+
+// rate returns the jobs per second that every target is sent, or 0 if the workload has no fixed rate.
+// With steps it is so low that one job runs at a time.
+func (w workload) rate() float64 {
+	return map[string]float64{report.Latency: 500, report.StepLatency: 20, report.Disk: 10}[w.name]
 }
 
 // trial is a planned run of one workload on one target.
@@ -46,8 +58,8 @@ type trial struct {
 	work   workload
 	target *target
 	n      int
-	round  int     // counted from 0
-	rate   float64 // jobs per second to send, if the workload is paced
+	round  int           // counted from 0
+	idle   time.Duration // how long the Idle workload counts
 	bound  time.Duration
 }
 
@@ -57,7 +69,7 @@ func (t *trial) String() string {
 
 // record returns a Run with the fields that are known before the trial starts.
 func (t *trial) record() report.Run {
-	return report.Run{Work: t.work.name, System: t.target.Name, N: t.n, Processes: t.processes(), IntendedPerS: t.rate}
+	return report.Run{Work: t.work.name, System: t.target.Name, N: t.n, Processes: t.processes(), IntendedPerS: t.work.rate()}
 }
 
 // least returns a lower bound on the trial's duration: the time that its tasks must sleep at the
@@ -83,34 +95,24 @@ const (
 	stageMain = iota
 	stageManySleepers
 	stageOther
-	stageLatency
 	stageSleep
-	stageLatencyAgain
 )
 
-// mainTargets returns, for each short workload, the targets whose figures matter most.
+// mainTargets returns, for each workload, the targets whose figures are published.
 func mainTargets() map[string][]string {
-	frameworks := []string{
-		"magne-celery", "celery-prefork", "celery-solo", "magne-celery-gevent", "celery-gevent",
-		"magne-dramatiq", "dramatiq-threads", "magne-dramatiq-gevent", "dramatiq-gevent",
-	}
 	return map[string][]string{
-		report.Empty:    append(headline(), "bare", "magne-node-default", "magne-sqlite", "magne-postgres-10", "river-10"),
-		report.Live:     {"magne-postgres", "river"},
-		report.Steps:    {"magne-steps", "dbos"},
-		report.Nested:   frameworks,
-		report.Send:     {"node-send-many", "bullmq-add-bulk", "python-send-many", "python-send"},
-		report.Features: {"plain", "calls", "chains", "priorities", "fair", "throttle", "tracing"},
-		report.Large:    frameworks,
+		report.Live:    mainSystems(),
+		report.Latency: mainSystems(),
+		report.OneSend: mainSystems(),
+		report.Wait:    {"magne-python-run", "magne-node-run", "bullmq-fsync"},
+		report.Call:    {"magne-python-run", "magne-node-run"},
+		report.Disk:    {"magne-python-run", "huey", "bullmq-fsync"},
+		report.Idle:    {"magne-python-run"},
 	}
 }
 
 func (t *trial) stage() int {
 	switch {
-	case t.work.latencyRate() > 0 && t.round == 0:
-		return stageLatency
-	case t.work.latencyRate() > 0:
-		return stageLatencyAgain
 	case t.work.sleeps() && t.n >= manySleepers:
 		return stageManySleepers
 	case t.work.sleeps():
@@ -128,7 +130,7 @@ func (c *comparison) planned(t *trial) bool {
 		return false
 	case t.stage() == stageManySleepers && !t.target.manySleepers && !c.sized:
 		return false
-	case t.stage() == stageMain || t.work.latencyRate() > 0:
+	case t.stage() == stageMain:
 		return t.round < c.runs
 	}
 	return t.round < c.otherRuns
@@ -142,7 +144,7 @@ func (c *comparison) plan() (all []*trial) {
 		for _, w := range c.workloads {
 			for _, n := range w.sizes {
 				for _, target := range targets {
-					all = append(all, &trial{work: w, target: target, n: n, round: round, bound: c.bound})
+					all = append(all, &trial{work: w, target: target, n: n, round: round, bound: c.bound, idle: c.idle})
 				}
 			}
 		}
@@ -174,43 +176,32 @@ func (t *trial) due(runs []report.Run) bool {
 }
 
 // fit sets the job count, unless that is fixed, so that the run lasts about 2 s at the target's median
-// rate, or 3 s if it is paced. Node.js gets twice as long, because its compiler needs longer to warm
-// up, and so does a target with a database, whose tables start empty. The upper limits keep the time to
-// fill the queue short.
-//
-// It also sets the send rate of a paced trial. Live uses the target's rate of empty jobs, which it
-// cannot sustain while jobs are being sent.
-func (t *trial) fit(runs []report.Run) error {
-	n := 0
+// rate, or 3 s for Live. With a full queue, Node.js gets 4 s, because its compiler needs longer
+// to warm up, and so does a target with a database, whose tables start empty. The upper limits keep the
+// time to fill the queue short.
+func (t *trial) fit(runs []report.Run) {
 	least := 2000
 	if t.work.name == report.Steps {
 		least = 1000
 	}
-	length := 1
+	seconds := 2
 	if slices.Contains(t.target.modules, "node") || t.target.store.ids || t.target.store.server == serverPostgres {
-		length = 2
+		seconds = 4
 	}
-	switch t.rate = t.work.latencyRate(); {
-	case t.rate > 0:
-	case t.work.name == report.Live:
-		if t.rate = medianRate(runs, report.Empty, t.target.Name); t.rate == 0 {
-			return fmt.Errorf("the results have no rate to start from: add %s to -work", report.Empty)
-		}
-		n = min(3*length*int(t.rate/2), 300_000)
-	default:
-		rate := int(medianRate(runs, t.work.name, t.target.Name))
-		if rate == 0 {
-			rate = t.target.estimatedRate / 2 // the machine may be slow
-		}
-		n = min(2*length*rate, 100_000, 200_000_000/t.work.bytes)
+	if t.work.name == report.Live {
+		seconds = 3
 	}
+	rate := int(medianRate(runs, t.work.name, t.target.Name))
+	if rate == 0 {
+		rate = t.target.estimatedRate / 2 // the machine may be slow
+	}
+	n := min(seconds*rate, 100_000, 200_000_000/t.work.bytes)
 	if t.work.name == report.Send && n > 10_000 {
 		n = (n + 5000) / 10_000 * 10_000 // so that the warm-up ends with a whole batch of 1,000
 	}
 	if t.n == 0 {
 		t.n = max(n, least)
 	}
-	return nil
 }
 
 // medianRate returns the median throughput of a target's finished runs, or 0 if there are none.

@@ -77,13 +77,17 @@ func (f processGroup) stop(ctx context.Context) {
 
 // kill kills all processes of the group and waits for the programs to exit.
 func (f processGroup) kill() {
+	f.sendKill()
+	for _, p := range f {
+		<-p.ended
+	}
+}
+
+func (f processGroup) sendKill() {
 	for _, pid := range f.pids() {
 		if p, err := os.FindProcess(pid); err == nil {
 			_, _ = p.Kill(), p.Release() // the process may have exited already
 		}
-	}
-	for _, p := range f {
-		<-p.ended
 	}
 }
 
@@ -118,6 +122,20 @@ func (f processGroup) cpu() (time.Duration, error) {
 func (f processGroup) pss() (int64, error) {
 	kib, err := f.sum("smaps_rollup", "\nPss:")
 	return kib << 10, err
+}
+
+// written returns the bytes that the group has caused to be written to disk so far. The kernel counts
+// whole pages, and counts a page again if it changes after it was written.
+func (f processGroup) written() (int64, error) { return f.sum("io", "\nwrite_bytes:") }
+
+// contextSwitches returns how often the group's threads have stopped running so far.
+func (f processGroup) contextSwitches() (int64, error) {
+	voluntary, err := f.sum("task/*/status", "\nvoluntary_ctxt_switches:")
+	if err != nil {
+		return 0, err
+	}
+	preempted, err := f.sum("task/*/status", "\nnonvoluntary_ctxt_switches:")
+	return voluntary + preempted, err
 }
 
 // sum adds up the number that follows label in each /proc/PID file matching pattern, over all

@@ -56,7 +56,30 @@ func ratios() []report.Ratio {
 	for _, c := range features[1:] {
 		all = append(all, rate(report.Features, c.Name, features[0].Name))
 	}
-	return all
+	return append(requestRatios(), all...)
+}
+
+// requestRatios returns the ratios for an application that sends one job at a time.
+func requestRatios() []report.Ratio {
+	python := "magne-python-run"
+	node := "magne-node-run"
+	return []report.Ratio{
+		{Work: report.OneSend, Metric: report.Mean(), Ours: python, Others: []string{"huey"}},
+		{Work: report.OneSend, Metric: report.Mean(), Ours: node, Others: []string{"bullmq-fsync"}},
+		{Work: report.Wait, Metric: report.Mean(), Ours: python, Others: []string{python}, OthersWork: report.Call},
+		{Work: report.Wait, Metric: report.Mean(), Ours: node, Others: []string{node}, OthersWork: report.Call},
+		{Work: report.Wait, Metric: report.Mean(), Ours: node, Others: []string{"bullmq-fsync"}},
+		{Work: report.Disk, Metric: report.Written(), Ours: python, Others: []string{"huey"}},
+		{Work: report.Disk, Metric: report.Written(), Ours: python, Others: []string{"bullmq-fsync"}},
+	}
+}
+
+// mainSystems returns the targets that have the same concurrency and durability as their peers.
+func mainSystems() []string {
+	return []string{
+		"magne-python-run", "huey", "magne-node-run", "bullmq-fsync", "magne-go-100", "asynq-fsync", "magne-postgres", "river",
+		"magne-celery", "celery-prefork", "celery-solo", "magne-dramatiq", "dramatiq-threads",
+	}
 }
 
 // headline returns the names of the targets in the README's table.

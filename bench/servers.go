@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +22,9 @@ const (
 	serverEmbedded = "the embedded broker"
 	serverRedis    = "Redis"
 	serverPostgres = "PostgreSQL"
+
+	serverRedisFsync = "Redis with fsync"
+	serverInProcess  = "the broker inside magne-actors run"
 )
 
 // server is a running broker or database that stores a target's jobs.
@@ -30,6 +34,19 @@ type server struct {
 	waitIdle     func(context.Context) error
 	cpu          func() (time.Duration, error) // the CPU time so far
 	stop         func() error
+	processes    processGroup // empty for RabbitMQ
+	loaded       bool         // whether it has served a workload other than Latency
+}
+
+// memory returns the server's memory in bytes, or 0 if it is external or has no process of its own.
+func (s *server) memory() (int64, error) {
+	switch {
+	case s.processes != nil:
+		return s.processes.pss()
+	case s.fixture != nil && s.fixture.node != nil:
+		return s.fixture.node.RSS() // one process, which shares almost nothing
+	}
+	return 0, nil
 }
 
 // serverProgram is the path of Redis or PostgreSQL; "" when it is not installed.
@@ -49,7 +66,9 @@ func (v *environment) server(ctx context.Context, name string) (s *server, err e
 	case serverRabbit:
 		s, err = startRabbitServer(ctx, v.url)
 	case usesSQLite:
-		s = noServer()
+		s = noServer(usesSQLite)
+	case serverInProcess:
+		s = noServer(serverEmbedded)
 	case serverEmbedded:
 		s, err = v.startEmbedded(ctx)
 	default:
@@ -62,10 +81,10 @@ func (v *environment) server(ctx context.Context, name string) (s *server, err e
 	return s, nil
 }
 
-// noServer stands for the server of a target that has only an SQLite file.
-func noServer() *server {
+// noServer stands for the server of a target that needs no separate server process.
+func noServer(version string) *server {
 	return &server{
-		version:  usesSQLite,
+		version:  version,
 		waitIdle: func(context.Context) error { return nil },
 		cpu:      func() (time.Duration, error) { return 0, nil },
 		stop:     func() error { return nil },
@@ -81,7 +100,7 @@ func startRabbitServer(ctx context.Context, url string) (*server, error) {
 	if r.node != nil {
 		cpu = r.node.CPU
 	}
-	return &server{r.url, r.version(), r, r.waitIdle, cpu, r.close}, nil
+	return &server{url: r.url, version: r.version(), fixture: r, waitIdle: r.waitIdle, cpu: cpu, stop: r.close}, nil
 }
 
 func (v *environment) startEmbedded(ctx context.Context) (*server, error) {
@@ -113,6 +132,21 @@ func (v *environment) stopServer(name string) error {
 	return s.stop()
 }
 
+// stopGrownServers stops the target's servers if earlier runs may have added to their memory. RabbitMQ
+// takes seconds to start, so it is kept as long as it has served only the few jobs of Latency runs.
+func (v *environment) stopGrownServers(c *target) (err error) {
+	for _, name := range []string{c.store.server, c.uses} {
+		s := v.servers[name]
+		if s == nil {
+			continue
+		}
+		if s.loaded || name != serverRabbit {
+			err = errors.Join(err, v.stopServer(name))
+		}
+	}
+	return err
+}
+
 func recipeOf(name, program, dir, port string) testenv.Recipe {
 	switch name {
 	case serverEmbedded:
@@ -123,6 +157,10 @@ func recipeOf(name, program, dir, port string) testenv.Recipe {
 		}
 	case serverRedis:
 		return testenv.RedisRecipe(program, dir, port)
+	case serverRedisFsync:
+		r := testenv.RedisRecipe(program, dir, port)
+		r.Serve = append(r.Serve, "--appendonly", "yes", "--appendfsync", "always")
+		return r
 	}
 	r := testenv.PostgresRecipe(program, dir, port)
 	r.Serve = append(r.Serve, "-c", "shared_buffers=1GB", "-c", "max_wal_size=8GB", "-N", "500")
@@ -144,7 +182,7 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	}
 	var f processGroup
 	r := recipeOf(name, program, dir, strconv.Itoa(port))
-	s := &server{url: r.URL, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
+	s := &server{url: r.URL, version: strings.Fields(name)[0] + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
 	s.cpu = func() (time.Duration, error) { return f.cpu() } // f is still empty
 	s.waitIdle = func(ctx context.Context) error { return waitIdle(ctx, s.cpu) }
 	s.stop = func() error {
@@ -157,6 +195,7 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	if err := followRecipe(ctx, r, &f); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
+	s.processes = f
 	return s, nil
 }
 

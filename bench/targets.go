@@ -46,8 +46,10 @@ type store struct {
 	ids    bool // whether each job gets a random id
 	// client is the command of a program that takes the argument "feed" (see childFeed), and also
 	// "remove" if queue is nil. It is empty if the benchmark publishes the jobs itself, with codec.
-	client string
-	module string // the Go module of the target's library
+	client      string
+	timedClient string // replaces an empty client in the timed workloads
+	bulk        bool   // whether client sends many jobs in one call
+	module      string // the Go module of the target's library
 }
 
 func quorumStore() store {
@@ -56,13 +58,13 @@ func quorumStore() store {
 
 // targets returns all targets, in the order of the report's rows.
 func targets() []*target {
-	workers := slices.Concat(goTargets(), recordTargets(), nodeTargets(), pythonTargets(), monitoredTargets(), dramatiqTargets())
+	workers := slices.Concat(firstTaskTargets(), fsyncTargets(), goTargets(), recordTargets(), nodeTargets(), pythonTargets(), monitoredTargets(), dramatiqTargets())
 	for _, c := range workers {
 		if c.works == nil {
 			c.works = []string{report.Empty, report.Large, report.Sleep, report.Latency}
 		}
 		if slices.Contains(c.modules, "celery") || slices.Contains(c.modules, "dramatiq") {
-			c.works = append(c.works, report.Nested)
+			c.works = append(c.works, report.Nested, report.Live, report.OneSend)
 		}
 	}
 	return slices.Concat(workers, stepTargets(), sendTargets(), featureTargets())
@@ -87,6 +89,7 @@ func goTargets() []*target {
 				Name: "asynq", Label: "asynq", Against: "magne-go",
 				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
+			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
 			estimatedRate: 8000, store: store{server: serverRedis, client: "peers asynq", module: "github.com/hibiken/asynq"}, single: true, command: goCommand("peers asynq work", 100),
 		},
 		{
@@ -98,7 +101,7 @@ func goTargets() []*target {
 
 func bullMQModules() []string { return []string{"node", "bullmq", "ioredis"} }
 
-func bullMQStore() store { return store{server: serverRedis, client: "node app_bullmq.js"} }
+func bullMQStore() store { return store{server: serverRedis, client: "node app_bullmq.js", bulk: true} }
 
 func nodeTargets() []*target {
 	const app = "PROGRAM=node APP=app_magne.js "
@@ -114,7 +117,7 @@ func nodeTargets() []*target {
 				Name: "bullmq", Label: "BullMQ, concurrency 100", Against: "magne-node",
 				About: "One process, with ioredis. Completed jobs are removed. Redis persistence is off.",
 			},
-			works: works, estimatedRate: 20_000, oneProcess: true, modules: bullMQModules(), store: bullMQStore(),
+			works: append(works, report.Live, report.OneSend, report.Wait), estimatedRate: 20_000, oneProcess: true, modules: bullMQModules(), store: bullMQStore(),
 			command: fixedCommand("node app_bullmq.js work 100"),
 		},
 		{
@@ -130,9 +133,13 @@ func nodeTargets() []*target {
 // maxTasks is the maximum concurrency of one of our worker processes. gevent gets the same limit.
 const maxTasks = 10_000
 
+func celeryStore() store {
+	return store{server: serverRabbit, queue: amqp.CeleryQueue, codec: codec.Celery{}, timedClient: "python3 app_celery.py"}
+}
+
 // pythonTargets returns the targets for our Python SDK and for Celery.
 func pythonTargets() []*target {
-	celery := store{server: serverRabbit, queue: amqp.CeleryQueue, codec: codec.Celery{}}
+	celery := celeryStore()
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-python", Label: "magne-actors, Python", About: "The Python SDK on a quorum queue: defaults for short tasks, `async def` for those that sleep."},
@@ -172,7 +179,7 @@ func pythonTargets() []*target {
 }
 
 func dramatiqTargets() []*target {
-	dramatiq := store{server: serverRabbit, queue: amqp.DramatiqQueue, codec: codec.Dramatiq{}}
+	dramatiq := store{server: serverRabbit, queue: amqp.DramatiqQueue, codec: codec.Dramatiq{}, timedClient: "python3 app_dramatiq.py"}
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The same application and queue as in the Dramatiq rows."},

@@ -4,13 +4,11 @@ import (
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/bench/internal/report"
-	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // monitoredTargets returns the Celery application with what a monitor needs: our records, or Celery's events.
 func monitoredTargets() []*target {
-	celery := store{server: serverRabbit, queue: amqp.CeleryQueue, codec: codec.Celery{}}
+	celery := celeryStore()
 	return []*target{
 		{
 			Target: report.Target{Name: "magne-celery-records", Label: "magne-actors, Celery app, records", About: "As without records, with `MAGNE_STORE_URL` set to a new SQLite file."},

@@ -15,6 +15,8 @@ func recordTargets() []*target {
 func largePools() []*target {
 	ours := quorumStore()
 	ours.ids = true
+	ours.client = "features store"
+	ours.bulk = true
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "As the first row, with the job store in a new file. Each job has a random UUID."},
@@ -23,7 +25,7 @@ func largePools() []*target {
 		},
 		{
 			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, records in PostgreSQL", About: "As with SQLite, with a new database on River's server."},
-			works:         []string{report.Empty, report.Live, report.Latency},
+			works:         []string{report.Empty, report.Live, report.Latency, report.OneSend},
 			estimatedRate: 25_000, uses: serverPostgres, store: ours, command: goCommand("features store work", 2000),
 		},
 		{
@@ -31,7 +33,7 @@ func largePools() []*target {
 				Name: "river", Label: "River", Against: "magne-postgres",
 				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
 			},
-			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
+			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
 			estimatedRate: 25_000, most: 10_000, store: riverStore(), single: true, command: goCommand("peers river work", 2000),
 		},
 	}
@@ -64,22 +66,11 @@ func smallPools() []*target {
 				return fmt.Sprintf("PROGRAM=python3 APP=app_magne.py WORKERS=%d magne-actors run -c records.yaml", t.processes())
 			},
 		},
-		{
-			Target: report.Target{
-				Name: "huey", Label: "Huey, SQLite", Against: "magne-python-sqlite",
-				About: "`fsync=True` and `store_none=True`, so that jobs and results are on disk as with magne-actors. An empty queue is polled every millisecond instead of every 0.1 to 10 s.",
-			},
-			works: []string{report.Empty, report.Latency}, estimatedRate: 2000, modules: []string{"huey"}, uses: usesSQLite,
-			store: store{server: usesSQLite, client: "huey-python app_huey.py"},
-			command: func(t *trial) string {
-				return fmt.Sprintf("huey-python -m huey.bin.huey_consumer app_huey.huey -k process -w %d -d 0.001 -m 0.001 -q", t.processes())
-			},
-		},
 	}
 }
 
 func riverStore() store {
-	return store{server: serverPostgres, client: "peers river", module: "github.com/riverqueue/river"}
+	return store{server: serverPostgres, client: "peers river", bulk: true, module: "github.com/riverqueue/river"}
 }
 
 const dbosPackage = "@dbos-inc/dbos-sdk"
@@ -108,7 +99,7 @@ func stepTargets() []*target {
 
 // dbosWorker polls less often with a backlog, because each poll takes CPU time from the jobs.
 func dbosWorker(t *trial) string {
-	if t.work.paced() {
+	if t.work.warmsUp() {
 		return "node app_dbos.js work 100 10"
 	}
 	return "node app_dbos.js work 100 50"

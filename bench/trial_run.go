@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 	"github.com/magne-actors/magne-actors/bench/internal/tally"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // trialRun is a trial in progress, with its queue, worker processes and tally of completion times.
@@ -23,12 +24,15 @@ type trialRun struct {
 	run       report.Run
 	tally     *tally.Tally
 	feed      feed
-	collector *collector // nil unless the target exports spans
+	child     *childFeed   // the feed, if it is a child process
+	closeFeed func() error // may be called more than once
+	address   string       // where the broker listens, with serverInProcess
+	collector *collector   // nil unless the target exports spans
 	commands  []*exec.Cmd
 	workers   processGroup
 	servers   []*server // the broker and the database
 	cleanups  []func() error
-	began     time.Time // when the workers were started, or if paced, when the first timed job was due
+	began     time.Time // when the workers were started, or after warmUp, when the first timed job was due
 	warm      usedCPU   // at the end of the warm-up
 }
 
@@ -40,6 +44,11 @@ type usedCPU struct {
 
 // runTrial prepares a trial, measures it and removes what it has created.
 func (v *environment) runTrial(ctx context.Context, t *trial) (report.Run, error) {
+	if t.work.name == report.Latency { // it measures the servers' memory
+		if err := v.stopGrownServers(t.target); err != nil {
+			return t.record(), err
+		}
+	}
 	l := &trialRun{trial: t, run: t.record()}
 	err := l.prepare(ctx, v)
 	if err == nil {
@@ -62,6 +71,7 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 	if err != nil {
 		return err
 	}
+	s.loaded = l.work.name != report.Latency
 	l.servers = append(l.servers, s)
 	env, err := l.variables(ctx, v, s.url, queue)
 	if err != nil {
@@ -89,29 +99,32 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 	if err := l.fill(ctx); err != nil {
 		return fmt.Errorf("fill the queue: %w", err)
 	}
+	if l.work.warmsUp() {
+		return nil // warmUp waits for the servers
+	}
 	return s.waitIdle(ctx)
 }
 
 // fill sends the jobs that are queued in advance. It closes the feed if no more jobs follow, because
 // a child process that shares pages with the worker would lower the worker's PSS.
 func (l *trialRun) fill(ctx context.Context) (err error) {
-	closeFeed := sync.OnceValue(func() error { return l.feed.close(context.WithoutCancel(ctx)) })
-	l.cleanups = append(l.cleanups, closeFeed)
+	l.closeFeed = sync.OnceValue(func() error { return l.feed.close(context.WithoutCancel(ctx)) })
+	l.cleanups = append(l.cleanups, l.closeFeed)
 	if n := l.queued(); n > 0 {
 		err = l.feed.send(ctx, l.work.batch(0, n))
 	}
 	if err = errors.Join(err, l.feed.flush(ctx)); err != nil || l.queued() < l.n {
 		return err
 	}
-	return closeFeed()
+	return l.closeFeed()
 }
 
 // queued returns how many jobs are in the queue when the workers start.
 func (l *trialRun) queued() int {
 	switch {
-	case l.work.name == report.Send || l.target.live:
+	case l.work.name == report.Send || l.target.live || l.target.store.server == serverInProcess:
 		return 0
-	case l.work.paced():
+	case l.work.warmsUp():
 		return l.n / 10
 	}
 	return l.n
@@ -131,7 +144,12 @@ func (l *trialRun) variables(ctx context.Context, v *environment, url, queue str
 	l.cleanups = append(l.cleanups, l.tally.Close)
 	env := []string{
 		"BENCH_URL=" + url, "BENCH_QUEUE=" + queue, "BENCH_TALLY=" + file, "BENCH_N=" + strconv.Itoa(l.n),
-		"MAGNE_CONTROL_SOCKET=" + filepath.Join(v.dir, queue),
+		"BENCH_WORK=" + l.work.name, "MAGNE_CONTROL_SOCKET=" + filepath.Join(v.dir, queue),
+	}
+	if l.target.store.server == serverInProcess {
+		port, err := testenv.FreePort()
+		l.address = fmt.Sprint("127.0.0.1:", port)
+		return append(env, "MAGNE_BROKER_EMBEDDED_LISTEN="+l.address), err
 	}
 	switch l.target.uses {
 	case usesCollector:
@@ -169,6 +187,9 @@ func (l *trialRun) openFeed(ctx context.Context, v *environment, s *server, queu
 			return err
 		}
 	}
+	if l.work.timed() && st.client == "" {
+		st.client = st.timedClient
+	}
 	if st.client == "" {
 		p, err := newPublisher(ctx, s.url, st.queue(queue), st.codec)
 		l.feed = amqpFeed{p, st.ids}
@@ -176,13 +197,18 @@ func (l *trialRun) openFeed(ctx context.Context, v *environment, s *server, queu
 	}
 	cmd, err := v.command(ctx, st.client+" feed", env)
 	if err == nil {
-		l.feed, err = startChildFeed(cmd)
+		l.child, err = startChildFeed(cmd)
+		l.feed = l.child
 	}
 	return err
 }
 
 func (l *trialRun) removeQueue(ctx context.Context, v *environment, s *server, queue string, env []string) error {
 	switch st := l.target.store; {
+	case st.server == serverInProcess:
+		return os.RemoveAll(filepath.Join(v.dir, "apps", "magne-data"))
+	case st.server == serverRedisFsync: // the next run must not pay for rewriting this run's log
+		return v.stopServer(st.server)
 	case st.queue == nil:
 		cmd, err := v.command(ctx, st.client+" remove", env)
 		if err != nil {
@@ -243,8 +269,8 @@ func (l *trialRun) launch(ctx context.Context) error {
 		}
 	}
 	switch {
-	case l.work.paced():
-		return l.sendAtRate(ctx)
+	case l.work.warmsUp():
+		return l.load(ctx)
 	case l.target.live:
 		return l.feed.send(ctx, l.work.batch(0, l.n))
 	}
@@ -252,35 +278,6 @@ func (l *trialRun) launch(ctx context.Context) error {
 }
 
 const pollEvery = 20 * time.Millisecond
-
-// sendAtRate waits until the workers have finished the queued jobs and are idle. It then sends the
-// other jobs at l.rate, whether or not the workers keep up: each millisecond, all that have become
-// due.
-func (l *trialRun) sendAtRate(ctx context.Context) (err error) {
-	first := l.queued()
-	for l.tally.Done() < first && err == nil {
-		err = errors.Join(pause(ctx, pollEvery), l.workers.check())
-	}
-	if err == nil {
-		err = waitIdle(ctx, l.workers.cpu)
-	}
-	if err == nil {
-		l.warm, err = l.usedCPU()
-	}
-	l.began = time.Now()
-	for next := first; next < l.n && err == nil; {
-		if due := min(l.n, first+1+int(time.Since(l.began).Seconds()*l.rate)); due > next {
-			next, err = due, l.feed.send(ctx, l.work.batch(next, due-next))
-		} else {
-			err = pause(ctx, time.Millisecond)
-		}
-	}
-	if err == nil {
-		err = l.feed.flush(ctx)
-	}
-	l.run.OfferedPerS = float64(l.n-first) / time.Since(l.began).Seconds()
-	return err
-}
 
 // watch blocks until all tasks are done, and records CPU time and memory. For short tasks it excludes
 // the CPU time of the first tenth as warm-up, unless the run is too fast for polling to catch that
@@ -328,19 +325,30 @@ func (l *trialRun) serversCPU() (sum time.Duration) {
 func (l *trialRun) sampleMemory() error {
 	pss, err := l.workers.pss()
 	l.run.PSSMiB = max(l.run.PSSMiB, float64(pss)/(1<<20))
-	return err
+	if err != nil || l.work.name != report.Latency {
+		return err
+	}
+	for _, s := range l.servers {
+		bytes, err := s.memory()
+		if err != nil {
+			return err
+		}
+		pss += bytes
+	}
+	l.run.TotalMiB = max(l.run.TotalMiB, float64(pss)/(1<<20))
+	return nil
 }
 
 // evaluate computes the run's duration, and its throughput or latency, from the tasks' completion
-// times. The first tenth of the tasks is warm-up and does not count towards throughput. In a paced
-// run, the first tenth was queued in advance, and for latency the second tenth is warm-up too.
+// times. The first tenth of the tasks is warm-up and does not count towards throughput. For latency,
+// the second tenth is warm-up too.
 func evaluate(r *report.Run, done []int64, began int64) {
 	tenth := len(done) / 10
 	last := slices.Max(done)
 	r.Seconds = time.Duration(last - began).Seconds()
 	switch r.Work {
-	case report.Sleep:
-	case report.Live: // from the first send on, because the sender may run far ahead of the workers
+	case report.Sleep, report.OneSend, report.Wait, report.Call, report.Disk, report.Idle:
+	case report.Live: // from the first send on, because the sender runs ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds
 	case report.Latency, report.StepLatency:
 		var waits []float64
@@ -348,11 +356,21 @@ func evaluate(r *report.Run, done []int64, began int64) {
 			due := float64(i-tenth) * 1000 / r.IntendedPerS
 			waits = append(waits, milliseconds(time.Duration(done[i]-began))-due)
 		}
-		slices.Sort(waits)
-		r.MedianMS = waits[len(waits)/2]
-		r.P99MS = waits[len(waits)*99/100]
+		recordTimes(r, waits)
 	default:
 		slices.Sort(done)
 		r.TasksPerS = float64(len(done)-tenth) / time.Duration(last-done[tenth-1]).Seconds()
 	}
+}
+
+// recordTimes records the mean and the percentiles of times in milliseconds.
+func recordTimes(r *report.Run, times []float64) {
+	slices.Sort(times)
+	sum := 0.0
+	for _, t := range times {
+		sum += t
+	}
+	r.MeanMS = sum / float64(len(times))
+	r.MedianMS = times[len(times)/2]
+	r.P99MS = times[len(times)*99/100]
 }

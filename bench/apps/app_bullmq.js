@@ -1,8 +1,8 @@
 'use strict'
 // Runs BullMQ. The argument is `work CONCURRENCY`, `many SIZE` to measure addBulk, `feed`, which reads
 // batches of jobs from stdin as ../feed.go describes, or `remove` to delete the queue.
-const readline = require('node:readline')
-const { Queue, Worker } = require('bullmq')
+// With KEEP set, the worker keeps completed jobs, which is BullMQ's default.
+const { Queue, QueueEvents, Worker } = require('bullmq')
 const Redis = require('ioredis')
 const tally = require('./tally')
 
@@ -10,15 +10,10 @@ const name = process.env.BENCH_QUEUE
 const connection = new Redis(process.env.BENCH_URL, { maxRetriesPerRequest: null })
 const add = (queue, calls) => queue.addBulk(calls.map((data) => ({ name: 'chore', data })))
 
-async function addBatch (queue, { First, Seconds, Text }) {
-  const calls = Seconds.map((seconds, i) => [First + i, seconds, Text])
-  for (let i = 0; i < calls.length; i += 500) await add(queue, calls.slice(i, i + 500))
-  console.log('accepted')
-}
-
 const commands = {
   work (concurrency) {
-    const options = { connection, concurrency: Number(concurrency), removeOnComplete: { count: 0 } }
+    const options = { connection, concurrency: Number(concurrency) }
+    if (!process.env.KEEP) options.removeOnComplete = { count: 0 }
     new Worker(name, async (job) => tally.done(job.data[0]), options).on('error', console.error)
   },
   many (size) {
@@ -27,8 +22,14 @@ const commands = {
   },
   async feed () {
     const queue = new Queue(name, { connection })
-    for await (const line of readline.createInterface({ input: process.stdin })) addBatch(queue, JSON.parse(line))
-    process.exit()
+    // Reading the events takes CPU time, so only the workload that needs them does it.
+    const events = process.env.BENCH_WORK === 'wait' ? new QueueEvents(name, { connection }) : undefined
+    await events?.waitUntilReady()
+    await require('./feed').serve({
+      many: (calls) => add(queue, calls),
+      'one-send': (args) => queue.add('chore', args),
+      wait: async (args) => (await queue.add('chore', args)).waitUntilFinished(events),
+    })
   },
   async remove () {
     await connection.flushdb() // the benchmark has started this Redis, and runs one trial at a time

@@ -42,6 +42,7 @@ type batch struct {
 	First   int
 	Seconds []float64
 	Text    string
+	Timed   string
 }
 
 type program struct {
@@ -96,8 +97,8 @@ func (p *program) work(ctx context.Context, o magne.Options) error {
 	if p.feature == "calls" { // the caller records the time when it has the reply
 		role = p.call.Do(func(_ context.Context, a args) (int, error) { return a.Index, nil })
 	}
-	if p.feature == "store" { // its jobs come from the benchmark itself, with the arguments of all other workers
-		role = magne.Job[tally.Args]{Name: "chore", Queue: p.job.Queue}.Do(func(_ context.Context, a tally.Args) error {
+	if p.compared() {
+		role = p.comparedJob().Do(func(_ context.Context, a tally.Args) error {
 			p.tally.Do(a)
 			return nil
 		})
@@ -160,7 +161,11 @@ func (p *program) feed(ctx context.Context, o magne.Options) error {
 			return err
 		}
 		// Goroutines: one for each batch, until it is sent.
-		go p.sendBatch(ctx, m, &b)
+		if p.compared() {
+			go func() { exitOn(p.sendCompared(ctx, m, &b)) }()
+		} else {
+			go p.sendBatch(ctx, m, &b)
+		}
 	}
 }
 

@@ -11,8 +11,9 @@ import (
 )
 
 type asynqPeer struct {
-	redis *redis.Client
-	queue string
+	redis  *redis.Client
+	client *asynq.Client
+	queue  string
 }
 
 func openAsynq(_ context.Context, url, queue string) (peer, error) {
@@ -20,25 +21,28 @@ func openAsynq(_ context.Context, url, queue string) (peer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return asynqPeer{redis.NewClient(o), queue}, nil
+	o.PoolSize = 128 // a connection for each concurrent send or job, so that they can share an fsync
+	r := redis.NewClient(o)
+	return asynqPeer{r, asynq.NewClientFromRedisClient(r), queue}, nil
 }
 
 func (p asynqPeer) create(ctx context.Context) error { return p.redis.Ping(ctx).Err() }
 
 func (p asynqPeer) send(ctx context.Context, tasks []taskArgs) error {
-	client := asynq.NewClientFromRedisClient(p.redis)
 	var senders errgroup.Group
 	senders.SetLimit(16) // each enqueue is a round trip, so run several concurrently
 	for _, c := range tasks {
-		senders.Go(func() error {
-			payload, err := json.Marshal(c)
-			if err == nil {
-				_, err = client.EnqueueContext(ctx, asynq.NewTask(c.Kind(), payload), asynq.Queue(p.queue))
-			}
-			return err
-		})
+		senders.Go(func() error { return p.sendOne(ctx, c) })
 	}
 	return senders.Wait()
+}
+
+func (p asynqPeer) sendOne(ctx context.Context, c taskArgs) error {
+	payload, err := json.Marshal(c)
+	if err == nil {
+		_, err = p.client.EnqueueContext(ctx, asynq.NewTask(c.Kind(), payload), asynq.Queue(p.queue))
+	}
+	return err
 }
 
 // remove deletes the queue's Redis keys directly, because asynq refuses to delete a queue while a

@@ -27,6 +27,7 @@ import (
 type peer interface {
 	create(ctx context.Context) error
 	send(ctx context.Context, tasks []taskArgs) error
+	sendOne(ctx context.Context, task taskArgs) error
 	remove(ctx context.Context) error
 	work(ctx context.Context, concurrency int, do func(taskArgs)) error
 }
@@ -43,6 +44,7 @@ type batch struct {
 	First   int
 	Seconds []float64
 	Text    string
+	Timed   string
 }
 
 var errUsage = errors.New("usage: peers asynq|river feed|remove|work CONCURRENCY")
@@ -100,12 +102,29 @@ func feed(ctx context.Context, p peer) error {
 		} else if err != nil {
 			return err
 		}
+		if b.Timed != "" {
+			exitOn(timeEach(ctx, p, b.tasks()))
+			continue
+		}
 		// Goroutines: one for each batch, until the server has accepted it.
 		go func() {
 			exitOn(p.send(ctx, b.tasks()))
 			fmt.Println("accepted")
 		}()
 	}
+}
+
+// timeEach sends one job after another, and prints the milliseconds that each took.
+func timeEach(ctx context.Context, p peer, tasks []taskArgs) error {
+	times := make([]float64, len(tasks))
+	for i, c := range tasks {
+		began := time.Now()
+		if err := p.sendOne(ctx, c); err != nil {
+			return err
+		}
+		times[i] = 1000 * time.Since(began).Seconds()
+	}
+	return json.NewEncoder(os.Stdout).Encode(times)
 }
 
 func (b batch) tasks() []taskArgs {

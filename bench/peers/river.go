@@ -63,6 +63,11 @@ func (p *riverPeer) send(ctx context.Context, tasks []taskArgs) error {
 	return err
 }
 
+func (p *riverPeer) sendOne(ctx context.Context, c taskArgs) error {
+	_, err := p.sender.Insert(ctx, c, nil)
+	return err
+}
+
 func (p *riverPeer) remove(ctx context.Context) error {
 	_, err := p.pool.Exec(ctx, "DROP SCHEMA "+pgx.Identifier{p.schema}.Sanitize()+" CASCADE")
 	return err

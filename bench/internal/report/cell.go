@@ -39,15 +39,27 @@ func cpu() Metric {
 	return Metric{"CPU per job, µs", func(r Run) float64 { return r.CPUMicros }, lower}
 }
 
+func totalMemory() Metric {
+	return Metric{"memory with servers, MiB", func(r Run) float64 { return r.TotalMiB }, lower}
+}
+
+// Written is the amount of data that is written to disk for each job.
+func Written() Metric {
+	return Metric{"written to disk per job, KB", func(r Run) float64 { return r.WrittenKB }, lower}
+}
+
+func wakeUps() Metric {
+	return Metric{"idle wake-ups per second", func(r Run) float64 { return r.WakeUpsPerS }, lower}
+}
+
+// Mean is the mean time of an operation.
+func Mean() Metric { return Metric{"mean, ms", func(r Run) float64 { return r.MeanMS }, lower} }
+
 // P50 is the median latency.
 func P50() Metric { return Metric{"p50, ms", func(r Run) float64 { return r.MedianMS }, lower} }
 
 // P99 is the 99th percentile of the latency.
 func P99() Metric { return Metric{"p99, ms", func(r Run) float64 { return r.P99MS }, lower} }
-
-func intended() Metric {
-	return Metric{"intended jobs per second", func(r Run) float64 { return r.IntendedPerS }, neither}
-}
 
 func offered() Metric {
 	return Metric{"offered jobs per second", func(r Run) float64 { return r.OfferedPerS }, neither}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,8 @@ type Ratio struct {
 	Metric Metric
 	Ours   string
 	Others []string // the best of these targets is the divisor
+
+	OthersWork string // the workload of the divisor, if it is not Work
 }
 
 // ratioTable returns the table of ratios with its heading, or "" if no ratio has both figures.
@@ -23,17 +26,22 @@ func (r *Report) ratioTable() string {
 		if q.Work == Sleep {
 			s.column = r.mostSleepers()
 		}
+		theirs := s
+		theirs.work = cmp.Or(q.OthersWork, q.Work)
 		var other Target
 		ours := r.figureOf(s, q.Ours)
 		best := 0.0
 		for _, name := range q.Others {
-			if v := r.figureOf(s, name); v > 0 && (best == 0 || float64(q.Metric.better)*(v-best) > 0) {
+			if v := r.figureOf(theirs, name); v > 0 && (best == 0 || float64(q.Metric.better)*(v-best) > 0) {
 				other = r.target(name)
 				best = v
 			}
 		}
+		if q.OthersWork != "" {
+			other.Label = "its own `" + q.OthersWork + "`"
+		}
 		if ours > 0 && best > 0 {
-			runs := span([]int{r.cell(s, q.Ours).runs, r.cell(s, other.Name).runs})
+			runs := span([]int{r.cell(s, q.Ours).runs, r.cell(theirs, other.Name).runs})
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | **%s** | %s |\n", s.question(), r.target(q.Ours).Label, figure(ours), other.Label, figure(best), figure(ours/best), runs)
 		}
 	}
@@ -69,6 +77,12 @@ func (s series) question() string {
 		return "empty jobs per second, sent while they run"
 	case Latency:
 		return "latency at 500 jobs a second, " + s.metric.name
+	case OneSend:
+		return "one send, " + s.metric.name
+	case Wait:
+		return "send and wait, " + s.metric.name
+	case Disk:
+		return s.metric.name
 	case Steps:
 		return "jobs of five steps per second"
 	case StepLatency:

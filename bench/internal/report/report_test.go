@@ -104,7 +104,7 @@ func TestRatiosUseTheBestOtherTargetAndCountMessages(t *testing.T) {
 }
 
 func TestLatencyIsMarkedIfTheSenderFellBehind(t *testing.T) {
-	for offered, want := range map[float64]int{990: 0, 900: 5} { // four cells and the note
+	for offered, want := range map[float64]int{990: 0, 900: 6} { // five cells and the note
 		r := invented()
 		r.Runs = []report.Run{{Work: report.Latency, System: "a", N: 10, Done: 10, IntendedPerS: 1000, OfferedPerS: offered}}
 		if got := r.Tables(); strings.Count(got, "†") != want {

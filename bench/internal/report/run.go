@@ -23,6 +23,12 @@ const (
 	Nested      = "nested"       // empty tasks with 100 KB of nested JSON
 	Steps       = "steps"        // tasks of five empty durable steps
 	StepLatency = "step-latency" // the same, sent so slowly that one runs at a time
+
+	OneSend = "one-send" // one send after another, while the workers run
+	Wait    = "wait"     // the same, and the sender waits for each result
+	Call    = "call"     // one call after another
+	Disk    = "disk"     // the bytes written for empty tasks that are sent at 10 a second
+	Idle    = "idle"     // the wake-ups while no job is sent
 )
 
 // Run is the result of running one workload on one target.
@@ -46,8 +52,14 @@ type Run struct {
 	ServerMicros float64 `json:"server_cpu_us_per_task,omitempty"`
 	PSSMiB       float64 `json:"pss_mib,omitempty"` // peak memory of all the target's processes together
 
+	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency: PSSMiB plus the broker and the database
+	WrittenKB   float64 `json:"written_kb_per_task,omitempty"`
+	WakeUpsPerS float64 `json:"wake_ups_per_s,omitempty"`
+
 	// For Latency: the time from when a job was due to be sent until its task ran, the rate at which
-	// jobs were due, and the rate at which the server accepted them.
+	// jobs were due, and the rate at which the server accepted them. For OneSend, Wait and Call: the
+	// time of one operation.
+	MeanMS       float64 `json:"mean_ms,omitempty"`
 	MedianMS     float64 `json:"median_ms,omitempty"`
 	P99MS        float64 `json:"p99_ms,omitempty"`
 	IntendedPerS float64 `json:"intended_per_s,omitempty"`
@@ -90,6 +102,12 @@ func (r Run) String() string {
 		return fmt.Sprintf("%s done in %g s", grouped(r.Done), r.Seconds)
 	case r.measuresLatency():
 		return fmt.Sprintf("p50 %s ms, p99 %s ms at %s of %s tasks/s", figure(r.MedianMS), figure(r.P99MS), figure(r.OfferedPerS), figure(r.IntendedPerS))
+	case r.MeanMS > 0:
+		return fmt.Sprintf("mean %s ms, p50 %s ms, p99 %s ms", figure(r.MeanMS), figure(r.MedianMS), figure(r.P99MS))
+	case r.Work == Disk:
+		return figure(r.WrittenKB) + " KB written for each task"
+	case r.Work == Idle:
+		return figure(r.WakeUpsPerS) + " wake-ups a second"
 	case r.TasksPerS > 0:
 		return fmt.Sprintf("%s tasks/s, %s µs of CPU each, and %s µs in the servers", figure(r.TasksPerS), figure(r.CPUMicros), figure(r.ServerMicros))
 	}

@@ -1,0 +1,23 @@
+"""The set-up of the README, for `magne-actors run tasks:worker`. As a program, it sends the jobs."""
+
+from magne_actors import Jobs, Worker
+
+import tally
+
+jobs = Jobs(queue="work")
+worker = Worker(jobs=jobs)
+
+
+@worker.task
+def chore(index: int, seconds: float, text: str) -> None:
+    tally.chore(index, seconds, text)
+
+
+if __name__ == "__main__":
+    import feed
+
+    feed.serve(
+        lambda *args: jobs.send(chore, *args),
+        wait=lambda *args: jobs.wait(jobs.send(chore, *args)),
+        call=lambda *args: jobs.call(chore, *args),
+    )
