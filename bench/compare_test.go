@@ -33,6 +33,7 @@ func compared(t *testing.T, file, args string) []report.Run {
 
 func TestCompareResumesWhereItStopped(t *testing.T) {
 	testenv.Slow(t)
+	t.Parallel()
 	file, common := filepath.Join(t.TempDir(), "runs.jsonl"), " -n 10 -url "+testenv.RabbitMQ(t)
 	compared(t, file, "-only magne-go -work empty,live,latency -runs 1"+common)
 	var got []string
@@ -51,15 +52,17 @@ func TestCompareResumesWhereItStopped(t *testing.T) {
 // of the time.
 func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 	testenv.Slow(t)
+	t.Parallel()
 	testenv.Program(t, "node")
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery, pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery or python3-pika is missing: %v %s", err, out)
 	}
-	want := "magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
+	want := "magne-node-run,magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
 	var got []string
-	for _, r := range compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work empty,send,features -n 50 -runs 1 -only "+want+" -url "+testenv.RabbitMQ(t)) {
+	for _, r := range compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work empty,send,features,wait -n 50 -runs 1 -only "+want+" -url "+testenv.RabbitMQ(t)) {
 		got = append(got, r.System)
-		if r.Done != 50 || r.TasksPerS <= 0 || r.PSSMiB <= 0 || (r.Broker == serverEmbedded) != (r.System == "magne-embedded") {
+		embedded := r.System == "magne-embedded" || r.System == "magne-node-run"
+		if r.Done != 50 || r.TasksPerS+r.MeanMS <= 0 || r.PSSMiB <= 0 || (r.Broker == serverEmbedded) != embedded {
 			t.Errorf("a figure is missing or wrong: %#v", r)
 		}
 	}
