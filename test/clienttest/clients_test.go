@@ -30,7 +30,12 @@ const python = "/usr/bin/python3"
 // serveEmbedded starts a broker in this process and returns its URL.
 func serveEmbedded(t *testing.T) string {
 	t.Helper()
-	b, err := embedded.Open(embedded.Options{Dir: t.TempDir()})
+	return serveEmbeddedWith(t, nil)
+}
+
+func serveEmbeddedWith(t *testing.T, faults *embedded.Faults) string {
+	t.Helper()
+	b, err := embedded.Open(embedded.Options{Dir: t.TempDir(), Faults: faults})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,6 +73,16 @@ func TestEveryReferenceAndInternalsPageIsLinked(t *testing.T) {
 	}
 }
 
+// TestTestsNamedInDocumentsExist checks the names in that list.
+func TestEveryGuideWithGuaranteesIsInTheListOfTheirTests(t *testing.T) {
+	_, list, _ := strings.Cut(read(t, "test/README.md"), "\n## Guarantees and their tests\n")
+	for _, page := range documents(t) {
+		if anchors(read(t, page))["what-is-guaranteed"] && !strings.Contains(list, page+"#what-is-guaranteed") {
+			t.Errorf("test/README.md lists no tests for the guarantees in %s", page)
+		}
+	}
+}
+
 func TestEveryWarningHasAFix(t *testing.T) {
 	_, section, _ := strings.Cut(read(t, "docs/reference/health.md"), "\n## Warnings\n")
 	rows := table(section)

@@ -74,7 +74,7 @@ func TestMissed(t *testing.T) {
 		var want, latest []time.Time
 		for at := c.Next(done); !at.After(now); at = c.Next(at) {
 			latest = []time.Time{at}
-			if now.Sub(at) < Grace {
+			if now.Sub(at) < time.Minute {
 				want = append(want, at)
 			}
 		}
