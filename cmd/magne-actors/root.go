@@ -42,10 +42,9 @@ func newRoot(e *term.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "magne-actors",
 		Short: "Run jobs from AMQP queues under a supervision tree",
-		Long: "magne-actors consumes jobs from its embedded broker or from RabbitMQ, runs them on supervised\n" +
-			"workers within watermarks. The guarantee is at-least-once\n" +
-			"delivery: after a crash or a lost connection a job can run again, so make\n" +
-			"tasks idempotent (docs/idempotency.md).\n\n" +
+		Long: "magne-actors is a task queue. It takes jobs from its embedded broker or from RabbitMQ,\n" +
+			"and runs them on workers that it supervises. Delivery is at-least-once: a job can run again\n" +
+			"after a crash or a lost connection, so make tasks idempotent (docs/idempotency.md).\n\n" +
 			"Exit status: 0 ok, 1 error, 2 usage or configuration, 3 unreachable,\n" +
 			"70 the root supervisor gave up, 75 temporary failure, try again.",
 		Example: "  magne-actors run tasks:worker\n  magne-actors init\n  magne-actors check\n  magne-actors run",

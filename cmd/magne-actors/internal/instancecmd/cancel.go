@@ -21,7 +21,7 @@ type canceled struct {
 
 func NewCancelCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "cancel TASK",
+		Use:   "cancel ID",
 		Short: "Cancel a running job",
 		Long: "cancel cancels the context of the running jobs with this id (see `tasks`). In a worker process the job\n" +
 			"is notified, and the process is killed if the job does not stop. The message goes to the dead-letter queue\n" +

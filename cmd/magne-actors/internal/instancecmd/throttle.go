@@ -17,9 +17,10 @@ import (
 
 func NewThrottleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "throttle",
-		Short:   "Reset the used quota of a rate limit",
-		Long:    "Throttles are defined in magne.yaml and shared by all instances. `why POOL` shows the throttle of a pool.",
+		Use:   "throttle",
+		Short: "Reset the used quota of a rate limit",
+		Long: "A throttle is a limit that all instances share. It is defined in magne.yaml or in a task's code.\n" +
+			"A task's own limit has the name task:NAME. `why POOL` shows the throttles of a pool.",
 		Example: "  magne-actors throttle reset api",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -37,7 +38,7 @@ func newThrottleResetCmd(e *term.Env) *cobra.Command {
 			"The command goes through the broker, and needs a user in fleet.operators.\n\n" +
 			"Exit status: 0 ok, 1 refused or an instance is silent, 2 no such throttle, 3 no broker or no instance answers,\n" +
 			"75 the leader does not answer.",
-		Example: "  magne-actors throttle reset api",
+		Example: "  magne-actors throttle reset api\n  magne-actors throttle reset task:geocode",
 		Args:    term.Exactly("a throttle"),
 	}
 	flags := connect.AddBrokerFlags(cmd, scheduleTimeout)
