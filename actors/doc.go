@@ -45,8 +45,8 @@
 //
 // Dead letters. A message that cannot be run (undecodable, too large, unknown task) or has used up
 // its attempts is published to the dead-letter queue, with the reason in its headers. The original is
-// acked only after the broker has confirmed the dead letter. Until then it stays in flight and
-// publishing is retried.
+// acked only after the broker has confirmed the dead letter or the spool has stored it. Until then it
+// stays in flight and publishing is retried.
 //
 // Changes at run time. Scale, Pause, Resume, Limit, AddPool, RemovePool, ReplacePool and Restart lose
 // no message and settle none twice. Jobs that have not started move to other workers or return to
