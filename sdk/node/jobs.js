@@ -285,7 +285,10 @@ class Jobs {
     const { wait = WAIT } = job.options
     if (internal.delayOf(job.options) || !wait) throw new RangeError('a call cannot have a delay or a wait of 0: use send')
     const answer = await (await this.#shared.track(this.#publish(job, wait)))?.reply
-    if (!answer) throw new TimeoutError(job.id, wait)
+    if (!answer) {
+      const cause = 'it is still queued or running (tasks that call their own pool can occupy all its workers)'
+      throw new TimeoutError(job.id, wait, cause)
+    }
     return resultOf(job, answer)
   }
 

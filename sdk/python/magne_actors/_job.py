@@ -181,7 +181,8 @@ def refuse_replace(options: Options, where: str) -> None:
 def result(job: Job, reply: Optional[bytes]) -> Any:
     """Return the task's result from a reply. Raise JobFailed if it has none, and JobTimeout if there is no reply."""
     if reply is None:
-        raise timed_out(job.id, job.options.wait, "it is still queued or running")
+        cause = "it is still queued or running (tasks that call their own pool can occupy all its workers)"
+        raise timed_out(job.id, job.options.wait, cause)
     data = json.loads(reply)
     error = data.get("error") or {}
     if error or data["state"] != "done":
