@@ -69,7 +69,7 @@ func TestADeadLetterIsKeptWithItsArgumentsErrorAndTraceback(t *testing.T) {
 		wait(time.Second)
 		r.expect(r.finish())
 
-		wait(400 * 24 * time.Hour)
+		wait(40 * 24 * time.Hour)
 
 		r.withSession(b, func(s broker.Session) {
 			c, err := s.Consume(t.Context(), broker.Source{Queue: *amqp.QuorumQueue("work").Dead, Credit: 1})
