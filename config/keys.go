@@ -188,7 +188,7 @@ func brokerKeys() []key {
 			},
 			{
 				path: "broker.heartbeat", kind: duration, def: "10s", lo: "1s", hi: "1h",
-				doc: "The heartbeat interval, in whole seconds. A dead connection is noticed after 1.5 intervals.",
+				doc: "The heartbeat interval, in whole seconds. A dead connection is noticed after 1.5 intervals. An instance connects to its own embedded broker with broker.embedded.heartbeat instead.",
 			},
 		},
 		linkKeys(),
