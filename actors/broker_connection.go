@@ -12,6 +12,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -146,8 +147,6 @@ func addressOf(s broker.Session) string {
 // watchSession notifies the actor when the session ends, and when the broker starts or stops blocking
 // publishers.
 func (c *connection) watchSession(ctx context.Context, s broker.Session, epoch int, over <-chan struct{}) {
-	tick := time.NewTicker(blockedEvery)
-	defer tick.Stop()
 	was := time.Time{}
 	for {
 		select {
@@ -156,7 +155,7 @@ func (c *connection) watchSession(ctx context.Context, s broker.Session, epoch i
 			return
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-align.Next(blockedEvery):
 		}
 		reason, since := s.Blocked()
 		if since.IsZero() != was.IsZero() {

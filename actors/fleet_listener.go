@@ -27,7 +27,7 @@ func (f *Fleet) listen(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	var refused *broker.Session // not tried again, because the broker logs each refusal
-	repeat(ctx, listenAgainEvery, func() {
+	repeat(ctx, func() time.Duration { return listenAgainEvery }, func() {
 		session := f.system.status.session.Load()
 		if session == nil || session == refused || f.joined.Load() {
 			return

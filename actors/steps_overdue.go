@@ -36,7 +36,7 @@ func (r *resumer) count(ctx context.Context) {
 			r.warn(stuck, idle.warnings(time.Now()), time.Now())
 		}
 		select {
-		case <-time.After(countPause(r.records.Suspended())):
+		case <-time.After(r.records.untilCount(countPause(r.records.Suspended()), suspendedCountShift)):
 		case <-ctx.Done():
 		}
 	}

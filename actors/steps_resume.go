@@ -43,7 +43,7 @@ func (r *resumer) CaughtUp() bool { return r.caughtUp.Load() && len(r.records.Su
 
 // resume publishes the due jobs until ctx ends.
 func (r *resumer) resume(ctx context.Context) {
-	tick := time.NewTicker(resumeEvery)
+	tick := time.NewTimer(r.records.untilPoll(resumeEvery))
 	defer tick.Stop()
 	busy := map[durable.DueGroup]bool{}
 	ended := make(chan durable.DueGroup)
@@ -60,6 +60,7 @@ func (r *resumer) resume(ctx context.Context) {
 		}
 		select {
 		case <-tick.C:
+			tick.Reset(r.records.untilPoll(resumeEvery))
 		case g := <-ended:
 			delete(busy, g)
 		case <-r.records.SuspendedChanged():

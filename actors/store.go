@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -45,6 +46,7 @@ type jobStore struct {
 	hold       atomic.Pointer[storeHold] // nil while the store can be used
 	slow       atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
 	fleetState atomic.Pointer[fleet.StoreUse]
+	changed    chan struct{} // capacity 1; noteChange sends
 	resumer    resumer
 	observer   observer
 	steps      stepStore
@@ -58,11 +60,12 @@ type storeHold struct {
 }
 
 func newJobStore(s *System) *jobStore {
-	j := &jobStore{Store: s.opts.Store, system: s}
+	j := &jobStore{Store: s.opts.Store, system: s, changed: make(chan struct{}, 1)}
 	j.hold.Store(new(storeHold))
 	j.fleetState.Store(new(fleet.StoreUse))
 	j.resumer.records = j
 	j.observer.records = j
+	j.observer.needed = make(chan struct{})
 	j.steps = j.Runtime(durable.Access{})
 	s.relays.Store(&j.resumer, nil)
 	s.fleet.join()
@@ -96,19 +99,15 @@ func (j *jobStore) service() Service {
 // run blocks until ctx ends. The loops are separate because each may wait for the database.
 func (j *jobStore) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	logged := new(storeHold)
-	meter := new(writeMeter)
 	loops := []func(){
 		func() { _ = j.Run(ctx) }, // it returns only nil
-		func() { repeat(ctx, renewEvery, func() { j.renew(ctx) }) },
+		func() { j.repeat(ctx, renewEvery, func() { j.renew(ctx) }) },
 		func() { j.observer.run(ctx) },
-		func() { repeat(ctx, revokeEvery, func() { j.observer.revoker.poll(ctx, j) }) },
+		func() { j.observer.pollCancellations(ctx) },
 		func() { j.resumer.resume(ctx) },
 		func() { j.resumer.count(ctx) },
 		func() { j.keepCounting(ctx) },
-		func() {
-			repeat(ctx, storeCheckEvery, func() { j.update(); j.endWaits(); j.measure(meter); logged = j.logWarnings(logged) })
-		},
+		func() { j.watch(ctx) },
 	}
 	ended := make(chan error, len(loops))
 	for _, loop := range loops {
@@ -122,16 +121,56 @@ func (j *jobStore) run(ctx context.Context) error {
 	return err
 }
 
-// repeat calls f immediately and then at each interval, until ctx ends.
-func repeat(ctx context.Context, interval time.Duration, f func()) {
-	tick := time.NewTicker(interval)
+// repeat calls f immediately and then at each interval, together with the store's other polls, until ctx ends.
+func (j *jobStore) repeat(ctx context.Context, interval time.Duration, f func()) {
+	repeat(ctx, func() time.Duration { return j.untilPoll(interval) }, f)
+}
+
+// repeat calls f until ctx ends. untilNext returns the time from the start of one call to that of the next.
+func repeat(ctx context.Context, untilNext func() time.Duration, f func()) {
+	tick := time.NewTimer(untilNext())
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		f()
 		select {
 		case <-tick.C:
+			tick.Reset(untilNext())
 		case <-ctx.Done():
 		}
+	}
+}
+
+func (j *jobStore) untilPoll(interval time.Duration) time.Duration {
+	return j.Runtime(durable.Access{}).UntilPoll(interval)
+}
+
+// watch keeps the pools and the warnings up to date with the store and the fleet, until ctx ends.
+func (j *jobStore) watch(ctx context.Context) {
+	logged := new(storeHold)
+	meter := new(writeMeter)
+	for ctx.Err() == nil {
+		j.update()
+		j.measure(meter)
+		logged = j.logWarnings(logged)
+		interval := measureEvery
+		if p := j.requests(); p != nil && p.isDraining() {
+			j.endWaits()
+			interval = storeCheckEvery // further requests may arrive
+		}
+		select {
+		case <-align.Next(interval):
+		case <-j.Runtime(durable.Access{}).Changed():
+		case <-j.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// noteChange tells watch that the fleet, the pools or their throttles have changed, or that the pool for
+// requests has begun to drain. It does not block. j may be nil.
+func (j *jobStore) noteChange() {
+	if j != nil {
+		wake(j.changed)
 	}
 }
 
@@ -146,6 +185,7 @@ func (j *jobStore) update() {
 		member.Changed()
 	}
 	j.followFleet()
+	j.observer.startIfNeeded()
 	var next *storeHold
 	if o := j.Outage(); o != nil {
 		next = &storeHold{warnStoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", j.name(), errorText(o.Err)), storeRemedy(o.Err)}

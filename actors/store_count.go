@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"time"
@@ -44,13 +45,28 @@ func (j *jobStore) keepCounting(ctx context.Context) {
 		if j.ID() != "" {
 			began := time.Now()
 			j.count(ctx, &cursor)
-			pause = min(max(countEvery, countCost*time.Since(began)), countAtLeastEvery)
+			pause = j.untilCount(min(countCost*time.Since(began), countAtLeastEvery), recordCountShift)
 		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
 	}
+}
+
+// The two counts run at different polls for due jobs, and not with the work of each full second. By default
+// an sql.DB keeps only two idle connections, so a third concurrent query would open a new one each time.
+const (
+	recordCountShift    = resumeEvery
+	suspendedCountShift = 2 * resumeEvery
+)
+
+// untilCount returns the time until the next regular count, unless an expensive count needs a longer pause.
+func (j *jobStore) untilCount(pause, shift time.Duration) time.Duration {
+	if pause > countEvery {
+		return pause
+	}
+	return cmp.Or((j.untilPoll(countEvery)+shift)%countEvery, countEvery)
 }
 
 func (j *jobStore) count(ctx context.Context, cursor *durable.CountCursor) {

@@ -32,6 +32,7 @@ const warnRecordsDropped = "records_dropped"
 type observer struct {
 	records *jobStore
 	revoker revoker
+	needed  chan struct{} // closed by startIfNeeded
 
 	mu        sync.Mutex // Mutex: guards the fields below, and is held only to change them
 	unwritten []durable.Observation
@@ -76,11 +77,32 @@ func (b *observer) written(batch []durable.Observation) {
 	b.unwritten = b.unwritten[len(batch):]
 }
 
+// startIfNeeded starts the periodic work when the first pool has RecordOnly. The caller holds jobStore.updating.
+func (b *observer) startIfNeeded() {
+	if !isDone(b.needed) && slices.ContainsFunc(b.records.system.pools.all(), func(p *pool) bool { return p.RecordOnly }) {
+		close(b.needed)
+	}
+}
+
+// repeat is like jobStore.repeat, but first waits until the observer is needed.
+func (b *observer) repeat(ctx context.Context, interval time.Duration, f func()) {
+	select {
+	case <-b.needed:
+		b.records.repeat(ctx, interval, f)
+	case <-ctx.Done():
+	}
+}
+
+// pollCancellations applies the store's cancellations until ctx ends.
+func (b *observer) pollCancellations(ctx context.Context) {
+	b.repeat(ctx, revokeEvery, func() { b.revoker.poll(ctx, b.records) })
+}
+
 // run writes observations until ctx ends, and then tries once more.
 func (b *observer) run(ctx context.Context) {
 	var seen map[*run]bool
 	checked := time.Now()
-	repeat(ctx, observeEvery, func() {
+	b.repeat(ctx, observeEvery, func() {
 		seen = b.addRunning(seen)
 		since := checked.Add(-observeEvery) // a job may be observed as waiting just after it was revoked
 		checked = time.Now()

@@ -13,8 +13,9 @@ import (
 const (
 	warnStoreSlow = "store_slow"
 
-	slowWindow = 5 * time.Second
-	slowWrite  = 500 * time.Millisecond // the mean time of a write in one window that raises the warning
+	measureEvery = time.Second
+	slowWindow   = 5 * time.Second
+	slowWrite    = 500 * time.Millisecond // the mean time of a write in one window that raises the warning
 )
 
 // writeMeter measures the mean time of the store's writes in consecutive windows.
@@ -26,7 +27,7 @@ type writeMeter struct {
 
 // observe updates m.slow. Writes that have waited for an outage do not count.
 func (m *writeMeter) observe(now time.Time, l store.Latency, usable bool) {
-	if usable && now.Sub(m.began) < slowWindow {
+	if usable && now.Sub(m.began) < slowWindow-measureEvery/10 { // the timer is not exact
 		return
 	}
 	mean := (l.Sum - m.first.Sum) / time.Duration(max(l.Count-m.first.Count, 1))

@@ -236,6 +236,7 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	}
 	isNewGroup := s.share(p, s.pools.all())
 	s.pools.put(append(slices.Clone(s.pools.all()), p))
+	s.records.noteChange()
 	if isNewGroup {
 		err = p.shared.start(ctx)
 	}

@@ -134,7 +134,7 @@ func (s runtime) CountBacklogs(ctx context.Context) (map[string]map[string]int64
 	if !s.HasBacklogs() {
 		return counts, nil
 	}
-	err := s.read(ctx, statement{sql: countBacklogs, row: func(r *sql.Rows) error {
+	err := s.poll(ctx, statement{sql: countBacklogs, row: func(r *sql.Rows) error {
 		var queue, limit string
 		var n int64
 		err := r.Scan(&queue, &limit, &n)

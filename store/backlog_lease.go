@@ -31,7 +31,7 @@ func (s runtime) Partitions(ctx context.Context, queue string) (all []durable.Pa
 	prefix := durable.BacklogPrefix(queue)
 	for after := prefix; ; after = string(all[len(all)-1]) + "~" {
 		before := len(all)
-		err := s.read(ctx, statement{fmt.Sprintf(nextPartitions, durable.PartitionLength, scanRows), []any{after, prefix + "~"}, appendTo(&all)})
+		err := s.poll(ctx, statement{fmt.Sprintf(nextPartitions, durable.PartitionLength, scanRows), []any{after, prefix + "~"}, appendTo(&all)})
 		if err != nil || len(all)-before < scanRows {
 			return all, err
 		}

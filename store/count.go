@@ -93,7 +93,7 @@ func (s runtime) CountWaiting(ctx context.Context, c *durable.CountCursor) (map[
 	oldest := seen
 	counts := map[string]durable.Waiting{}
 	if err == nil {
-		err = s.read(ctx, statement{fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), []any{c.Oldest, c.Seen}, func(r *sql.Rows) error {
+		err = s.poll(ctx, statement{fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), []any{c.Oldest, c.Seen}, func(r *sql.Rows) error {
 			var queue string
 			var w durable.Waiting
 			var updated int64

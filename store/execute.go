@@ -37,6 +37,11 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
+	return scanAll(rows, st)
+}
+
+// scanAll passes the rows to the statement, and closes them.
+func scanAll(rows *pooler.Rows, st statement) error {
 	defer func() { _ = rows.Close() }()
 	for rows.Next() {
 		if st.row != nil {
@@ -159,6 +164,6 @@ func twice(f func() error) error {
 
 // now returns the time by the database's clock, in Unix milliseconds.
 func (s *Store) now(ctx context.Context) (now int64, err error) {
-	err = s.read(ctx, statement{sql: "SELECT {now}", row: func(r *sql.Rows) error { return r.Scan(&now) }})
+	err = s.pollRow(ctx, statement{sql: "SELECT {now}", row: func(r *sql.Rows) error { return r.Scan(&now) }})
 	return now, err
 }

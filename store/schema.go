@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -39,6 +40,18 @@ type schemaState struct {
 	mu     lock      // held by prepare
 	failed time.Time // when a migration last failed
 	warned jobschema.ID
+
+	last  jobschema.ID // the last migration of this release
+	check string       // the query of isSchemaCurrent
+}
+
+func newSchemaState() schemaState {
+	all := jobschema.All()
+	return schemaState{
+		mu:    make(lock, 1),
+		last:  jobschema.ID(len(all) - 1),
+		check: "SELECT version, id FROM magne_meta WHERE NOT EXISTS (" + jobschema.Probe(all) + ")",
+	}
 }
 
 // has reports whether a migration and all earlier ones have been applied. It does not block. A
@@ -58,6 +71,9 @@ func (s *Store) Prepare(ctx context.Context) error {
 }
 
 func (s *Store) prepare(ctx context.Context) error {
+	if s.isSchemaCurrent(ctx) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	if err := s.schema.mu.acquire(ctx); err != nil {
@@ -72,10 +88,30 @@ func (s *Store) prepare(ctx context.Context) error {
 	if err == nil {
 		err = s.migrate(ctx, d)
 	}
-	if err == nil { // last, because the pools begin to consume when the store has an id
+	if err == nil && id != s.ID() { // last, because the pools begin to consume when the store has an id
 		s.id.Store(&id)
+		s.noteChange()
 	}
 	return err
+}
+
+// isSchemaCurrent checks with one prepared query that prepare has nothing to do. It returns false if in doubt.
+func (s *Store) isSchemaCurrent(ctx context.Context) (current bool) {
+	if ctx.Err() != nil || s.latestMigration() < s.schema.last {
+		return false
+	}
+	st := statement{sql: s.schema.check, row: func(r *sql.Rows) error {
+		var version int
+		var id string
+		err := r.Scan(&version, &id)
+		current = version <= Version && id == s.ID()
+		return err
+	}}
+	rows := s.queryPrepared(context.WithoutCancel(ctx), st) // see pollRow
+	if rows == nil || scanAll(rows, st) != nil {
+		return false
+	}
+	return current
 }
 
 // ensureTables creates the tables that the Store relies on if they are missing, and returns the
@@ -124,6 +160,7 @@ func (s *Store) migrate(ctx context.Context, d *dialect) error {
 			return nil
 		}
 		s.schema.latest.Store(int32(next))
+		s.noteChange()
 	}
 	return nil
 }

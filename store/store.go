@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,10 @@ type Store struct {
 	id      atomic.Pointer[string]  // nil until the schema has been checked
 	schema  schemaState
 	built   atomic.Pointer[statements] // see Store.statements
+
+	polls      preparedPolls
+	pollOffset time.Duration // see UntilPoll
+	changed    chan struct{} // capacity 1; noteChange sends
 
 	// A write holds both locks, because concurrent writes could deadlock in PostgreSQL, and would poll for
 	// the lock in SQLite. A batch of changes holds only one: it locks its rows in the order of their keys.
@@ -73,7 +78,9 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	o.Lease = cmp.Or(o.Lease, 15*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	s := &Store{db: pooler.Wrap(db), options: o, writing: make(lock, 1), finishing: make(lock, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
-	s.schema.mu = make(lock, 1)
+	s.pollOffset = rand.N(time.Minute)
+	s.changed = make(chan struct{}, 1)
+	s.schema = newSchemaState()
 	s.suspended.notice = make(chan struct{}, 1)
 	return s, nil
 }
@@ -122,6 +129,16 @@ type Outage struct {
 // database works again.
 func (s *Store) Outage() *Outage { return s.outage.Load() }
 
+// Changed returns a channel that receives a value when the outage, the id or the applied migrations have changed.
+func (s runtime) Changed() <-chan struct{} { return s.changed }
+
+func (s *Store) noteChange() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
 // fail begins or prolongs an outage, unless the error is due to the end of ctx.
 func (s *Store) fail(ctx context.Context, err error) {
 	if ctx.Err() != nil {
@@ -137,6 +154,7 @@ func (s *Store) fail(ctx context.Context, err error) {
 	if s.outage.Swap(next) == nil {
 		s.options.Logger.Error("the job store is unavailable, so its pools start no jobs", "store", s.options.Name, "err", next.Err)
 	}
+	s.noteChange()
 }
 
 func (s *Store) endOutage() {
@@ -144,6 +162,7 @@ func (s *Store) endOutage() {
 		s.recovered.Store(new(time.Now()))
 		s.outage.Store(nil)
 		s.options.Logger.Info("the job store is available again", "store", s.options.Name)
+		s.noteChange()
 	}
 }
 

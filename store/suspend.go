@@ -179,7 +179,7 @@ func (s *Store) anyDue(ctx context.Context) (found bool, err error) {
 	if !s.has(jobschema.Steps) {
 		return false, nil
 	}
-	err = s.read(ctx, statement{
+	err = s.pollRow(ctx, statement{
 		sql: "SELECT 1 FROM magne_suspended WHERE due >= 0 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1",
 		row: func(*sql.Rows) error { found = true; return nil },
 	})
@@ -232,7 +232,7 @@ func (s *Store) CountSuspended(ctx context.Context) error {
 		return nil
 	}
 	counts := map[string]SuspendedJobs{}
-	err := s.read(ctx, statement{
+	err := s.poll(ctx, statement{
 		sql: "SELECT queue, kind, COUNT(*), MIN(due), {now} FROM magne_suspended WHERE kind <> 'backlog' GROUP BY queue, kind",
 		row: func(r *sql.Rows) error {
 			var queue string

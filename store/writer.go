@@ -91,18 +91,21 @@ func (q *writeQueue) refuseClaims(err error) {
 // keeps trying. An actors.System calls Run for its Store.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.keepSession(ctx, false)
+	s.polls.open()
+	defer s.polls.close()
 	var sweeper sync.WaitGroup
 	defer sweeper.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Goroutines: deletes expired records; ends before Run returns.
 	sweeper.Go(func() { s.keepSweeping(ctx) })
-	check := time.NewTicker(checkEvery)
+	check := time.NewTimer(runtime{s}.UntilPoll(checkEvery))
 	defer check.Stop()
 	for due := true; ctx.Err() == nil; {
 		s.step(ctx, due)
 		select {
 		case <-check.C:
+			check.Reset(runtime{s}.UntilPoll(checkEvery))
 			due = true
 		case <-s.queue.wake:
 			due = false

@@ -11,6 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/align"
 )
 
 // confirmChannel is an AMQP channel in confirm mode that publishes to one exchange.
@@ -117,8 +118,8 @@ func (o *confirmChannel) send(m *broker.Publication, out amqp091.Publishing, don
 // before its confirm, but amqp091-go delivers the two on separate Go channels. collect therefore
 // reads all available returns before each confirm.
 func (o *confirmChannel) collect() {
-	ticker := time.NewTicker(max(o.l.s.d.ConfirmTimeout/8, time.Millisecond))
-	defer ticker.Stop()
+	interval := max(o.l.s.d.ConfirmTimeout/8, time.Millisecond)
+	check := align.Next(interval)
 	for open := true; open; {
 		select {
 		case c, ok := <-o.confirms:
@@ -127,7 +128,8 @@ func (o *confirmChannel) collect() {
 			if ok {
 				o.settle(c.DeliveryTag)
 			}
-		case now := <-ticker.C:
+		case now := <-check:
+			check = align.Next(interval)
 			o.giveUpUnconfirmed(now)
 		}
 	}

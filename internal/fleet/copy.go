@@ -83,6 +83,9 @@ func (s *session) adopt(next *state, progressChanged bool) {
 		s.troubled = troubled
 		s.problem = ""
 	})
+	if s.opts.OnState != nil {
+		s.opts.OnState()
+	}
 	if !s.leaving && !s.checkStalled() {
 		s.holder.Heard(next.limits(), next.Parts)
 	}

@@ -37,6 +37,7 @@ type Options struct {
 	Instance  Instance
 	Operators []string         // broker users that may send commands; by default the member's own user
 	Clock     func() time.Time // the wall clock, which may jump at any time; time.Now by default
+	OnState   func()           // called after each state or update from a leader; may be nil, and must not block
 	Logger    *slog.Logger     // nil disables logging
 }
 

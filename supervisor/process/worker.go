@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -97,7 +98,7 @@ func (w *worker) checkPhase() {
 		w.term()
 	}
 	if w.due(w.sampleAt) {
-		w.sampleAt = w.now.Add(sampleInterval)
+		w.sampleAt = w.now.Add(align.Until(w.now, sampleInterval))
 		w.do(effSample{w.key})
 	}
 }

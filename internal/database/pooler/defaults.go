@@ -54,6 +54,16 @@ func (db *DB) isConfigured() bool {
 	return ok
 }
 
+// HasSpareConnection reports whether a statement can do without a time limit for getting a connection. That
+// is never so if an application has limited the pool, because it may take the last connection and keep it.
+func (db *DB) HasSpareConnection() bool {
+	stats := db.Stats()
+	if stats.MaxOpenConnections == 0 {
+		return true
+	}
+	return db.isConfigured() && stats.InUse < stats.MaxOpenConnections
+}
+
 // Conn is like the method of sql.DB.
 func (db *DB) Conn(ctx context.Context) (*sql.Conn, error) {
 	if err := ctx.Err(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/statedir"
 )
 
@@ -80,12 +81,10 @@ func (s *socket) Addr() net.Addr { return s.now.Load().Addr() }
 // watchFile recreates the socket file whenever it has been removed, for example by a /tmp cleaner. It
 // runs until ctx ends.
 func (s *socket) watchFile(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(fileCheckInterval)
-	defer tick.Stop()
 	var said string
 	for {
 		select {
-		case <-tick.C:
+		case <-align.Next(fileCheckInterval):
 		case <-ctx.Done():
 			return
 		}

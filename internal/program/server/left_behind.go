@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -57,12 +58,10 @@ func (in *instance) watchLeftBehind(ctx context.Context) (warnings func() []supe
 	changed := in.pauseForOldStore(ctx)
 	// Goroutines: one that reads files, and ends with ctx.
 	go func() {
-		tick := time.NewTicker(leftBehindEvery)
-		defer tick.Stop()
 		for ctx.Err() == nil {
 			l.shown.Store(new(slices.Concat(changed.check(ctx), l.inUnusedDirs(ctx), l.inUnusedQueues(ctx))))
 			select {
-			case <-tick.C:
+			case <-align.Next(leftBehindEvery):
 			case <-ctx.Done():
 			}
 		}

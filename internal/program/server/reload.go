@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -108,8 +108,6 @@ func readAgain(file string) (*config.File, error) {
 func (r *reloader) start(life context.Context) {
 	// Goroutines: runs the reloads in order; recovers from panics, and ends with the System.
 	go func() {
-		ticker := time.NewTicker(driftEvery)
-		defer ticker.Stop()
 		for {
 			select {
 			case answer := <-r.asked:
@@ -119,7 +117,7 @@ func (r *reloader) start(life context.Context) {
 			case <-r.changes:
 				r.log.Info("reloading, because the configuration file has changed")
 				r.signal()
-			case <-ticker.C:
+			case <-align.Next(driftEvery):
 				r.drift.check(false)
 			case <-life.Done():
 				return

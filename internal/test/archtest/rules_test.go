@@ -42,9 +42,10 @@ func Project() Rules {
 			"broker":              nil,
 			"internal/mwp":        {"internal/clip", "internal/rawjson", "task"},
 			"internal/version":    nil,
+			"internal/align":      nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/version", "task"},
-			"store":               {"internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
+			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
 			"internal/durable":    nil,
 			"internal/jobschema":  nil,
 			"task":                {"internal/clip", "internal/durable", "internal/rawjson"},
@@ -56,9 +57,9 @@ func Project() Rules {
 			"task/httptask":       {"task", "internal/clip"},
 		},
 		Seams: map[string][]string{
-			"broker/amqp":     {"broker", "internal/brokerlimit", "internal/delayqueue"},
+			"broker/amqp":     {"broker", "internal/align", "internal/brokerlimit", "internal/delayqueue"},
 			"broker/embedded": {"internal/version"},
-			"supervisor":      {"internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
+			"supervisor":      {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{
 			// The program is built on actors, so no library may depend on it. The packages

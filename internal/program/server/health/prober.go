@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/align"
 )
 
 // Answer is the result of one probe of the broker.
@@ -129,8 +131,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	defer link.shutdown(ctx)
 	linger := time.NewTimer(p.o.Linger)
 	defer linger.Stop()
-	every, stop := p.every()
-	defer stop()
+	tick := p.nextTick()
 	rest := p.o.Fresh
 	for {
 		select {
@@ -139,7 +140,8 @@ func (p *Prober) Run(ctx context.Context) error {
 		case <-linger.C:
 			link.drop(ctx)
 			continue
-		case <-every:
+		case <-tick:
+			tick = p.nextTick()
 			if p.o.Idle != nil && p.o.Idle() {
 				continue
 			}
@@ -163,13 +165,12 @@ func (p *Prober) Run(ctx context.Context) error {
 	}
 }
 
-// every returns a channel that ticks at the interval ProberOptions.Every, or nil if that is not set.
-func (p *Prober) every() (ticks <-chan time.Time, stop func()) {
+// nextTick returns a channel that receives once, within ProberOptions.Every, or nil if that is not set.
+func (p *Prober) nextTick() <-chan time.Time {
 	if p.o.Every <= 0 {
-		return nil, func() {}
+		return nil
 	}
-	t := time.NewTicker(p.o.Every)
-	return t.C, t.Stop
+	return align.Within(p.o.Every)
 }
 
 // probeConn is the Prober's broker connection, which is opened when first needed.
