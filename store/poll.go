@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/align"
@@ -22,8 +23,8 @@ func (s runtime) UntilPoll(interval time.Duration) time.Duration {
 	return align.Until(now, interval)
 }
 
-// poll is like read for a query that is repeated regularly, and whose text has only a few variants. While Run
-// is running, SQLite keeps it prepared, which saves half to four fifths of its CPU time.
+// poll is like read for a query that is repeated regularly, and whose text has only a few variants. Once Run
+// has been called, SQLite keeps it prepared, which saves half to four fifths of its CPU time.
 func (s *Store) poll(ctx context.Context, st statement) error {
 	limited, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
@@ -62,49 +63,26 @@ func (s *Store) queryPrepared(ctx context.Context, st statement) *pooler.Rows {
 	return rows
 }
 
-// preparedPolls holds prepared statements between open and close.
+// preparedPolls holds prepared statements until the database is closed. Closing one earlier would wait for
+// any other query on its connections, without a time limit.
 type preparedPolls struct {
-	mu    sync.Mutex
-	bySQL map[string]*sql.Stmt // nil while closed
+	enabled atomic.Bool // set by Run, so that a short-lived Store leaves no statements behind
+	bySQL   sync.Map    // the *sql.Stmt is nil while it is being prepared
 }
 
-func (p *preparedPolls) open() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.bySQL == nil {
-		p.bySQL = map[string]*sql.Stmt{}
-	}
-}
-
-// get returns the statement for a query, or nil if p is closed or prepare fails.
+// get returns the statement for a query, or nil if there is none yet.
 func (p *preparedPolls) get(query string, prepare func() (*sql.Stmt, error)) *sql.Stmt {
-	p.mu.Lock()
-	st := p.bySQL[query]
-	closed := p.bySQL == nil
-	p.mu.Unlock()
-	if st != nil || closed {
-		return st
-	}
-	st, err := prepare() // without the mutex, because it may block
-	if err != nil {
+	if !p.enabled.Load() {
 		return nil
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.bySQL == nil || p.bySQL[query] != nil {
-		_ = st.Close() // it has not been used
-	} else {
-		p.bySQL[query] = st
+	if st, found := p.bySQL.LoadOrStore(query, (*sql.Stmt)(nil)); found {
+		return st.(*sql.Stmt)
 	}
-	return p.bySQL[query]
-}
-
-func (p *preparedPolls) close() {
-	p.mu.Lock()
-	all := p.bySQL
-	p.bySQL = nil
-	p.mu.Unlock()
-	for _, st := range all {
-		_ = st.Close() // it can only repeat the statement's last error
+	st, err := prepare()
+	if err != nil {
+		p.bySQL.Delete(query)
+		return nil
 	}
+	p.bySQL.Store(query, st)
+	return st
 }

@@ -91,8 +91,7 @@ func (q *writeQueue) refuseClaims(err error) {
 // keeps trying. An actors.System calls Run for its Store.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.keepSession(ctx, false)
-	s.polls.open()
-	defer s.polls.close()
+	s.polls.enabled.Store(true)
 	var sweeper sync.WaitGroup
 	defer sweeper.Wait()
 	ctx, cancel := context.WithCancel(ctx)
