@@ -138,8 +138,8 @@ func queueCalls(args wire.Table) []call {
 func basicCalls(args wire.Table) []call {
 	return []call{
 		{
-			func(ch *amqp.Channel) error { return ch.Qos(1000, 1<<20, true) },
-			&wire.BasicQos{PrefetchCount: 1000, PrefetchSize: 1 << 20, Global: true},
+			func(ch *amqp.Channel) error { return ch.Qos(1000, 0, true) }, // the client refuses any other size
+			&wire.BasicQos{PrefetchCount: 1000, Global: true},
 			&wire.BasicQosOk{},
 		},
 		{

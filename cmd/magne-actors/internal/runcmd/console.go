@@ -41,7 +41,7 @@ const (
 )
 
 func newConsole(out io.Writer) *console {
-	return &console{out: out, tasks: &doneTasks{}, Handler: tint.NewHandler(out, &tint.Options{
+	return &console{out: out, tasks: &doneTasks{}, Handler: tint.NewTextHandler(out, &tint.Options{
 		Level: slog.LevelDebug, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
 	})}
 }
