@@ -59,8 +59,10 @@ amqp091-suite: ## the tests of the Go AMQP client, against the embedded broker
 demo-rabbitmq:
 	$(MAKE) demo BROKER=rabbitmq N=200
 
-fmt: ## format all Go files with gofumpt
+fmt: ## format Go with gofumpt, Python with ruff, and JavaScript and TypeScript with prettier; then make sdk
 	$(TOOL) gofumpt -w .
+	scripts/format-scripts.sh
+	sdk/source/generate.py
 
 # These packages have separate code for macOS and the BSDs, so `make cross` compiles them. The others
 # are only vetted, because compiling them takes minutes with an empty cache.
@@ -85,7 +87,7 @@ fix: ## apply the rewrites of `go fix`
 	$(GO) fix ./...
 	$(GO) -C test fix ./...
 
-lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScript; installs them
+lint-scripts: ## ruff format, flake8 and mypy for all Python; prettier, eslint and tsc for all JavaScript; installs them
 	@scripts/lint-scripts.sh
 
 lint: lint-scripts ## run all linters; they also report what make fmt and make fix would change

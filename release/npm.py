@@ -32,7 +32,9 @@ def build_main(source: Path) -> None:
     manifest["bin"] = {"magne-actors": "bin/magne-actors"}
     manifest.setdefault("optionalDependencies", {}).update({package_name(target): VERSION for target in TARGETS})
     (source / "package.json").write_text(json.dumps(manifest, indent=2) + "\n")
-    subprocess.run(["npm", "pack", "--no-update-notifier", "--pack-destination", str(PACKAGES.resolve())], cwd=source, check=True)
+    subprocess.run(
+        ["npm", "pack", "--no-update-notifier", "--pack-destination", str(PACKAGES.resolve())], cwd=source, check=True
+    )
 
 
 def build_for_platform(target: str, program: Path) -> None:
@@ -48,11 +50,17 @@ def build_for_platform(target: str, program: Path) -> None:
         "cpu": [cpu],
     }
     # `npm pack` has no setting for the compression level.
-    (PACKAGES / f"magne-actors-{system}-{cpu}-{VERSION}.tgz").write_bytes(compress(tar([
-        ("package/package.json", 0o644, json.dumps(manifest, indent=2).encode()),
-        ("package/LICENSE", 0o644, Path("LICENSE").read_bytes()),
-        ("package/bin/magne-actors", 0o755, program.read_bytes()),
-    ])))
+    (PACKAGES / f"magne-actors-{system}-{cpu}-{VERSION}.tgz").write_bytes(
+        compress(
+            tar(
+                [
+                    ("package/package.json", 0o644, json.dumps(manifest, indent=2).encode()),
+                    ("package/LICENSE", 0o644, Path("LICENSE").read_bytes()),
+                    ("package/bin/magne-actors", 0o755, program.read_bytes()),
+                ]
+            )
+        )
+    )
 
 
 if __name__ == "__main__":

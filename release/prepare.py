@@ -70,8 +70,10 @@ def add_debian_files() -> None:
 
 
 def main() -> None:
-    if f"const Number = \"{VERSION}\"" not in Path("internal/version/version.go").read_text():
-        raise SystemExit(f"internal/version/version.go has another version than {VERSION}: see docs/internals/releases.md")
+    if f'const Number = "{VERSION}"' not in Path("internal/version/version.go").read_text():
+        raise SystemExit(
+            f"internal/version/version.go has another version than {VERSION}: see docs/internals/releases.md"
+        )
     if not TARGETS or not set(TARGETS) <= set(wheels.PLATFORM_TAGS):
         raise SystemExit(f"TARGETS is {' '.join(TARGETS)!r}: choose from {' '.join(wheels.PLATFORM_TAGS)}")
     PACKAGES.mkdir(parents=True)

@@ -88,13 +88,24 @@ class PackageTest(unittest.TestCase):
         return self.home / name
 
     def call(self, *command, status=0, env=None):
-        done = subprocess.run(command, cwd=self.app, env=env or self.env, capture_output=True, text=True, timeout=PATIENCE, **self.user)
+        done = subprocess.run(
+            command, cwd=self.app, env=env or self.env, capture_output=True, text=True, timeout=PATIENCE, **self.user
+        )
         self.assertEqual(done.returncode, status, f"{command}\n{done.stdout}{done.stderr}")
         return done.stdout if status == 0 else done.stderr
 
     def start(self, *command, **options):
         with self.log.open("w") as log:
-            process = subprocess.Popen(command, cwd=self.app, env=self.env, stdout=log, stderr=log, start_new_session=True, **self.user, **options)
+            process = subprocess.Popen(
+                command,
+                cwd=self.app,
+                env=self.env,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                **self.user,
+                **options,
+            )
         self.addCleanup(self.kill, process)
         self.wait_for_log("consuming", process)
         return process
@@ -132,7 +143,9 @@ class PackageTest(unittest.TestCase):
         self.assertIn("sales.csv", self.call(*program, "publish", "--wait", "--id", "first", "report", "sales"))
         self.assertIn("done", self.call(*program, "job", "status", "first"))
         self.assertIn("0 6 * * *", self.call(*program, "schedule", "list"))
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{web}/ui/", timeout=PATIENCE) as page:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            f"http://{web}/ui/", timeout=PATIENCE
+        ) as page:
             self.assertIn(b"work", page.read())
         self.call(*program, "stop")
         self.assertEqual(instance.wait(PATIENCE), 0, self.log.read_text())
@@ -148,9 +161,14 @@ class Wheel(PackageTest):
         venv = self.home / "my venv"
         python, program = venv / "bin/python3", venv / "bin/magne-actors"
         # The virtual environment gets Celery, pika and pip from python-new. The python3 on PATH has no Celery.
-        self.call(TOOLS.parent / "python-new/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip", venv)
-        self.call(python, "-m", "pip", "install", "--no-index", "--pre", "--find-links", PACKAGES.resolve(), "magne-actors")
-        self.call(sys.executable, "-m", "wheel", "unpack", "--dest", self.home, package("*linux*.whl"))  # checks the hashes
+        self.call(
+            TOOLS.parent / "python-new/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip", venv
+        )
+        self.call(
+            python, "-m", "pip", "install", "--no-index", "--pre", "--find-links", PACKAGES.resolve(), "magne-actors"
+        )
+        # Unpacking checks the hashes.
+        self.call(sys.executable, "-m", "wheel", "unpack", "--dest", self.home, package("*linux*.whl"))
 
         with self.subTest("run tasks:worker"):
             self.check_first_task("tasks.py", "tasks:worker", program)
@@ -187,7 +205,9 @@ class Npm(PackageTest):
         self.check_starter_app("--node", "npx", "magne-actors")
 
         (self.app / "waiting.js").write_text(NODE_WORKER)
-        (self.app / "magne.yaml").write_text("version: 1\npools: {work: {mode: process, workers: 1, process: {command: [node, waiting.js]}}}\n")
+        (self.app / "magne.yaml").write_text(
+            "version: 1\npools: {work: {mode: process, workers: 1, process: {command: [node, waiting.js]}}}\n"
+        )
         npx = ["npx", "magne-actors"]
         for name, command, kill, number in [
             ("SIGTERM to the launcher", [launcher], os.kill, signal.SIGTERM),
@@ -213,10 +233,20 @@ class Debian(PackageTest):
     def test_install_run_and_purge(self):
         root = self.home / "root"
         (root / "var/lib/dpkg").mkdir(parents=True)
-        dpkg = ["dpkg", f"--root={root}", f"--log={self.home}/dpkg.log", "--force-not-root", "--force-script-chrootless"]
+        dpkg = [
+            "dpkg",
+            f"--root={root}",
+            f"--log={self.home}/dpkg.log",
+            "--force-not-root",
+            "--force-script-chrootless",
+        ]
         system = self.env | {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
         self.call(*dpkg, "--install", package("*.deb"), env=system)
-        for file in "man/man1/magne-actors-run.1.gz", "bash-completion/completions/magne-actors", "zsh/vendor-completions/_magne-actors":
+        for file in (
+            "man/man1/magne-actors-run.1.gz",
+            "bash-completion/completions/magne-actors",
+            "zsh/vendor-completions/_magne-actors",
+        ):
             self.assertTrue((root / "usr/share" / file).is_file(), file)
 
         # Run the unit's command with its environment, below the private root.
@@ -232,21 +262,31 @@ class Debian(PackageTest):
 
         self.user = {}
         self.call(*dpkg, "--remove", "magne-actors", env=system)
-        self.assertEqual((Path(program).exists(), Path(config).exists()), (False, True), "a removal keeps only the conffile")
+        self.assertEqual(
+            (Path(program).exists(), Path(config).exists()), (False, True), "a removal keeps only the conffile"
+        )
         self.call(*dpkg, "--purge", "magne-actors", env=system)
         self.assertFalse(Path(config).exists())
 
 
 class Archive(PackageTest):
     def test_checksums(self):
-        checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=PACKAGES, env={"LC_ALL": "C"}, text=True)
-        self.assertCountEqual(checked.splitlines(), [f"{file.name}: OK" for file in PACKAGES.iterdir() if file.name != "SHA256SUMS"])
+        checked = subprocess.check_output(
+            ["sha256sum", "--check", "SHA256SUMS"], cwd=PACKAGES, env={"LC_ALL": "C"}, text=True
+        )
+        self.assertCountEqual(
+            checked.splitlines(), [f"{file.name}: OK" for file in PACKAGES.iterdir() if file.name != "SHA256SUMS"]
+        )
 
     def test_links_and_program(self):
         archive = package("*-linux-*.tar.gz")
         extract(archive, self.home)
         top = self.home / archive.name.removesuffix(".tar.gz")
-        links = [page.parent / link for page in top.rglob("*.md") for link in re.findall(r"\]\(([^)\s#:]+)[#)]", page.read_text())]
+        links = [
+            page.parent / link
+            for page in top.rglob("*.md")
+            for link in re.findall(r"\]\(([^)\s#:]+)[#)]", page.read_text())
+        ]
         self.assertIn(top / "docs/install.md", links)
         self.assertEqual([link for link in links if not link.exists()], [])
 
@@ -279,8 +319,29 @@ class Image(PackageTest):
         shutil.copy(TOOLS / "bin/bwrap", self.home / "bin")
         shutil.copy(TOOLS / "lib/libcap.so.2", self.writable_directory("lib"))
         [volume] = config["Volumes"]
-        command = [self.home / "bin/bwrap", "--unshare-user", "--uid", str(UNKNOWN_UID), "--unshare-pid", "--as-pid-1", "--clearenv"]
-        command += ["--ro-bind", root, "/", "--proc", "/proc", "--dev", "/dev", "--remount-ro", "/dev", "--bind", self.app, volume]
+        command = [
+            self.home / "bin/bwrap",
+            "--unshare-user",
+            "--uid",
+            str(UNKNOWN_UID),
+            "--unshare-pid",
+            "--as-pid-1",
+            "--clearenv",
+        ]
+        command += [
+            "--ro-bind",
+            root,
+            "/",
+            "--proc",
+            "/proc",
+            "--dev",
+            "/dev",
+            "--remount-ro",
+            "/dev",
+            "--bind",
+            self.app,
+            volume,
+        ]
         for variable in *config["Env"], f"MAGNE_BROKER_EMBEDDED_LISTEN={self.broker}":
             command += ["--setenv", *variable.split("=", 1)]
         return command + ["--chdir", config["WorkingDir"]]
@@ -292,12 +353,21 @@ class Image(PackageTest):
         self.assertGreater((root / "etc/ssl/certs/ca-certificates.crt").read_text().count("BEGIN CERTIFICATE"), 50)
         for mount_point in "proc", "dev":
             (root / mount_point).mkdir()
-        (root / config["WorkingDir"][1:] / "magne.yaml").write_text("version: 1\npools: {work: {tasks: {hello: {builtin: echo}}}}\n")
+        (root / config["WorkingDir"][1:] / "magne.yaml").write_text(
+            "version: 1\npools: {work: {tasks: {hello: {builtin: echo}}}}\n"
+        )
         container = self.container(root, config)
 
         self.user = UNKNOWN_USER
         with tempfile.TemporaryFile() as info:
-            instance = self.start(*container, "--info-fd", str(info.fileno()), *config["Entrypoint"], *config["Cmd"], pass_fds=[info.fileno()])
+            instance = self.start(
+                *container,
+                "--info-fd",
+                str(info.fileno()),
+                *config["Entrypoint"],
+                *config["Cmd"],
+                pass_fds=[info.fileno()],
+            )
             info.seek(0)
             pid = json.load(info)["child-pid"]
         self.assertRegex(Path(f"/proc/{pid}/status").read_text(), r"(?s)Name:\tmagne-actors\n.*\nNSpid:[\t\d]*\t1\n")

@@ -26,7 +26,9 @@ PURE_SUFFIX = "-py3-none-any.whl"
 
 
 def build_pure(source: Path) -> None:
-    subprocess.run([sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", str(PACKAGES), str(source)], check=True)
+    subprocess.run(
+        [sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", str(PACKAGES), str(source)], check=True
+    )
 
 
 def record_line(name: str, content: bytes) -> str:
@@ -41,7 +43,9 @@ def build_for_platform(target: str, program: Path) -> None:
     script = f"{name}.data/scripts/magne-actors"
     wheel, record = f"{name}.dist-info/WHEEL", f"{name}.dist-info/RECORD"
     with zipfile.ZipFile(pure) as source:
-        files = {script: program.read_bytes()} | {path: source.read(path) for path in source.namelist() if path != record}
+        files = {script: program.read_bytes()} | {
+            path: source.read(path) for path in source.namelist() if path != record
+        }
 
     header = files[wheel].decode().replace("Root-Is-Purelib: true", "Root-Is-Purelib: false")
     files[wheel] = re.sub(r"Tag: .*\n", "".join(f"Tag: py3-none-{tag}\n" for tag in tags), header).encode()

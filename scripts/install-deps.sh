@@ -9,6 +9,7 @@
 # With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, and from
 # tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, nginx and bubblewrap.
 # With --lint also flake8 and mypy.
+# With --format only ruff, which formats Python.
 # With --release only the tools that build and test the packages of a release.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
@@ -19,13 +20,13 @@ bench=
 databases=
 lint=
 case "${1:-}" in
-"" | --release) ;;
+"" | --format | --release) ;;
 --race) race=1 ;;
 --lint) lint=1 ;;
 --bench) bench=1 databases=1 ;;
 --all) race=1 databases=1 ;;
 *)
-	echo "usage: $0 [--all | --bench | --lint | --race | --release]" >&2
+	echo "usage: $0 [--all | --bench | --format | --lint | --race | --release]" >&2
 	exit 2
 	;;
 esac
@@ -44,15 +45,16 @@ install_conda() ( # LIST PREFIX
 	micromamba $action --quiet --yes --prefix "$2" --override-channels --channel conda-forge --file "$1" >&2 &&
 		cp "$1" "$2/complete"
 )
-if [ "${1:-}" = --release ]; then
-	install_conda "$(dirname "$0")/../tools/conda/release.txt" "$cache/release" && exit
-	echo "could not install the packages of tools/conda/release.txt, which needs Linux and micromamba" >&2
+if [[ ${1:-} = --format || ${1:-} = --release ]]; then
+	name=${1#--}
+	install_conda "$(dirname "$0")/../tools/conda/$name.txt" "$cache/$name" && exit
+	echo "could not install the packages of tools/conda/$name.txt, which needs Linux and micromamba" >&2
 	exit 1
 fi
 for list in "$(dirname "$0")"/../tools/conda/*.txt; do
 	[[ $list != */kubernetes.txt || ${1:-} = --all ]] || continue
 	[[ $list != */bench.txt || -n $bench ]] || continue
-	[[ $list != */release.txt ]] || continue
+	[[ $list != */format.txt && $list != */release.txt ]] || continue
 	prefix=$cache/$(basename "$list" .txt)
 	if ! cmp -s "$list" "$prefix/complete" && command -v micromamba >/dev/null && ! install_conda "$list" "$prefix"; then
 		echo "micromamba could not install the packages of $list: the tests that need them are skipped" >&2

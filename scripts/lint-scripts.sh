@@ -1,18 +1,15 @@
 #!/usr/bin/env bash
 # Runs linters and type checkers on all Python and JavaScript in the repository: Debian's flake8 and
 # mypy, and the versions of eslint and tsc that tools/node pins. The SDKs are checked strictly. On
-# other systems, set PYTHON to an interpreter that has flake8 and mypy.
+# other systems, set PYTHON to an interpreter that has flake8 and mypy. It also checks the formatting.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset PYTHONPATH # results must not depend on other installed packages
 
 python=${PYTHON:-/usr/bin/python3}
-{ "$python" -c "import flake8, mypy" && command -v npm; } >/dev/null 2>&1 || scripts/install-deps.sh --lint
+"$python" -c "import flake8, mypy" 2>/dev/null || scripts/install-deps.sh --lint
+scripts/install-node-tools.sh
 node=tools/node
-if ! cmp -s $node/package-lock.json $node/node_modules/.installed; then
-	npm ci --prefix $node --no-audit --no-fund --ignore-scripts
-	cp $node/package-lock.json $node/node_modules/.installed
-fi
 
 export MYPYPATH=sdk/python
 files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
@@ -20,6 +17,7 @@ types() { xargs -0 "$python" -m mypy --no-error-summary "$@"; }
 templates=cmd/magne-actors/internal/setupcmd/apps # the templates of `init`, which belong to no package
 
 status=0
+scripts/format-scripts.sh --check || status=1
 "$python" sdk/source/generate.py --check || status=1
 files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=1
 files 'sdk/python/magne_*.py' 'sdk/source/*.py' "$templates/*.py" | types --config-file sdk/python/pyproject.toml --cache-dir .build/mypy/strict || status=1

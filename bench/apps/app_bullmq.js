@@ -11,16 +11,16 @@ const connection = new Redis(process.env.BENCH_URL, { maxRetriesPerRequest: null
 const add = (queue, calls) => queue.addBulk(calls.map((data) => ({ name: 'chore', data })))
 
 const commands = {
-  work (concurrency) {
+  work(concurrency) {
     const options = { connection, concurrency: Number(concurrency) }
     if (!process.env.KEEP) options.removeOnComplete = { count: 0 }
     new Worker(name, async (job) => tally.done(job.data[0]), options).on('error', console.error)
   },
-  many (size) {
+  many(size) {
     const queue = new Queue(name, { connection })
     return tally.sendAll(Number(size), (calls) => add(queue, calls))
   },
-  async feed () {
+  async feed() {
     const queue = new Queue(name, { connection })
     // Reading the events takes CPU time, so only the workload that needs them does it.
     const events = process.env.BENCH_WORK === 'wait' ? new QueueEvents(name, { connection }) : undefined
@@ -31,7 +31,7 @@ const commands = {
       wait: async (args) => (await queue.add('chore', args)).waitUntilFinished(events),
     })
   },
-  async remove () {
+  async remove() {
     await connection.flushdb() // the benchmark has started this Redis, and runs one trial at a time
     process.exit()
   },

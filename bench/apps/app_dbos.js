@@ -10,23 +10,34 @@ const queueName = process.env.BENCH_QUEUE
 const at = new URLSearchParams(process.env.BENCH_STORE.split('?')[1])
 const systemDatabaseUrl = `postgresql://magne@${encodeURIComponent(at.get('host'))}:${at.get('port')}/${at.get('dbname')}?sslmode=disable`
 
-async function launch () {
-  DBOS.registerWorkflow(async (index) => {
-    for (let i = 0; i < 5; i++) await DBOS.runStep(async () => i, { name: `step-${i}` })
-    tally.done(index)
-  }, { name: 'chore' })
-  DBOS.setConfig({ name: 'bench', applicationVersion: '1', systemDatabaseUrl, systemDatabasePoolSize: 20, logLevel: 'error' })
+async function launch() {
+  DBOS.registerWorkflow(
+    async (index) => {
+      for (let i = 0; i < 5; i++) await DBOS.runStep(async () => i, { name: `step-${i}` })
+      tally.done(index)
+    },
+    { name: 'chore' },
+  )
+  DBOS.setConfig({
+    name: 'bench',
+    applicationVersion: '1',
+    systemDatabaseUrl,
+    systemDatabasePoolSize: 20,
+    logLevel: 'error',
+  })
   await DBOS.launch()
 }
 
-async function addBatch (client, { First, Seconds, Text }) {
-  await Promise.all(Seconds.map((seconds, i) => client.enqueue({ workflowName: 'chore', queueName }, First + i, seconds, Text)))
+async function addBatch(client, { First, Seconds, Text }) {
+  await Promise.all(
+    Seconds.map((seconds, i) => client.enqueue({ workflowName: 'chore', queueName }, First + i, seconds, Text)),
+  )
   if (First === 0) await analyze()
   console.log('accepted')
 }
 
 // Updates the statistics, as for River. Without them, the query planner assumes that the tables are empty.
-async function analyze () {
+async function analyze() {
   const db = new pg.Client(systemDatabaseUrl)
   await db.connect()
   await db.query('ANALYZE dbos.workflow_status')
@@ -34,17 +45,20 @@ async function analyze () {
 }
 
 const commands = {
-  async work (concurrency, pollMs) {
+  async work(concurrency, pollMs) {
     await launch()
-    await DBOS.registerQueue(queueName, { workerConcurrency: Number(concurrency), minPollingIntervalMs: Number(pollMs) })
+    await DBOS.registerQueue(queueName, {
+      workerConcurrency: Number(concurrency),
+      minPollingIntervalMs: Number(pollMs),
+    })
   },
-  async feed () {
+  async feed() {
     await launch() // creates the tables
     await DBOS.shutdown()
     const client = await DBOSClient.create({ systemDatabaseUrl, applicationName: 'bench' })
     for await (const line of readline.createInterface({ input: process.stdin })) addBatch(client, JSON.parse(line))
     process.exit()
   },
-  remove () {}, // the benchmark drops the database
+  remove() {}, // the benchmark drops the database
 }
 commands[process.argv[2]](...process.argv.slice(3))

@@ -17,4 +17,5 @@ else:
         await asyncio.sleep(seconds)
         tally.chore(index, 0, text)
 
+
 worker.run()

@@ -2,7 +2,7 @@
 // Sends the batches of jobs that arrive on stdin: see childFeed in ../feed.go.
 const readline = require('node:readline')
 
-async function timeEach (operation, calls) {
+async function timeEach(operation, calls) {
   const milliseconds = []
   for (const args of calls) {
     const began = performance.now()
@@ -12,7 +12,7 @@ async function timeEach (operation, calls) {
   return JSON.stringify(milliseconds)
 }
 
-async function sendBatch (operations, { First, Seconds, Text, Timed }) {
+async function sendBatch(operations, { First, Seconds, Text, Timed }) {
   const calls = Seconds.map((seconds, i) => [First + i, seconds, Text])
   if (Timed) return timeEach(operations[Timed], calls)
   if (calls.length === 1) {

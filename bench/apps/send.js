@@ -5,19 +5,22 @@ const { sendAll } = require('./tally')
 
 const { BENCH_URL: url, BENCH_QUEUE: queue } = process.env
 const senders = {
-  many (size) {
+  many(size) {
     const jobs = new Jobs(url, { queue })
     return sendAll(Number(size), (calls) => jobs.sendMany('chore', calls))
   },
-  one () {
+  one() {
     const jobs = new Jobs(url, { queue })
     return sendAll(1, ([args]) => jobs.send('chore', ...args))
   },
-  async amqplib () {
+  async amqplib() {
     const connection = await require('amqplib').connect(url, { noDelay: true })
     const channel = await connection.createConfirmChannel()
     return sendAll(1, ([args]) => {
-      channel.sendToQueue(queue, Buffer.from(JSON.stringify({ task: 'chore', args })), { persistent: true, mandatory: true })
+      channel.sendToQueue(queue, Buffer.from(JSON.stringify({ task: 'chore', args })), {
+        persistent: true,
+        mandatory: true,
+      })
       return channel.waitForConfirms()
     })
   },

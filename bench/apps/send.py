@@ -30,7 +30,12 @@ if sys.argv[1] == "pika":
     channel = pika.BlockingConnection(pika.URLParameters(url)).channel()
     channel.confirm_delivery()
     persistent = pika.BasicProperties(delivery_mode=2)
-    send_all(1, lambda calls: channel.basic_publish("", queue, json.dumps({"task": "chore", "args": calls[0]}), persistent, mandatory=True))
+    send_all(
+        1,
+        lambda calls: channel.basic_publish(
+            "", queue, json.dumps({"task": "chore", "args": calls[0]}), persistent, mandatory=True
+        ),
+    )
 jobs = Jobs(url, queue=queue)
 if sys.argv[1] == "one":
     send_all(1, lambda calls: jobs.send("chore", *calls[0]))

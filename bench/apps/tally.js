@@ -8,7 +8,7 @@ const origin = performance.timeOrigin
 const records = new Float64Array(8192)
 let used = 0
 
-function write () {
+function write() {
   if (used > 0) fs.writeSync(file, records, 0, 8 * used)
   used = 0
 }

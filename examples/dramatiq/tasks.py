@@ -5,7 +5,9 @@ import os
 import dramatiq
 from dramatiq.brokers.rabbitmq import RabbitmqBroker
 
-dramatiq.set_broker(RabbitmqBroker(url=os.environ.get("AMQP_URL", "amqp://guest:guest@127.0.0.1:5672"), confirm_delivery=True))
+dramatiq.set_broker(
+    RabbitmqBroker(url=os.environ.get("AMQP_URL", "amqp://guest:guest@127.0.0.1:5672"), confirm_delivery=True)
+)
 
 
 @dramatiq.actor

@@ -8,6 +8,7 @@ AMQP_URL names the broker; by default the one on this machine. Needs pika
 `magne-actors run -c examples/latency/magne.yaml`: both declare the same
 exchange and queue.
 """
+
 import os
 import sys
 
@@ -24,9 +25,9 @@ def main():
     channel.queue_declare(name)
     channel.queue_bind(name, name, name)
     for _ in range(count):
-        channel.basic_publish("MAGNE_LATENCY_BENCH",
-                              "MAGNE_LATENCY_BENCH",
-                              '{"func": "magne_latency_bench", "args": []}')
+        channel.basic_publish(
+            "MAGNE_LATENCY_BENCH", "MAGNE_LATENCY_BENCH", '{"func": "magne_latency_bench", "args": []}'
+        )
     connection.close()
     print(f"published {count} tasks to {name}")
 

@@ -9,7 +9,8 @@ const app = express().use(express.json())
 
 app.post('/exports', async (req, res) => {
   const headers = { 'request-id': req.get('x-request-id') ?? crypto.randomUUID() }
-  Export.parse(req.body) // only to reject a bad request: the worker parses the body, so a parsed one would be transformed twice
+  // This only rejects a bad request. Send the original body, or the worker would transform it a second time.
+  Export.parse(req.body)
   res.status(202).json({ id: await jobs.options({ headers }).send(exportCsv, req.body) })
 })
 
@@ -20,9 +21,15 @@ app.get('/exports/:id', async (req, res) => {
 
 app.delete('/exports/:id', async (req, res) => res.json({ state: (await jobs.cancel(req.params.id)).state }))
 
-app.post('/reminders', async (req, res) => { // returns once the broker has the jobs
+app.post('/reminders', async (req, res) => {
+  // returns once the broker has the jobs
   const { at, users } = z.object({ at: z.coerce.date(), users: z.array(z.email()) }).parse(req.body)
-  res.status(202).json(await jobs.options({ at }).sendMany(mail, users.map((to) => [to, 'Your trial ends soon'])))
+  res.status(202).json(
+    await jobs.options({ at }).sendMany(
+      mail,
+      users.map((to) => [to, 'Your trial ends soon']),
+    ),
+  )
 })
 
 app.use(((error, _req, res, next) => {

@@ -10,7 +10,8 @@ worker.use((task, run) => {
   return run()
 })
 
-worker.task(exportCsv, async ({ account, since }) => { // since is a Date
+worker.task(exportCsv, async ({ account, since }) => {
+  // since is a Date
   for (let page = 1; page <= 4; page++) {
     await sleep(750, null, { signal: current().signal }) // the real work goes here; cancelling aborts it
     current().progress(25 * page, `page ${page} of 4`)

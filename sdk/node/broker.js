@@ -9,7 +9,9 @@ const { SendSpan } = require('./tracing')
 
 /** @typedef {import('./job').Job} Job */
 /** @typedef {{link: Link, delays: Delays}} Connection */
-/** @typedef {{reply: Promise<Buffer | undefined>} | undefined} Published reply is undefined if it does not come in time */
+/**
+ * @typedef {{reply: Promise<Buffer | undefined>} | undefined} Published reply is undefined if it does not come in time
+ */
 
 /**
  * How many jobs may wait for their confirm. The others wait for their turn, so that the timeout
@@ -37,7 +39,7 @@ class Broker {
 
   /** Closes the connection. It takes at most a second. */
   async close() {
-    const connection = await this.#opening?.catch(() => null) ?? this.#connection
+    const connection = (await this.#opening?.catch(() => null)) ?? this.#connection
     this.#connection = null
     await connection?.link.close()
   }
@@ -75,22 +77,32 @@ class Broker {
       return
     }
     this.#waiting[this.#first++]()
-    if (2 * this.#first >= this.#waiting.length) { // shift would copy a long array every time
+    if (2 * this.#first >= this.#waiting.length) {
+      // shift would copy a long array every time
       this.#waiting = this.#waiting.slice(this.#first)
       this.#first = 0
     }
   }
 
-  /** Tries to publish until the deadline. @param {Job} job @param {Record<string, string>} trace @param {number} deadline @param {number} wait */
+  /**
+   * Tries to publish until the deadline.
+   * @param {Job} job
+   * @param {Record<string, string>} trace
+   * @param {number} deadline
+   * @param {number} wait
+   */
   async #persist(job, trace, deadline, wait) {
-    if (performance.now() >= deadline) throw this.#error(job, new Lost('the broker has not confirmed the jobs before it'), false)
+    if (performance.now() >= deadline) {
+      throw this.#error(job, new Lost('the broker has not confirmed the jobs before it'), false)
+    }
     const message = messageOf(job, trace) // once, so that every attempt sends the same message
-    if (job.task === 'magne.list') message.properties.userId = this.#endpoint.knownUser() // the instance needs to know who asks
+    // The instance needs to know who asks.
+    if (job.task === 'magne.list') message.properties.userId = this.#endpoint.knownUser()
     let maybeSent = false
     let incomplete = false // whether an exchange of the delay queues is missing
     for (let pause = 50; ; pause = Math.min(2 * pause, 500)) {
       try {
-        const connection = this.#usable() ?? await this.#connect(deadline)
+        const connection = this.#usable() ?? (await this.#connect(deadline))
         if (incomplete && message.due) await connection.delays.declareOnce(message.due, deadline)
         return await this.#attempt(connection, job, message, deadline, wait)
       } catch (e) {
@@ -107,9 +119,14 @@ class Broker {
   #error({ id, options }, e, maybeSent) {
     const { where } = this.#endpoint
     if (maybeSent) {
-      return new Unknown(`job ${id} may have arrived: no confirm within ${this.#timeout} s from ${where}: ${e.message}. If you send it again, use this id; it may run twice`, id)
+      return new Unknown(
+        `job ${id} may have arrived: no confirm within ${this.#timeout} s from ${where}: ${e.message}. If you send it again, use this id; it may run twice`,
+        id,
+      )
     }
-    if (e instanceof NoQueue) return new Unroutable(`no queue "${options.queue}" at ${where}: job ${id} was not sent`, id)
+    if (e instanceof NoQueue) {
+      return new Unroutable(`no queue "${options.queue}" at ${where}: job ${id} was not sent`, id)
+    }
     return new Unsent(`job ${id} was not sent to ${where}: ${e.message}`, id)
   }
 
@@ -129,7 +146,9 @@ class Broker {
           this.#connection = { link, delays: new Delays(link) }
           return this.#connection
         })
-        .finally(() => { this.#opening = null })
+        .finally(() => {
+          this.#opening = null
+        })
       connection = await within(deadline, this.#opening)
     }
     if (connection.link.blocked) await connection.link.free(deadline)
@@ -146,14 +165,16 @@ class Broker {
       const call = await link.call(this.#exchange, queue, body, properties, deadline, wait)
       if (!call) throw new NoQueue(queue)
       const reply = call.reply.then((answer) => {
-        if (answer === null) throw new Unknown(`job ${id} was sent, but the connection was lost before the reply came`, id)
+        if (answer === null) {
+          throw new Unknown(`job ${id} was sent, but the connection was lost before the reply came`, id)
+        }
         return answer
       })
       reply.catch(() => {}) // it can fail before the caller awaits it
       return { reply }
     }
     if (due) await delays.publish(queue, due, body, properties, deadline)
-    else if (!await link.publish(this.#exchange, queue, body, properties, deadline)) throw new NoQueue(queue)
+    else if (!(await link.publish(this.#exchange, queue, body, properties, deadline))) throw new NoQueue(queue)
   }
 }
 
@@ -174,8 +195,16 @@ function messageOf({ id, task, chain, options }, trace) {
   const contentType = chain ? 'application/vnd.magne.job' : 'application/json'
   /** @type {import('./link').Properties} */
   const properties = {
-    contentType, mandatory: true, persistent: true, messageId: id, type: task, appId: 'magne-actors', timestamp: Math.floor(now / 1000), priority,
-    // amqplib uses the headers as a prototype, which even for an empty object costs a tenth of the CPU time of sendMany.
+    contentType,
+    mandatory: true,
+    persistent: true,
+    messageId: id,
+    type: task,
+    appId: 'magne-actors',
+    timestamp: Math.floor(now / 1000),
+    priority,
+    // amqplib uses the headers as a prototype, which even for an empty object costs a tenth of the CPU time of
+    // sendMany.
     headers: Object.keys(headers).length ? headers : undefined,
   }
   return { properties, due }

@@ -35,16 +35,20 @@ class Step {
 }
 
 /**
- * Creates a job for Jobs.chain, Jobs.sendMany or Context.gather. The arguments are copied now; one of them may be RESULT.
+ * Creates a job for Jobs.chain, Jobs.sendMany or Context.gather. The arguments are copied now; one of them may be
+ * RESULT.
  * @param {string | Definition} task
  * @param {...unknown} args
  */
 function job(task, ...args) {
   const definition = internal.definitionOf(task)
   const at = args.indexOf(RESULT)
-  if (at !== args.lastIndexOf(RESULT)) throw new RangeError(`task ${definition.name}: RESULT may be one of its arguments, not several`)
-  const copies = args.map((value, i) => i === at ? null : JSON.parse(internal.argument(value, i)))
-  if (at < 0) internal.checkInput(definition, copies, args[0])?.catch(() => {}) // too late to throw; the worker checks again
+  if (at !== args.lastIndexOf(RESULT)) {
+    throw new RangeError(`task ${definition.name}: RESULT may be one of its arguments, not several`)
+  }
+  const copies = args.map((value, i) => (i === at ? null : JSON.parse(internal.argument(value, i))))
+  // An asynchronous schema fails too late to throw here. The worker checks the input again.
+  if (at < 0) internal.checkInput(definition, copies, args[0])?.catch(() => {})
   return new Step(definition, { args: copies, into: at < 0 ? undefined : String(at) }, {})
 }
 
@@ -59,14 +63,20 @@ function resolve(steps, defaultQueue, options, priorities) {
   if (!steps.every((step) => step instanceof Step)) {
     throw new TypeError('want a value made by job(task, ...); each step of a chain is an argument of its own')
   }
-  if (!steps.length || steps.length > STEPS) throw new RangeError(`a chain of ${steps.length} steps: want 1 to ${STEPS}`)
+  if (!steps.length || steps.length > STEPS) {
+    throw new RangeError(`a chain of ${steps.length} steps: want 1 to ${STEPS}`)
+  }
   if (steps[0].fields.into) throw new RangeError('the first step cannot take RESULT: there is no step before it')
   const queue = options.queue || defaultQueue || steps[0].given.queue || steps[0].definition.options.queue
   return steps.map(({ definition, fields, given }, i) => {
     // A later step stays in the queue of its definition, where its worker is.
     const merged = [definition.options, i ? {} : options, given].reduce(internal.merge, { queue })
     check(merged, priorities)
-    if (i && merged.at) throw new RangeError(`step ${i + 1}: only the first step can have the option at; use delay, which counts from the end of the step before`)
+    if (i && merged.at) {
+      throw new RangeError(
+        `step ${i + 1}: only the first step can have the option at; use delay, which counts from the end of the step before`,
+      )
+    }
     return new Step(definition, fields, merged)
   })
 }

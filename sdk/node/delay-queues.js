@@ -100,7 +100,13 @@ function declare(channel, count) {
     for (let lower = level; lower >= 0; lower--) {
       for (let digit = 1; digit < 16; digit++) {
         const hex = digit.toString(16)
-        all.push(channel.bindQueue(`magne.v1.delay.${lower}.${hex}`, exchange, `${above}${'0.'.repeat(level - lower)}${hex}.#`))
+        all.push(
+          channel.bindQueue(
+            `magne.v1.delay.${lower}.${hex}`,
+            exchange,
+            `${above}${'0.'.repeat(level - lower)}${hex}.#`,
+          ),
+        )
       }
     }
     all.push(channel.bindExchange(...dueBinding(level)))

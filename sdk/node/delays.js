@@ -33,7 +33,9 @@ class Delays {
       const before = this.#declarations.get(levels)
       const [exchange, key] = delayQueues.route(Math.max(1, due - Date.now()) / 1000, queue)
       if (await link.publish(exchange, key, body, { ...properties, priority }, link.extended(deadline))) return
-      if (repaired) throw new Refused(`the exchange ${exchange} routes to no queue: \`magne-actors topology apply\` repairs it`)
+      if (repaired) {
+        throw new Refused(`the exchange ${exchange} routes to no queue: \`magne-actors topology apply\` repairs it`)
+      }
       if (this.#declarations.get(levels) === before) this.#declarations.delete(levels)
       await this.#declare(levels, deadline)
     }
@@ -68,10 +70,13 @@ class Delays {
    * @param {number} levels @param {number} deadline
    */
   async #findOrDeclare(levels, deadline) {
-    await this.#link.ask(deadline, (channel) => [channel.bindExchange(...delayQueues.dueBinding(levels - 1))]).catch(unlessForbidden).catch((e) => {
-      if (e.code !== 404) throw e
-      return this.#declare(levels, deadline)
-    })
+    await this.#link
+      .ask(deadline, (channel) => [channel.bindExchange(...delayQueues.dueBinding(levels - 1))])
+      .catch(unlessForbidden)
+      .catch((e) => {
+        if (e.code !== 404) throw e
+        return this.#declare(levels, deadline)
+      })
   }
 
   /**
@@ -80,10 +85,14 @@ class Delays {
    * @param {string} queue @param {number} levels @param {number} deadline
    */
   async #bind(queue, levels, deadline) {
-    const bind = () => this.#link.ask(deadline, (channel) => [channel.bindQueue(...delayQueues.exit(queue))]).catch(unlessForbidden)
-    await this.#link.ask(deadline, (channel) => [channel.checkQueue(queue)]).catch(unlessForbidden).catch((e) => {
-      throw e.code === 404 ? new NoQueue(queue) : e
-    })
+    const bind = () =>
+      this.#link.ask(deadline, (channel) => [channel.bindQueue(...delayQueues.exit(queue))]).catch(unlessForbidden)
+    await this.#link
+      .ask(deadline, (channel) => [channel.checkQueue(queue)])
+      .catch(unlessForbidden)
+      .catch((e) => {
+        throw e.code === 404 ? new NoQueue(queue) : e
+      })
     await bind().catch(async (e) => {
       if (e.code !== 404) throw e
       await this.#declare(levels, deadline)
@@ -105,7 +114,7 @@ function levelsFor(due) {
 function once(started, key, work) {
   let result = started.get(key)
   if (!result) {
-    started.set(key, result = work())
+    started.set(key, (result = work()))
     result.catch(() => started.delete(key))
   }
   return result

@@ -5,20 +5,37 @@ const { dirname } = require('node:path')
 const { internal } = require('./magne-worker')
 const { parseURL } = require('./url')
 
-/** @typedef {{caFile?: string, certFile?: string, keyFile?: string, serverName?: string, minVersion?: '1.2' | '1.3'}} TLS */
+/**
+ * @typedef {{caFile?: string, certFile?: string, keyFile?: string, serverName?: string, minVersion?: '1.2' | '1.3'}}
+ *   TLS
+ */
 
 class Endpoint {
   #address // private, so that logging an Endpoint does not show the password
   #tls
 
-  /** Validates both arguments. tls overrides the TLS options in the URL. @param {string | URL} url @param {TLS} [tls] */
+  /**
+   * Validates both arguments. tls overrides the TLS options in the URL.
+   * @param {string | URL} url
+   * @param {TLS} [tls]
+   */
   constructor(url, tls) {
-    const { host, port, options, tls: secure } = this.#address = parseURL(url)
+    const { host, port, options, tls: secure } = (this.#address = parseURL(url))
     if (tls !== undefined && !secure) throw new RangeError('the option tls needs a URL that begins with amqps://')
     const given = internal.only(tls ?? {}, ['caFile', 'certFile', 'keyFile', 'serverName', 'minVersion'])
-    const { caFile = options.cacertfile, certFile = options.certfile, keyFile = options.keyfile, serverName = options.server_name_indication, minVersion } = given
-    if (secure && !certFile !== !keyFile) throw new RangeError('a client certificate needs both tls.certFile and tls.keyFile')
-    if (![undefined, '1.2', '1.3'].includes(minVersion)) throw new RangeError(`tls.minVersion ${minVersion}: want '1.2' or '1.3'`)
+    const {
+      caFile = options.cacertfile,
+      certFile = options.certfile,
+      keyFile = options.keyfile,
+      serverName = options.server_name_indication,
+      minVersion,
+    } = given
+    if (secure && !certFile !== !keyFile) {
+      throw new RangeError('a client certificate needs both tls.certFile and tls.keyFile')
+    }
+    if (![undefined, '1.2', '1.3'].includes(minVersion)) {
+      throw new RangeError(`tls.minVersion ${minVersion}: want '1.2' or '1.3'`)
+    }
     this.#tls = { caFile, certFile, keyFile, serverName, minVersion }
     this.where = `${host.includes(':') ? `[${host}]` : host}:${port}`
     this.isLocal = /^(localhost$|::1$|127\.)/.test(host)
@@ -26,15 +43,20 @@ class Endpoint {
     this.connectionTimeout = options.connection_timeout || Infinity
   }
 
-  /** Warns if this directory has its own data, and the broker is that of another project. @param {unknown} theirs its data directory */
+  /**
+   * Warns if this directory has its own data, and the broker is that of another project.
+   * @param {unknown} theirs its data directory
+   */
   checkProject(theirs) {
     try {
       if (typeof theirs !== 'string' || !this.isLocal || realpathSync(theirs) === realpathSync('magne-data')) return
     } catch {
       return // one of them does not exist
     }
-    process.emitWarning(`the jobs go to another project: the broker at ${this.where} belongs to ${dirname(theirs)}. ` +
-      "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN")
+    process.emitWarning(
+      `the jobs go to another project: the broker at ${this.where} belongs to ${dirname(theirs)}. ` +
+        "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN",
+    )
   }
 
   /** Returns the broker user, unless it comes from a client certificate and the URL does not name it. */
@@ -47,7 +69,7 @@ class Endpoint {
   /** @param {Endpoint} other */
   isSameBroker(other) {
     const [a, b] = [this.#address, other.#address]
-    return (a.host === b.host || this.isLocal && other.isLocal) && a.port === b.port && a.vhost === b.vhost
+    return (a.host === b.host || (this.isLocal && other.isLocal)) && a.port === b.port && a.vhost === b.vhost
   }
 
   /**
@@ -58,20 +80,29 @@ class Endpoint {
    */
   settings({ credentials }) {
     const { host, port, user, password, vhost, tls, options, query } = this.#address
-    const mechanism = options.auth_mechanism?.map((name) => name.toLowerCase()).find((name) => ['plain', 'amqplain', 'external'].includes(name))
+    const mechanism = options.auth_mechanism
+      ?.map((name) => name.toLowerCase())
+      .find((name) => ['plain', 'amqplain', 'external'].includes(name))
     const login = credentials[/** @type {'plain'} */ (mechanism ?? 'plain')](user, password)
     // amqplib has always accepted these in the URL.
-    const own = Object.fromEntries([...query].filter(([name]) => ['locale', 'frameMax', 'channelMax', 'maxFrameSize'].includes(name)))
+    const own = Object.fromEntries(
+      [...query].filter(([name]) => ['locale', 'frameMax', 'channelMax', 'maxFrameSize'].includes(name)),
+    )
     const target = {
-      protocol: tls ? 'amqps' : 'amqp', hostname: host, port, vhost: encodeURIComponent(vhost), // amqplib decodes it
-      heartbeat: options.heartbeat, channelMax: options.channel_max, ...own,
+      protocol: tls ? 'amqps' : 'amqp',
+      hostname: host,
+      port,
+      vhost: encodeURIComponent(vhost), // amqplib decodes it
+      heartbeat: options.heartbeat,
+      channelMax: options.channel_max,
+      ...own,
     }
     return [target, { credentials: login, ...(tls && this.#tlsSettings()) }]
   }
 
   #tlsSettings() {
     const { caFile, certFile, keyFile, serverName, minVersion } = this.#tls
-    const [ca, cert, key] = [caFile, certFile, keyFile].map((file) => file ? readFileSync(file) : undefined)
+    const [ca, cert, key] = [caFile, certFile, keyFile].map((file) => (file ? readFileSync(file) : undefined))
     if (ca && !ca.includes('CERTIFICATE-----')) throw new Error(`no certificate in ${caFile}`)
     return { ca, cert, key, servername: serverName, ...(minVersion && { minVersion: `TLSv${minVersion}` }) }
   }
@@ -80,9 +111,13 @@ class Endpoint {
 /** Returns the URL of the broker that `magne-actors run` uses in this environment. */
 function defaultURL() {
   // Like the program, this ignores what an env file from Windows leaves in a variable.
-  const [url, listen] = ['MAGNE_BROKER_URL', 'MAGNE_BROKER_EMBEDDED_LISTEN'].map((name) => process.env[name]?.replace(/^\ufeff|[\r\n]+$/g, ''))
+  const [url, listen] = ['MAGNE_BROKER_URL', 'MAGNE_BROKER_EMBEDDED_LISTEN'].map((name) =>
+    process.env[name]?.replace(/^\ufeff|[\r\n]+$/g, ''),
+  )
   if (url?.startsWith('file:')) return readFileSync(url.slice('file:'.length), 'utf8').trim()
-  return url || `amqp://guest:guest@${(listen || '127.0.0.1:5672').replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, '127.0.0.1')}/`
+  return (
+    url || `amqp://guest:guest@${(listen || '127.0.0.1:5672').replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, '127.0.0.1')}/`
+  )
 }
 
 module.exports = { Endpoint, defaultURL }

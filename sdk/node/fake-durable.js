@@ -15,14 +15,17 @@ const MAX_RESULTS = 8 << 20
 const MAX_STEPS = 10_000
 
 /**
- * kind and names are those in a job's status. steps is how many the job had ended when the wait began, or -1 once it has been suspended.
- * @typedef {{kind: string, names: string[], due: number, steps: number, keepsRun?: boolean, members?: string[]}} OpenWait
+ * kind and names are those in a job's status. steps is how many the job had ended when the wait began, or -1 once it
+ * has been suspended.
+ * @typedef {{kind: string, names: string[], due: number, steps: number, keepsRun?: boolean, members?: string[]}}
+ *   OpenWait
  */
 
 /** The state that all jobs of a fake share. */
 class Timeline {
   now = 0
-  /** @type {{id: string, name: string, value: unknown, key?: string, at: number, expires: number, taken?: boolean}[]} */ signals = []
+  /** @type {{id: string, name: string, value: unknown, key?: string, at: number, expires: number, taken?: boolean}[]} */ signals =
+    []
 
   /** @param {string[]} steps @param {Map<string, Record<string, any>>} records */
   constructor(steps, records) {
@@ -30,7 +33,12 @@ class Timeline {
     this.records = records
   }
 
-  /** @param {string} id @param {string} name @param {unknown} value @param {{key?: string, expires?: number}} options */
+  /**
+   * @param {string} id
+   * @param {string} name
+   * @param {unknown} value
+   * @param {{key?: string, expires?: number}} options
+   */
   signal(id, name, value, { key, expires = Infinity }) {
     if (key && this.signals.some((s) => s.id === id && s.name === name && s.key === key)) return
     this.signals.push({ id, name, value, key, at: this.now, expires: this.now + expires })
@@ -43,8 +51,8 @@ class Timeline {
 }
 
 /**
- * One job. Its maps are indexed by the kind of request, a colon and the name. sdk/testdata/durable.json has the cases in
- * which it must agree with an instance.
+ * One job. Its maps are indexed by the kind of request, a colon and the name. sdk/testdata/durable.json has the cases
+ * in which it must agree with an instance.
  */
 class DurableJob {
   /** @type {Map<string, {task: string, outcomes: number}>} */ #sent = new Map() // by the id of a child job
@@ -61,7 +69,12 @@ class DurableJob {
   #timeline
   #sendMember
 
-  /** @param {string} id @param {object | undefined} retry @param {Timeline} timeline @param {(job: any) => Promise<void>} sendMember */
+  /**
+   * @param {string} id
+   * @param {object | undefined} retry
+   * @param {Timeline} timeline
+   * @param {(job: any) => Promise<void>} sendMember
+   */
   constructor(id, retry, timeline, sendMember) {
     this.#id = id
     this.#retry = retry
@@ -91,7 +104,9 @@ class DurableJob {
   }
 
   results() {
-    const steps = Object.entries(this.#start.values).filter(([key]) => key.startsWith('step:') && !key.startsWith(STOPPED))
+    const steps = Object.entries(this.#start.values).filter(
+      ([key]) => key.startsWith('step:') && !key.startsWith(STOPPED),
+    )
     return Object.fromEntries(steps.map(([key, v]) => [key.slice(5), v]))
   }
 
@@ -117,9 +132,12 @@ class DurableJob {
   /** @param {{kind: string, name: string, timeout_ms: number, msg: string}} frame @param {string} body */
   async answer({ kind, name, timeout_ms: ms, msg }, body) {
     const value = body ? JSON.parse(body) : undefined
-    const names = kind === 'wait' ? value : ['step', 'sleep', 'gather'].includes(kind) ? [name.replace(/(.)#\d+$/, '$1')] : []
+    const names =
+      kind === 'wait' ? value : ['step', 'sleep', 'gather'].includes(kind) ? [name.replace(/(.)#\d+$/, '$1')] : []
     if (ms > 1000 * internal.LONGEST || names.some((/** @type {string} */ n) => !n || Buffer.byteLength(n) > 100)) {
-      throw new StepError(`${kind} "${name}": a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time`)
+      throw new StepError(
+        `${kind} "${name}": a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time`,
+      )
     }
     if (names.length) return this.#reach(kind, name, ms / 1000, value)
     switch (kind) {
@@ -142,7 +160,14 @@ class DurableJob {
 
   #beginRun() {
     if (this.#restart) {
-      this.#start = { durable: true, round: this.#start.round + 1, values: {}, failures: {}, order: [], arguments: this.#restart }
+      this.#start = {
+        durable: true,
+        round: this.#start.round + 1,
+        values: {},
+        failures: {},
+        order: [],
+        arguments: this.#restart,
+      }
       for (const map of [this.#sent, this.#begun, this.#attempts]) map.clear()
       this.#restart = undefined
       this.#bytes = 0
@@ -157,10 +182,18 @@ class DurableJob {
   async #reach(kind, name, timeout, value) {
     const key = `${kind}:${name}`
     if (key in this.#start.values) return ok(this.#start.values[key])
-    if (this.#start.order.length >= MAX_STEPS) throw new StepError(`${kind} "${name}": a job may have ${MAX_STEPS} steps: continue in a new job`)
+    if (this.#start.order.length >= MAX_STEPS) {
+      throw new StepError(`${kind} "${name}": a job may have ${MAX_STEPS} steps: continue in a new job`)
+    }
     let wait = this.#begun.get(key)
     if (kind === 'step' && (!wait || this.#isOver(wait))) return ok()
-    wait ??= { kind, names: [name], ...kind === 'wait' && { kind: 'signal', names: value }, due: this.#timeline.now + timeout, steps: this.#steps }
+    wait ??= {
+      kind,
+      names: [name],
+      ...(kind === 'wait' && { kind: 'signal', names: value }),
+      due: this.#timeline.now + timeout,
+      steps: this.#steps,
+    }
     if (kind === 'gather') await this.#sendMembers(wait, name, value)
     this.#begun.set(key, wait)
     this.#waits.set(key, wait)
@@ -170,18 +203,24 @@ class DurableJob {
   /** @param {OpenWait} wait @param {string} name @param {any[]} jobs */
   async #sendMembers(wait, name, jobs) {
     if (jobs.length > 1000 || jobs.some(({ id }) => id) || jobs.length !== (wait.members ?? jobs).length) {
-      throw new StepError(`gather "${name}": it can have 1000 members without ids of their own, and as many in every run`)
+      throw new StepError(
+        `gather "${name}": it can have 1000 members without ids of their own, and as many in every run`,
+      )
     }
     if (wait.members) return
     this.#hasUnsentJobs = true
-    const ids = wait.members = jobs.map((_, i) => internal.sentID(`${this.#id}/${name}${this.#start.round ? `@${this.#start.round}` : ''}`, i + 1))
+    const ids = (wait.members = jobs.map((_, i) =>
+      internal.sentID(`${this.#id}/${name}${this.#start.round ? `@${this.#start.round}` : ''}`, i + 1),
+    ))
     for (const [i, job] of jobs.entries()) await this.#sendMember({ ...job, id: ids[i] })
   }
 
   /** @param {OpenWait} wait */
   #findSignal({ kind, names }) {
     if (kind !== 'signal') return undefined
-    return this.#timeline.signals.find((s) => s.id === this.#id && !s.taken && names.includes(s.name) && s.expires >= this.#timeline.now)
+    return this.#timeline.signals.find(
+      (s) => s.id === this.#id && !s.taken && names.includes(s.name) && s.expires >= this.#timeline.now,
+    )
   }
 
   /** @param {OpenWait} wait */
@@ -190,7 +229,11 @@ class DurableJob {
     return this.#findSignal(wait)?.at ?? wait.due
   }
 
-  /** Unless steps run beside it, a new wait suspends the job even with a signal. That reveals code that wrongly runs again. @param {OpenWait} wait */
+  /**
+   * Unless steps run beside it, a new wait suspends the job even with a signal. That reveals code that wrongly runs
+   * again.
+   * @param {OpenWait} wait
+   */
   #isOver(wait) {
     return wait.steps < this.#steps && this.#endOf(wait) <= this.#timeline.now
   }
@@ -198,7 +241,9 @@ class DurableJob {
   /** @param {string[]} withdrawn */
   #poll(withdrawn) {
     for (const key of withdrawn) this.#waits.delete(key)
-    const over = [...this.#waits].filter(([, wait]) => this.#isOver(wait)).sort(([, a], [, b]) => this.#endOf(a) - this.#endOf(b))
+    const over = [...this.#waits]
+      .filter(([, wait]) => this.#isOver(wait))
+      .sort(([, a], [, b]) => this.#endOf(a) - this.#endOf(b))
     const ended = []
     for (const [key, wait] of over) {
       if (ended.length && this.#findSignal(wait)) break
@@ -216,7 +261,10 @@ class DurableJob {
     const signal = this.#findSignal(wait)
     if (signal) signal.taken = true
     const left = this.unfinished(wait.members ?? [])
-    const records = wait.members?.map((id) => ({ id, ...left.includes(id) ? { state: 'unknown' } : this.#timeline.records.get(id) }))
+    const records = wait.members?.map((id) => ({
+      id,
+      ...(left.includes(id) ? { state: 'unknown' } : this.#timeline.records.get(id)),
+    }))
     this.#end(key, `${wait.kind} ${wait.names.join('|')}`, records ?? { name: signal?.name, value: signal?.value })
   }
 
@@ -239,8 +287,10 @@ class DurableJob {
   #record(name, value, bytes) {
     this.#bytes += bytes
     if (bytes > MAX_RESULT || this.#bytes > MAX_RESULTS) {
-      throw new StepError(`the step "${name}" has run, but its result of ${bytes} bytes is not recorded: store.max_result is ${MAX_RESULT}, ` +
-        "and a job's results may have 8 MiB in all; save the data elsewhere and use a reference")
+      throw new StepError(
+        `the step "${name}" has run, but its result of ${bytes} bytes is not recorded: store.max_result is ${MAX_RESULT}, ` +
+          "and a job's results may have 8 MiB in all; save the data elsewhere and use a reference",
+      )
     }
     this.#steps++
     return this.#end(`step:${name}`, `step ${name}`, value)
@@ -251,7 +301,8 @@ class DurableJob {
     const policy = { ...DEFAULT_RETRY, ...JSON.parse(JSON.stringify(this.#retry ?? {})), ...retry }
     const n = (this.#attempts.get(`${snooze}:${name}`) ?? 0) + 1
     this.#attempts.set(`${snooze}:${name}`, n)
-    const listed = (/** @type {string[]} */ patterns) => patterns.some((pattern) => matches(pattern, kind) || bases.split(' ').includes(pattern))
+    const listed = (/** @type {string[]} */ patterns) =>
+      patterns.some((pattern) => matches(pattern, kind) || bases.split(' ').includes(pattern))
     const retried = !permanent && !listed(policy.discard_on ?? []) && listed(policy.retry_on ?? ['*'])
     if (snooze ? n <= policy.max_snoozes : retried && n < policy.max_attempts) {
       const backoff = after || Math.min(policy.initial * policy.factor ** (n - 1), Math.max(policy.max, policy.initial))
@@ -263,13 +314,18 @@ class DurableJob {
     }
     this.#start.order.push(`step:${name}`)
     this.#timeline.steps.push(`failure ${name}`)
-    return ok(this.#start.failures[name] = { kind, message })
+    return ok((this.#start.failures[name] = { kind, message }))
   }
 }
 
 /** @param {string} pattern may contain * and ? @param {string} kind */
 function matches(pattern, kind) {
-  return new RegExp(`^${pattern.replace(/[^\w*?]/g, '\\$&').replaceAll('?', '.').replaceAll('*', '.*')}$`).test(kind)
+  return new RegExp(
+    `^${pattern
+      .replace(/[^\w*?]/g, '\\$&')
+      .replaceAll('?', '.')
+      .replaceAll('*', '.*')}$`,
+  ).test(kind)
 }
 
 /** @param {unknown} [value] */

@@ -19,7 +19,8 @@ class Records extends Map {
 
   /** @param {string} queue */
   counts(queue) {
-    const count = (/** @type {string} */ state) => [...this.values()].filter((record) => record.queue === queue && record.state === state).length
+    const count = (/** @type {string} */ state) =>
+      [...this.values()].filter((record) => record.queue === queue && record.state === state).length
     return { running: count('running'), waiting: count('waiting'), failed: count('failed') }
   }
 
@@ -32,13 +33,19 @@ class Records extends Map {
       const { result, ...record } = this.get(id) ?? {}
       const position = prefix ? id : order
       const same = ['state', 'queue', 'task'].every((name) => !filters[name] || filters[name] === record[name])
-      const text = [args.get(id), result, record.error].map((part) => JSON.stringify(part)).join('').toLowerCase()
+      const text = [args.get(id), result, record.error]
+        .map((part) => JSON.stringify(part))
+        .join('')
+        .toLowerCase()
       if (same && position > after && id.startsWith(prefix) && updated >= since && text.includes(grep.toLowerCase())) {
         found.set(position, { ...record, id, updated, waits_for: undefined })
       }
     }
     const positions = [...found.keys()].sort().slice(0, limit)
-    return { jobs: positions.map((position) => found.get(position)), next: found.size > limit ? positions.at(-1) : undefined }
+    return {
+      jobs: positions.map((position) => found.get(position)),
+      next: found.size > limit ? positions.at(-1) : undefined,
+    }
   }
 }
 

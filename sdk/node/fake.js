@@ -9,11 +9,13 @@ const { hasEnded } = require('./status')
 
 /**
  * A recorded job, with the arguments as a worker would receive them.
- * @typedef {import('./job').Options & {queue: string, task: string, id: string, args: any[], into?: string, then?: any[]}} Sent
+ * @typedef {import('./job').Options & {queue: string, task: string, id: string, args: any[], into?: string, then?:
+ *   any[]}} Sent
  */
 
 /**
- * @typedef {{definition: (name: string) => import('./job').Definition | undefined, policy: (name: string) => Record<string, any> | undefined,
+ * @typedef {{definition: (name: string) => import('./job').Definition | undefined, policy: (name: string) =>
+ *   Record<string, any> | undefined,
  *   execute: (ctx: Context) => Promise<unknown>}} Tasks
  */
 
@@ -27,7 +29,8 @@ class FakeBroker {
   /** @type {string[]} */ steps = []
   /** @type {{id: string, name: string, value: string}[]} */ #signals = []
   /** @type {WeakSet<Sent>} */ #started = new WeakSet() // jobs that drain must not run
-  /** @type {WeakMap<Sent, {id: string, step: number}>} */ #chains = new WeakMap() // for a later step, the chain's id and the step's number
+  // For a later step, the chain's id and the step's number.
+  /** @type {WeakMap<Sent, {id: string, step: number}>} */ #chains = new WeakMap()
   #records = new Records()
   /** @type {Map<string, string>} */ #nextIds = new Map() // for a chain's step that has succeeded, the id of the next
   /** @type {Tasks[]} */ #workers
@@ -43,7 +46,9 @@ class FakeBroker {
   constructor(queue, worker = []) {
     this.#queue = queue
     this.#workers = [worker].flat().map((w) => w?.[internal.TASKS])
-    if (this.#workers.includes(/** @type {any} */ (undefined))) throw new TypeError('the option worker takes a Worker, or an array of them')
+    if (this.#workers.includes(/** @type {any} */ (undefined))) {
+      throw new TypeError('the option worker takes a Worker, or an array of them')
+    }
   }
 
   async close() {}
@@ -73,7 +78,11 @@ class FakeBroker {
 
   /**
    * Like Store.request. A task that is running is not interrupted.
-   * @param {string} task @param {any[]} args @param {number} [_wait] @param {object} [options] @returns {Promise<import('./status').JobRecord>}
+   * @param {string} task
+   * @param {any[]} args
+   * @param {number} [_wait]
+   * @param {object} [options]
+   * @returns {Promise<import('./status').JobRecord>}
    */
   async request(task, [id, name, value], _wait, options = {}) {
     if (task === 'magne.list') return this.#records.page(options, new Map(this.sent.map((job) => [job.id, job.args])))
@@ -91,13 +100,22 @@ class FakeBroker {
 
   /** @param {string} queue */
   #counts(queue) {
-    const queued = this.sent.filter((job) => job.queue === queue && !internal.delayOf(job) && !this.#records.has(job.id))
+    const queued = this.sent.filter(
+      (job) => job.queue === queue && !internal.delayOf(job) && !this.#records.has(job.id),
+    )
     return { queued: queued.length, ...this.#records.counts(queue) }
   }
 
   /** @param {string} id */
   #cancel(id, record = this.#records.get(id) ?? {}) {
-    this.#records.set(id, Object.assign(record, { cancel_requested: true, waits_for: undefined }, record.state !== 'running' && { state: 'cancelled' }))
+    this.#records.set(
+      id,
+      Object.assign(
+        record,
+        { cancel_requested: true, waits_for: undefined },
+        record.state !== 'running' && { state: 'cancelled' },
+      ),
+    )
     if (this.#suspended.delete(id)) for (const member of this.#durable.get(id)?.unfinished() ?? []) this.#cancel(member)
   }
 
@@ -112,7 +130,9 @@ class FakeBroker {
     const job = this.#unfinished(step)
     if (job) await this.#call(job)
     const record = await this.request('magne.status', [id])
-    if (!hasEnded(record)) throw new TimeoutError(id, timeout, `its state is ${record.state}, and the fake has nothing to run for it`)
+    if (!hasEnded(record)) {
+      throw new TimeoutError(id, timeout, `its state is ${record.state}, and the fake has nothing to run for it`)
+    }
     return record
   }
 
@@ -127,7 +147,11 @@ class FakeBroker {
     return !this.#started.has(job) && this.#records.get(job.id)?.state !== 'cancelled'
   }
 
-  /** Runs a function as a task, and records its child jobs if it succeeds. @param {Function} fn @param {...unknown} args */
+  /**
+   * Runs a function as a task, and records its child jobs if it succeeds.
+   * @param {Function} fn
+   * @param {...unknown} args
+   */
   run(fn, ...args) {
     return this.#asTask({}, undefined, this.#queue, (ctx) => internal.storage.run(ctx, () => fn(...args)))
   }
@@ -149,7 +173,11 @@ class FakeBroker {
     for (let seen = 0; ;) {
       const added = this.sent.slice(seen).filter((job) => !this.#started.has(job))
       seen = this.sent.length
-      if (seen > limit) throw new RangeError(`the tasks have sent more than ${DRAIN_LIMIT} jobs: one of them probably sends itself forever`)
+      if (seen > limit) {
+        throw new RangeError(
+          `the tasks have sent more than ${DRAIN_LIMIT} jobs: one of them probably sends itself forever`,
+        )
+      }
       for (const job of added) {
         const due = this.#due.get(job) ?? clock.now + internal.delayOf(job)
         this.#due.set(job, due)
@@ -169,7 +197,8 @@ class FakeBroker {
       try {
         done.push({ ...next.job, result: (await this.#execute(next.job)).result })
       } catch (e) {
-        if (!this.#suspended.has(next.job.id) && !this.#members.has(next.job)) throw e // a member's failure goes to its parent
+        // A member's failure goes to its parent.
+        if (!this.#suspended.has(next.job.id) && !this.#members.has(next.job)) throw e
       }
     }
     if (until < Infinity) clock.now = until
@@ -178,7 +207,11 @@ class FakeBroker {
 
   /** Returns an empty string if the job is not unique. @param {Sent} job */
   #uniqueKey({ task, args, headers }) {
-    const [where, name = ''] = this.#workers.find((w) => w.definition(task))?.policy(task)?.unique?.split(/:(.*)/) ?? []
+    const [where, name = ''] =
+      this.#workers
+        .find((w) => w.definition(task))
+        ?.policy(task)
+        ?.unique?.split(/:(.*)/) ?? []
     /** @type {Record<string, any>} */
     const sources = { task: { '': '' }, header: headers, kwarg: args.length === 1 ? args[0] : undefined, arg: args }
     const value = sources[where]?.[name] ?? null
@@ -218,7 +251,10 @@ class FakeBroker {
   async #call(job) {
     const last = job.then?.at(-1)?.task ?? job.task
     if (!this.#workers.length || Object.hasOwn(this.results, last)) {
-      return Object.assign(this.#start(job), { state: 'done', result: JSON.parse(JSON.stringify({ result: this.results[last] })).result })
+      return Object.assign(this.#start(job), {
+        state: 'done',
+        result: JSON.parse(JSON.stringify({ result: this.results[last] })).result,
+      })
     }
     try {
       for (;;) {
@@ -243,17 +279,30 @@ class FakeBroker {
   /** Runs one job, and records the next step of its chain. @param {Sent} job */
   async #execute(job) {
     const resumed = this.#suspended.delete(job.id)
-    const { progress } = resumed && this.#records.get(job.id) || {}
+    const { progress } = (resumed && this.#records.get(job.id)) || {}
     const record = Object.assign(this.#start(job), progress && { progress })
     const durable = this.#durableJob(job, resumed)
-    const head = { name: job.task, ct: 'application/json', hdr: { ...job.headers, 'magne-id': job.id, 'magne-queue': job.queue } }
+    const head = {
+      name: job.task,
+      ct: 'application/json',
+      hdr: { ...job.headers, 'magne-id': job.id, 'magne-queue': job.queue },
+    }
     const body = Buffer.from(JSON.stringify({ args: job.args }))
     try {
-      const value = await this.#asTask(head, body, job.queue, (ctx) => {
-        ctx.progress = (percent, message = '') => { record.progress = { percent, message } }
-        return this.#workerOf(job.task).execute(ctx)
-      }, durable)
-      record.result = value === undefined || value instanceof Uint8Array ? value : JSON.parse(String(internal.encode(value)))
+      const value = await this.#asTask(
+        head,
+        body,
+        job.queue,
+        (ctx) => {
+          ctx.progress = (percent, message = '') => {
+            record.progress = { percent, message }
+          }
+          return this.#workerOf(job.task).execute(ctx)
+        },
+        durable,
+      )
+      record.result =
+        value === undefined || value instanceof Uint8Array ? value : JSON.parse(String(internal.encode(value)))
     } catch (e) {
       Object.assign(record, e instanceof Retry ? { state: 'waiting' } : { state: 'failed', error: errorOf(e) })
       if (durable && e instanceof Suspended) {
@@ -298,9 +347,22 @@ class FakeBroker {
     const name = job.task + internal.HOOK
     const worker = this.#workers.find((w) => w.definition(name))
     if (!worker) return
-    const failure = Object.entries({ id: job.id, ...error, attempt: 1 }).map(([key, value]) => [`magne-failed-${key}`, String(value ?? '')])
-    const hdr = { ...job.headers, ...Object.fromEntries(failure), 'magne-id': internal.sentID(undefined, 0), 'magne-queue': job.queue }
-    await this.#asTask({ name, ct: 'application/json', hdr }, Buffer.from(JSON.stringify({ args: job.args })), job.queue, (ctx) => worker.execute(ctx))
+    const failure = Object.entries({ id: job.id, ...error, attempt: 1 }).map(([key, value]) => [
+      `magne-failed-${key}`,
+      String(value ?? ''),
+    ])
+    const hdr = {
+      ...job.headers,
+      ...Object.fromEntries(failure),
+      'magne-id': internal.sentID(undefined, 0),
+      'magne-queue': job.queue,
+    }
+    await this.#asTask(
+      { name, ct: 'application/json', hdr },
+      Buffer.from(JSON.stringify({ args: job.args })),
+      job.queue,
+      (ctx) => worker.execute(ctx),
+    )
   }
 
   /** @param {Sent} job @param {unknown} result @returns {Sent | undefined} */
@@ -308,15 +370,21 @@ class FakeBroker {
     if (!job.then?.length) return undefined
     const [{ into, ...fields }, ...then] = job.then
     const { id, step } = this.#chains.get(job) ?? { id: job.id, step: 1 }
-    const args = fields.args.map((/** @type {unknown} */ value, /** @type {number} */ i) => String(i) === into ? result ?? null : value)
+    const args = fields.args.map((/** @type {unknown} */ value, /** @type {number} */ i) =>
+      String(i) === into ? (result ?? null) : value,
+    )
     const next = recorded({ id: `${id}.${step + 1}`, ...fields, args, ...(then.length && { then }) }, job.queue)
     this.#chains.set(next, { id, step: step + 1 })
     return next
   }
 
   /**
-   * Calls fn with a task context that needs no supervisor. If it succeeds or a durable job waits, records its child jobs.
-   * @param {object} head @param {Buffer | undefined} body @param {string | undefined} queue @param {(ctx: Context) => unknown} fn
+   * Calls fn with a task context that needs no supervisor. If it succeeds or a durable job waits, records its child
+   * jobs.
+   * @param {object} head
+   * @param {Buffer | undefined} body
+   * @param {string | undefined} queue
+   * @param {(ctx: Context) => unknown} fn
    * @param {DurableJob} [durable]
    */
   async #asTask(head, body, queue, fn, durable) {
@@ -330,14 +398,20 @@ class FakeBroker {
     }
     const used = new Set()
     const request = (/** @type {any} */ frame, /** @type {Buffer} */ value) => {
-      if (frame.kind === 'results') return { kind: 'ok', value: JSON.stringify(this.#durable.get(ctx.failure.jobId)?.results() ?? {}) }
+      if (frame.kind === 'results') {
+        return { kind: 'ok', value: JSON.stringify(this.#durable.get(ctx.failure.jobId)?.results() ?? {}) }
+      }
       return durable?.answer(frame, value.toString()) ?? this.#answer(frame, value.toString(), used, ctx.jobId, queue)
     }
     /** @type {Context} */
-    const ctx = new Context(head, body, /** @type {any} */ ({ caps: ['send', 'timeout', 'steps', 'durable'], send, request, log() {} }))
+    const ctx = new Context(
+      head,
+      body,
+      /** @type {any} */ ({ caps: ['send', 'timeout', 'steps', 'durable'], send, request, log() {} }),
+    )
     const publish = async () => {
       await Promise.all(children.flatMap((child) => this.#check(child)))
-      this.sent.push(...durable?.unsent(children) ?? children)
+      this.sent.push(...(durable?.unsent(children) ?? children))
     }
     let result
     try {
@@ -353,15 +427,21 @@ class FakeBroker {
 
   /**
    * Responds to a request for a step as an instance would, except that no time passes.
-   * @param {{kind: string, name: string, timeout_ms: number}} frame @param {string} value @param {Set<string>} used the steps of this run
+   * @param {{kind: string, name: string, timeout_ms: number}} frame
+   * @param {string} value
+   * @param {Set<string>} used the steps of this run
    * @param {string} id the job's, or '' for a function that run calls @param {string | undefined} queue
    */
   async #answer({ kind, name, timeout_ms: timeout }, value, used, id, queue) {
-    if (timeout > 1000 * internal.LONGEST) throw new StepError(`${kind} "${name}": a job can wait for at most 366 days at a time`)
+    if (timeout > 1000 * internal.LONGEST) {
+      throw new StepError(`${kind} "${name}": a job can wait for at most 366 days at a time`)
+    }
     const step = `${kind === 'record' || kind === 'fail' ? 'step' : kind} ${name}`
     if (kind === 'fail') used.delete(step)
     else if (kind !== 'record') {
-      if (used.has(step) || !name || Buffer.byteLength(name) > 100) throw new StepError(`${kind} "${name}": each step of a run needs its own name, of 1 to 100 bytes`)
+      if (used.has(step) || !name || Buffer.byteLength(name) > 100) {
+        throw new StepError(`${kind} "${name}": each step of a run needs its own name, of 1 to 100 bytes`)
+      }
       used.add(step)
     }
     if (kind === 'step' || kind === 'fail') return { kind: 'ok', value: '' }
@@ -369,12 +449,21 @@ class FakeBroker {
     this.steps.push(step)
     if (kind !== 'signal') return { kind: 'ok', value }
     const signal = this.#signals.find((sent) => sent.name === name && (!id || sent.id === id))
-    return signal ? { kind: 'ok', value: signal.value } : { kind: 'timeout', msg: `signal "${name}": no signal has arrived in time` }
+    return signal
+      ? { kind: 'ok', value: signal.value }
+      : { kind: 'timeout', msg: `signal "${name}": no signal has arrived in time` }
   }
 
-  /** Runs the members of a gather, and returns their records. @param {string} prefix of their ids @param {any[]} members @param {string | undefined} queue */
+  /**
+   * Runs the members of a gather, and returns their records.
+   * @param {string} prefix of their ids
+   * @param {any[]} members
+   * @param {string | undefined} queue
+   */
   async #gather(prefix, members, queue) {
-    if (members.length > 1000 || members.some(({ id }) => id)) throw new StepError('a gather can have 1000 members, which have no ids of their own')
+    if (members.length > 1000 || members.some(({ id }) => id)) {
+      throw new StepError('a gather can have 1000 members, which have no ids of their own')
+    }
     const records = []
     for (const [i, fields] of members.entries()) {
       const member = recorded({ ...fields, id: internal.sentID(prefix, i + 1) }, queue)
@@ -394,9 +483,9 @@ class FakeBroker {
    */
   #check(job) {
     if (!this.#workers.length) return []
-    return [job, ...job.then ?? []].flatMap(({ task, args, into }) => {
+    return [job, ...(job.then ?? [])].flatMap(({ task, args, into }) => {
       const definition = /** @type {import('./job').Definition} */ (this.#workerOf(task).definition(task))
-      return into ? [] : internal.checkInput(definition, args) ?? []
+      return into ? [] : (internal.checkInput(definition, args) ?? [])
     })
   }
 
@@ -410,16 +499,29 @@ class FakeBroker {
 
 /** @param {Sent} job @param {number} runs */
 function countRun(job, runs) {
-  if (runs >= RUN_LIMIT) throw new RangeError(`a job of ${job.task} has not ended after ${RUN_LIMIT} waits: for an endless loop, use advance`)
+  if (runs >= RUN_LIMIT) {
+    throw new RangeError(
+      `a job of ${job.task} has not ended after ${RUN_LIMIT} waits: for an endless loop, use advance`,
+    )
+  }
   return runs + 1
 }
 
 /** Describes what a task has thrown, as an instance would. @param {any} e */
 function errorOf(e) {
-  return { kind: e?.constructor?.name, message: e?.message, reason: e?.name === 'Discard' ? 'discarded' : 'max_attempts' }
+  return {
+    kind: e?.constructor?.name,
+    message: e?.message,
+    reason: e?.name === 'Discard' ? 'discarded' : 'max_attempts',
+  }
 }
 
-/** Converts a job from the form that magne-actors reads. @param {any} job @param {string | undefined} queue the default @returns {Sent} */
+/**
+ * Converts a job from the form that magne-actors reads.
+ * @param {any} job
+ * @param {string | undefined} queue the default
+ * @returns {Sent}
+ */
 function recorded(job, queue) {
   return { queue, ...job, ...(job.expires && { expires: Math.round((Date.parse(job.expires) - Date.now()) / 1000) }) }
 }

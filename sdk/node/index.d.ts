@@ -34,11 +34,15 @@ type InputOf<S extends Schema<any>> = NonNullable<S['~standard']['types']>['inpu
 type OutputOf<S extends Schema<any>> = NonNullable<S['~standard']['types']>['output']
 
 /** What a value of type T is after it has been sent as JSON. For example, a Date is a string. */
-export type Json<T> = unknown extends T ? T
-  : T extends string | number | boolean | null | undefined | void ? T
-  : T extends { toJSON(): infer J } ? J
-  : T extends bigint | symbol | Function | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> ? never
-  : { [K in keyof T]: Json<T[K]> }
+export type Json<T> = unknown extends T
+  ? T
+  : T extends string | number | boolean | null | undefined | void
+    ? T
+    : T extends { toJSON(): infer J }
+      ? J
+      : T extends bigint | symbol | Function | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+        ? never
+        : { [K in keyof T]: Json<T[K]> }
 type JsonArgs<A extends unknown[]> = { [K in keyof A]: Json<A[K]> }
 
 declare const types: unique symbol
@@ -50,7 +54,12 @@ declare const types: unique symbol
  * @typeParam Returned what the task's function returns
  * @typeParam Result what `call` resolves to
  */
-export interface Definition<Args extends unknown[] = any, Params extends unknown[] = any, Returned = any, Result = any> {
+export interface Definition<
+  Args extends unknown[] = any,
+  Params extends unknown[] = any,
+  Returned = any,
+  Result = any,
+> {
   readonly name: string
   /** Exists only for the type checker. */
   readonly [types]: { args: Args; params: Params; returned: Returned; result: Result }
@@ -59,7 +68,9 @@ export interface Definition<Args extends unknown[] = any, Params extends unknown
 }
 type ArgsOf<D extends Definition> = D[typeof types]['args']
 type ResultOf<D extends Definition> = D[typeof types]['result']
-type Handler<D extends Definition> = (...args: D[typeof types]['params']) => D[typeof types]['returned'] | PromiseLike<D[typeof types]['returned']>
+type Handler<D extends Definition> = (
+  ...args: D[typeof types]['params']
+) => D[typeof types]['returned'] | PromiseLike<D[typeof types]['returned']>
 
 /** The options that a definition gives to all its jobs. `Jobs.options` overrides them. */
 export type Defaults = Pick<Options, 'queue' | 'priority' | 'expires'>
@@ -70,10 +81,22 @@ export type Defaults = Pick<Options, 'queue' | 'priority' | 'expires'>
  * is the schema with which `call` parses the result. Without `input`, give the arguments as a type:
  * `define<[to: string]>('mail')`.
  */
-export function define<Args extends unknown[] = []>(name: string, options?: Defaults & { input?: never; output?: never }): Definition<Args, JsonArgs<Args>, unknown, unknown>
-export function define<I extends Schema<any>>(name: string, options: Defaults & { input: I; output?: never }): Definition<[input: InputOf<I>], [input: OutputOf<I>], unknown, unknown>
-export function define<I extends Schema<any>, O extends Schema<any>>(name: string, options: Defaults & { input: I; output: O }): Definition<[input: InputOf<I>], [input: OutputOf<I>], InputOf<O>, OutputOf<O>>
-export function define<O extends Schema<any>>(name: string, options: Defaults & { input?: never; output: O }): Definition<[], [], InputOf<O>, OutputOf<O>>
+export function define<Args extends unknown[] = []>(
+  name: string,
+  options?: Defaults & { input?: never; output?: never },
+): Definition<Args, JsonArgs<Args>, unknown, unknown>
+export function define<I extends Schema<any>>(
+  name: string,
+  options: Defaults & { input: I; output?: never },
+): Definition<[input: InputOf<I>], [input: OutputOf<I>], unknown, unknown>
+export function define<I extends Schema<any>, O extends Schema<any>>(
+  name: string,
+  options: Defaults & { input: I; output: O },
+): Definition<[input: InputOf<I>], [input: OutputOf<I>], InputOf<O>, OutputOf<O>>
+export function define<O extends Schema<any>>(
+  name: string,
+  options: Defaults & { input?: never; output: O },
+): Definition<[], [], InputOf<O>, OutputOf<O>>
 
 /** A job recorded by FakeJobs, with the arguments as a worker would receive them. */
 export interface Sent extends Options {
@@ -88,7 +111,10 @@ export interface Sent extends Options {
 /** Placeholder argument that is replaced by the previous step's result. */
 export const RESULT: unique symbol
 
-/** Creates a job for `Jobs.chain`, `Jobs.sendMany` or `Context.gather`. The arguments are copied now; one of them may be RESULT. */
+/**
+ * Creates a job for `Jobs.chain`, `Jobs.sendMany` or `Context.gather`. The arguments are copied now; one of them may be
+ * RESULT.
+ */
 export function job<D extends Definition>(task: D, ...args: OrResult<ArgsOf<D>>): Step<ResultOf<D>>
 export function job(task: string, ...args: unknown[]): Step
 type OrResult<A extends unknown[]> = Extract<{ [K in keyof A]: A[K] | typeof RESULT }, unknown[]>
@@ -96,7 +122,10 @@ type OrResult<A extends unknown[]> = Extract<{ [K in keyof A]: A[K] | typeof RES
 export interface Step<Result = any> {
   /** Exists only for the type checker. */
   readonly [types]?: Result
-  /** delay counts from the end of the step before, expires from when the chain is sent. Only the first step can have `at`. */
+  /**
+   * delay counts from the end of the step before, expires from when the chain is sent. Only the first step can have
+   * `at`.
+   */
   options(options: Omit<Options, 'wait' | 'replace'>): Step<Result>
 }
 
@@ -202,7 +231,8 @@ export interface FakeJobs extends Jobs {
   /** Runs a function as a task. If it succeeds, the jobs it sent through `current()` are added to `sent`. */
   run<A extends unknown[], R>(task: (...args: A) => R, ...args: A): Promise<Awaited<R>>
   /**
-   * Runs the recorded jobs and the jobs that they send, each once, in the order in which they are due and without waiting.
+   * Runs the recorded jobs and the jobs that they send, each once, in the order in which they are due and without
+   * waiting.
    * Resolves to the jobs that ran. If a task throws, its failure hook runs, and drain rejects with that error.
    * It needs the option `worker`.
    */
@@ -301,12 +331,14 @@ export class Jobs {
   wait<R = any>(id: string, task: string, options?: WaitOptions): Promise<R>
   wait<R = any>(id: string, options?: WaitOptions): Promise<R>
   /**
-   * Cancels a job and resolves to its status, without waiting for a running task to stop. A job that has ended does not change.
+   * Cancels a job and resolves to its status, without waiting for a running task to stop. A job that has ended does not
+   * change.
    * @throws StoreUnavailable: the job may still be cancelled.
    */
   cancel(id: string): Promise<Status>
   /**
-   * Lists job records without arguments and results, the most recently changed first. A job that is still queued has no record.
+   * Lists job records without arguments and results, the most recently changed first. A job that is still queued has no
+   * record.
    * @throws StoreUnavailable. RangeError: `store.readers` does not allow this broker user to list jobs.
    */
   list(filters?: ListOptions): Promise<Page>
@@ -334,7 +366,9 @@ export class Jobs {
    * rejects unknown tasks and invalid arguments, and `call`, `wait` and `drain` run the worker's tasks.
    * Its `within` accepts any client, and sees no rollback.
    */
-  static fake(options?: Pick<JobsOptions, 'queue' | 'priorities' | 'maxBody'> & { worker?: Worker | Worker[] }): FakeJobs
+  static fake(
+    options?: Pick<JobsOptions, 'queue' | 'priorities' | 'maxBody'> & { worker?: Worker | Worker[] },
+  ): FakeJobs
   /**
    * Sends the jobs of this object and of its copies to a new fake, wherever it has been imported, and returns
    * that fake. It lasts until `restore` is called, which `await using` does.
@@ -368,7 +402,9 @@ export class StoreUnavailable extends Error {}
 /** Thrown by `call` and `wait` if the job ended without a result. */
 export class JobFailed extends Error {
   readonly id: string
-  /** failed or cancelled (dead-lettered; see `reason`), expired, dropped, or done (but the result could not be sent). */
+  /**
+   * failed or cancelled (dead-lettered; see `reason`), expired, dropped, or done (but the result could not be sent).
+   */
   readonly state: string
   readonly kind: string
   readonly reason: string
@@ -378,7 +414,10 @@ export class TimeoutError extends Error {
   readonly id: string
 }
 
-/** Selects a value of a job: a field of its only argument, an argument by its position from 0, a header, or the task's name. */
+/**
+ * Selects a value of a job: a field of its only argument, an argument by its position from 0, a header, or the task's
+ * name.
+ */
 export type Key = `kwarg:${string}` | `arg:${number}` | `header:${string}` | 'task'
 
 /** How often and when a failed job runs again. A field that is left out is taken from the pool. */
@@ -393,7 +432,10 @@ export interface RetryPolicy {
   factor?: number
   /** The fraction by which each wait varies at random. */
   jitter?: number
-  /** The only errors that are retried. A class also matches its subclasses, and a string is an error kind such as 'timeout'. */
+  /**
+   * The only errors that are retried. A class also matches its subclasses, and a string is an error kind such as
+   * 'timeout'.
+   */
   retryOn?: readonly (string | (abstract new (...args: any[]) => unknown))[]
   /** Errors that are never retried. */
   discardOn?: RetryPolicy['retryOn']
@@ -428,11 +470,17 @@ export class Worker {
   task<D extends Definition>(definition: D, task: Handler<D>, options?: TaskOptions): Handler<D>
   task<F extends (...args: any[]) => unknown>(name: string, task: F, options?: TaskOptions): F
   task<F extends (...args: any[]) => unknown>(task: F, options?: TaskOptions): F
-  /** Registers a function that runs at least once, with the same arguments, when a job of the task has become a dead letter. */
+  /**
+   * Registers a function that runs at least once, with the same arguments, when a job of the task has become a dead
+   * letter.
+   */
   onFailure<D extends Definition>(definition: D, hook: (...args: Parameters<Handler<D>>) => unknown): void
   onFailure(name: string, hook: (...args: any[]) => unknown): void
   /** Defines a periodic job. Each job is sent once, however many workers and instances run. */
-  schedule<D extends Definition>(task: D, options: Schedule & ([] extends ArgsOf<D> ? { args?: ArgsOf<D> } : { args: ArgsOf<D> })): void
+  schedule<D extends Definition>(
+    task: D,
+    options: Schedule & ([] extends ArgsOf<D> ? { args?: ArgsOf<D> } : { args: ArgsOf<D> }),
+  ): void
   schedule(task: string, options: Schedule): void
   /** Adds middleware that wraps every task. The middleware that was added first is the outermost. */
   use(middleware: Middleware): this
@@ -448,7 +496,9 @@ export class Worker {
 export type Middleware = (task: Context, run: () => Promise<unknown>) => unknown
 
 /** The keys of a schedule in magne.yaml. A period is a number of seconds, or a text such as '15m' or '1d'. */
-export type Schedule = ({ cron: string; timezone?: string; every?: never } | { every: number | string; cron?: never; timezone?: never }) & {
+export type Schedule = (
+  { cron: string; timezone?: string; every?: never } | { every: number | string; cron?: never; timezone?: never }
+) & {
   args?: unknown[]
   /** Unique in the virtual host; the default is the task's name. */
   name?: string
@@ -474,7 +524,7 @@ export interface Context {
   /** Whether the job has no attempts left, so that it becomes a dead letter if this one fails. */
   readonly lastAttempt: boolean
   /** In a failure hook, the job that has failed. Elsewhere its fields are empty. */
-  readonly failure: { jobId: string, reason: string, kind: string, message: string, attempt: number }
+  readonly failure: { jobId: string; reason: string; kind: string; message: string; attempt: number }
   readonly headers: Record<string, string>
   readonly contentType: string
   readonly body: Buffer
@@ -494,27 +544,41 @@ export interface Context {
   options(options: Omit<Options, 'wait' | 'replace'>): Pick<Context, 'send'>
   /**
    * Calls a function and records its result as JSON. If the job has already recorded this step, resolves to that
-   * result instead. A function that fails is retried, by the task's policy or by `retry`. An interrupted one is called again.
+   * result instead. A function that fails is retried, by the task's policy or by `retry`. An interrupted one is called
+   * again.
    * @throws StepFailed
    */
   step<R>(name: string, run: () => R, options?: Pick<TaskOptions, 'retry'>): Promise<Recorded<Awaited<R>>>
-  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. */
+  /**
+   * Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name.
+   */
   isRecorded(name: string): boolean
-  /** Makes the steps and waits of this run reject with `Suspended` when the job is suspended, so that `finally` blocks run. No step starts after that. */
+  /**
+   * Makes the steps and waits of this run reject with `Suspended` when the job is suspended, so that `finally` blocks
+   * run. No step starts after that.
+   */
   throwOnSuspend(): void
   /** Like `waitFor`, for whichever of several signals comes first. */
-  waitAny<N extends string, S extends Schema<any>>(names: readonly N[], timeout: number, schema: S): Promise<{ name: N; value: OutputOf<S> }>
+  waitAny<N extends string, S extends Schema<any>>(
+    names: readonly N[],
+    timeout: number,
+    schema: S,
+  ): Promise<{ name: N; value: OutputOf<S> }>
   waitAny<N extends string>(names: readonly N[], timeout: number): Promise<{ name: N; value: unknown }>
   /** Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps. */
   restart(...args: unknown[]): Promise<never>
-  /** In a failure hook, the results of the failed job's steps by name. The hook may undo them, so a durable job cannot be replayed afterwards. */
+  /**
+   * In a failure hook, the results of the failed job's steps by name. The hook may undo them, so a durable job cannot
+   * be replayed afterwards.
+   */
   results(): Promise<Record<string, any>>
   /**
    * Pauses the job for some seconds or until a time, at most 366 days, without occupying a worker.
    */
   sleep(name: string, time: number | Date): Promise<void>
   /**
-   * Resolves to the value of the job's next signal of this name. A value that does not match the schema makes the job a dead letter.
+   * Resolves to the value of the job's next signal of this name. A value that does not match the schema makes the job a
+   * dead letter.
    * @throws WaitTimeout after `timeout` seconds.
    */
   waitFor<S extends Schema<any>>(name: string, timeout: number, schema: S): Promise<OutputOf<S>>
@@ -523,7 +587,11 @@ export interface Context {
    * Sends up to 1,000 jobs, and resolves to the status of each, also if it has failed. One that has not
    * ended within `timeout` seconds has the state `unknown`.
    */
-  gather<S extends readonly Step[] | []>(name: string, jobs: S, timeout: number): Promise<{ -readonly [K in keyof S]: S[K] extends Step<infer R> ? Status<R> : never }>
+  gather<S extends readonly Step[] | []>(
+    name: string,
+    jobs: S,
+    timeout: number,
+  ): Promise<{ -readonly [K in keyof S]: S[K] extends Step<infer R> ? Status<R> : never }>
 }
 type Recorded<T> = unknown extends T ? T : T extends undefined | void ? null : Json<T>
 

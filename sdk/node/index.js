@@ -1,6 +1,17 @@
 'use strict'
 // Send jobs and run them. amqplib is needed only for sending.
-const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define } = require('./magne-worker') // first, because it prepares a bundle
+const {
+  Cancelled,
+  Discard,
+  Retry,
+  StepError,
+  StepFailed,
+  Suspended,
+  WaitTimeout,
+  Worker,
+  current,
+  define,
+} = require('./magne-worker') // first, because it prepares a bundle
 const { RESULT, job } = require('./chain')
 const { JobFailed, PartlySent, SendError, TimeoutError, Unknown, Unroutable, Unsent } = require('./job')
 const { Jobs } = require('./jobs')
@@ -8,6 +19,25 @@ const { StoreUnavailable } = require('./status')
 
 // Keep this a list of plain names: Node.js reads it to provide named imports to ES modules.
 module.exports = {
-  Cancelled, Discard, JobFailed, Jobs, PartlySent, RESULT, Retry, SendError, StoreUnavailable, TimeoutError, Unknown, Unroutable, Unsent, Worker,
-  StepError, StepFailed, Suspended, WaitTimeout, current, define, job,
+  Cancelled,
+  Discard,
+  JobFailed,
+  Jobs,
+  PartlySent,
+  RESULT,
+  Retry,
+  SendError,
+  StoreUnavailable,
+  TimeoutError,
+  Unknown,
+  Unroutable,
+  Unsent,
+  Worker,
+  StepError,
+  StepFailed,
+  Suspended,
+  WaitTimeout,
+  current,
+  define,
+  job,
 }

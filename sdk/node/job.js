@@ -41,7 +41,10 @@ class PartlySent extends SendError {
   /** @param {(string | SendError)[]} results */
   constructor(results) {
     const errors = results.filter((result) => result instanceof SendError)
-    super(`${errors.length} of ${results.length} jobs were not confirmed; the first error: ${errors[0].message}`, errors[0].id)
+    super(
+      `${errors.length} of ${results.length} jobs were not confirmed; the first error: ${errors[0].message}`,
+      errors[0].id,
+    )
     // Not enumerable, or logging this error would print a hundred others with their stacks.
     Object.defineProperty(this, 'results', { value: results })
   }
@@ -82,10 +85,16 @@ function resultOf({ id, last }, answer) {
 
 /**
  * Parses a result with the task's output schema, if it has one.
- * @param {Definition} definition @param {unknown} result @param {(message: string) => Error} invalid creates the error to throw
+ * @param {Definition} definition
+ * @param {unknown} result
+ * @param {(message: string) => Error} invalid creates the error to throw
  */
 function parseResult({ name, output }, result, invalid) {
-  return output ? internal.parse(output, result, (problems) => invalid(`the result of ${name} does not match the schema: ${problems}`)) : result
+  return output
+    ? internal.parse(output, result, (problems) =>
+        invalid(`the result of ${name} does not match the schema: ${problems}`),
+      )
+    : result
 }
 
 /** @typedef {import('./magne-worker').Options & {replace?: boolean}} Options */
@@ -104,8 +113,10 @@ function parseResult({ name, output }, result, invalid) {
  * @property {boolean} chain
  * @property {Options & {queue: string}} options
  * @property {Definition} last the task whose result a call returns
- * @property {Promise<unknown>} [checked] the validation by an asynchronous schema, which must succeed before the job is published
- * @property {(revision: number) => Job} [revised] with the option replace: returns the job with the header that makes it replace earlier ones
+ * @property {Promise<unknown>} [checked] the validation by an asynchronous schema, which must succeed before the job is
+ *   published
+ * @property {(revision: number) => Job} [revised] with the option replace: returns the job with the header that makes
+ *   it replace earlier ones
  */
 
 /**
@@ -128,24 +139,43 @@ function encode(definition, args, options, limits, then = []) {
   checked?.catch(() => {}) // it can fail before it is awaited
   /** @type {Job} */
   const job = { task, id, body, chain: then.length > 0, options: { ...options, queue }, last: definition, checked }
-  if (options.replace) job.revised = (revision) => ({ ...job, body: bodyOf(task, id, list, { ...headers, 'x-magne-revision': String(revision) }, then) })
+  if (options.replace) {
+    job.revised = (revision) => ({
+      ...job,
+      body: bodyOf(task, id, list, { ...headers, 'x-magne-revision': String(revision) }, then),
+    })
+  }
   return job
 }
 
-/** @param {string} task @param {string} id @param {string} list the arguments as JSON @param {object | undefined} headers @param {object[]} then */
+/**
+ * @param {string} task
+ * @param {string} id
+ * @param {string} list the arguments as JSON
+ * @param {object | undefined} headers
+ * @param {object[]} then
+ */
 function bodyOf(task, id, list, headers, then) {
-  const more = (headers ? `,"headers":${JSON.stringify(headers)}` : '') + (then.length ? `,"then":${JSON.stringify(then)}` : '')
+  const more =
+    (headers ? `,"headers":${JSON.stringify(headers)}` : '') + (then.length ? `,"then":${JSON.stringify(then)}` : '')
   return Buffer.from(`{"task":"${task}","id":${JSON.stringify(id)},"args":${list}${more}}`)
 }
 
 /** @param {number} size @param {Limits} limits */
 function checkSize(size, limits) {
   const { maxBody = LARGEST } = limits
-  if (size > maxBody) throw new RangeError(`a job of ${size} bytes, more than maxBody (${maxBody}): store the data elsewhere and send a reference`)
+  if (size > maxBody) {
+    throw new RangeError(
+      `a job of ${size} bytes, more than maxBody (${maxBody}): store the data elsewhere and send a reference`,
+    )
+  }
   if (size <= DEFAULT_MAX_BODY || limits.maxBody || limits.warned) return
   limits.warned = true
-  process.emitWarning(`a job of ${size} bytes becomes a dead letter unless its pool's max_body is above the default of 1 MiB. ` +
-    'Pass that limit as new Jobs(url, { maxBody }), so that larger jobs are rejected before they are sent', 'MagneActorsWarning')
+  process.emitWarning(
+    `a job of ${size} bytes becomes a dead letter unless its pool's max_body is above the default of 1 MiB. ` +
+      'Pass that limit as new Jobs(url, { maxBody }), so that larger jobs are rejected before they are sent',
+    'MagneActorsWarning',
+  )
 }
 
 /** @param {Options} options @param {number} priorities */
@@ -154,14 +184,35 @@ function check(options, priorities) {
   if (queue === '') throw new RangeError('no queue: name one, with new Jobs(url, { queue }) or options({ queue })')
   if (!Number.isInteger(priority) || priority < 0 || priority > priorities) {
     const has = priorities ? `0 to ${priorities}` : 'none'
-    throw new RangeError(`priority ${priority}: the queue has ${has}; new Jobs(url, { priorities }) says how many it was declared with (x-max-priority)`)
+    throw new RangeError(
+      `priority ${priority}: the queue has ${has}; new Jobs(url, { priorities }) says how many it was declared with (x-max-priority)`,
+    )
   }
   internal.checkOptions(options)
-  if (/\p{Cc}/u.test(options.id ?? '')) throw new RangeError(`id ${JSON.stringify(options.id)}: want a text without control characters`)
-  if (options.replace && !options.id) throw new RangeError('replace needs the id of the job to replace: options({ id, replace: true })')
-  if ((delay || at) && (Buffer.byteLength(queue) > 241 || queue.split('.').some((word) => ['', '*', '#'].includes(word)))) {
+  if (/\p{Cc}/u.test(options.id ?? '')) {
+    throw new RangeError(`id ${JSON.stringify(options.id)}: want a text without control characters`)
+  }
+  if (options.replace && !options.id) {
+    throw new RangeError('replace needs the id of the job to replace: options({ id, replace: true })')
+  }
+  if (
+    (delay || at) &&
+    (Buffer.byteLength(queue) > 241 || queue.split('.').some((word) => ['', '*', '#'].includes(word)))
+  ) {
     throw new RangeError(`queue ${queue}: jobs for a queue of that name cannot be delayed`)
   }
 }
 
-module.exports = { JobFailed, PartlySent, SendError, TimeoutError, Unknown, Unroutable, Unsent, check, encode, parseResult, resultOf }
+module.exports = {
+  JobFailed,
+  PartlySent,
+  SendError,
+  TimeoutError,
+  Unknown,
+  Unroutable,
+  Unsent,
+  check,
+  encode,
+  parseResult,
+  resultOf,
+}

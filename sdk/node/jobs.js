@@ -11,7 +11,10 @@ const { Store, checkId, filtersOf, finalResult, statusOf } = require('./status')
 /** @typedef {import('./job').Definition} Definition */
 /** @typedef {import('./job').Job} Job */
 /** @typedef {import('./job').Options} Options */
-/** @typedef {{queue?: string, timeout?: number, priorities?: number, maxBody?: number, exchange?: string, tls?: import('./endpoint').TLS}} JobsOptions */
+/**
+ * @typedef {{queue?: string, timeout?: number, priorities?: number, maxBody?: number, exchange?: string, tls?:
+ *   import('./endpoint').TLS}} JobsOptions
+ */
 
 const WAIT = 10 // seconds; the default of the option wait
 const DISPOSE = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
@@ -28,7 +31,8 @@ class Shared {
     this.queue = queue
     this.limits = limits
     /** @type {Store | FakeBroker} */
-    this.ownStore = broker instanceof FakeBroker ? broker : new Store((job, wait) => this.track(broker.publish(job, wait)))
+    this.ownStore =
+      broker instanceof FakeBroker ? broker : new Store((job, wait) => this.track(broker.publish(job, wait)))
   }
 
   /** @returns {Broker | FakeBroker} */
@@ -74,7 +78,12 @@ class Jobs {
     }
     if (options === undefined && internal.isPlain(url)) [url, options] = [undefined, /** @type {JobsOptions} */ (url)]
     options ??= {}
-    const { queue, timeout = 5, exchange = '', tls } = internal.only(options, ['queue', 'timeout', 'priorities', 'maxBody', 'exchange', 'tls'])
+    const {
+      queue,
+      timeout = 5,
+      exchange = '',
+      tls,
+    } = internal.only(options, ['queue', 'timeout', 'priorities', 'maxBody', 'exchange', 'tls'])
     if (!(timeout > 0)) throw new RangeError(`timeout ${timeout}: want more than 0 seconds`)
     const endpoint = new Endpoint(url === undefined ? defaultURL() : /** @type {string | URL} */ (url), tls)
     this.#shared = new Shared(new Broker(endpoint, exchange, timeout), queue, limitsOf(options))
@@ -85,7 +94,9 @@ class Jobs {
   [internal.QUEUE]() {
     const { queue, limits, endpoint } = this.#shared
     return {
-      default_queue: this.#options.queue ?? queue, priorities: limits.priorities, max_body: limits.maxBody,
+      default_queue: this.#options.queue ?? queue,
+      priorities: limits.priorities,
+      max_body: limits.maxBody,
       other_broker: endpoint?.isSameBroker(new Endpoint(defaultURL())) ? '' : endpoint?.where,
     }
   }
@@ -111,12 +122,19 @@ class Jobs {
     return this.#send(this.#build(internal.definitionOf(task), args))
   }
 
-  /** @param {any} task a name or a definition, or else a list of steps @param {Iterable<unknown[]>} [calls] the arguments of each job */
+  /**
+   * @param {any} task a name or a definition, or else a list of steps
+   * @param {Iterable<unknown[]>} [calls] the arguments of each job
+   */
   async sendMany(task, calls) {
     const list = calls ?? task
-    if (typeof list !== 'object' || !list?.[Symbol.iterator]) throw new TypeError('sendMany takes a task and a list of argument arrays, or a list of job(...)')
+    if (typeof list !== 'object' || !list?.[Symbol.iterator]) {
+      throw new TypeError('sendMany takes a task and a list of argument arrays, or a list of job(...)')
+    }
     this.#refuseReplace('sendMany')
-    if (this.#options.id !== undefined) throw new RangeError('the jobs of sendMany cannot share an id: give each its own, with job(...).options({ id })')
+    if (this.#options.id !== undefined) {
+      throw new RangeError('the jobs of sendMany cannot share an id: give each its own, with job(...).options({ id })')
+    }
     const definition = calls && internal.definitionOf(task)
     const ids = new Set()
     const jobs = Array.from(list, (/** @type {any} */ item, i) => {
@@ -161,7 +179,11 @@ class Jobs {
     return statusOf(await this.#request('magne.status', id), definition)
   }
 
-  /** @param {string} id @param {any} [task] a name or a definition, or else the options @param {{timeout?: number}} [options] */
+  /**
+   * @param {string} id
+   * @param {any} [task] a name or a definition, or else the options
+   * @param {{timeout?: number}} [options]
+   */
   async wait(id, task, options) {
     if (!options && typeof task === 'object' && !task?.name) [task, options] = [undefined, task]
     const definition = task === undefined ? undefined : internal.definitionOf(task)
@@ -175,15 +197,29 @@ class Jobs {
     return statusOf(await this.#request('magne.cancel', id))
   }
 
-  /** @param {string} id @param {string} name @param {unknown} [value] @param {{key?: string, expires?: number}} [options] */
+  /**
+   * @param {string} id
+   * @param {string} name
+   * @param {unknown} [value]
+   * @param {{key?: string, expires?: number}} [options]
+   */
   async signal(id, name, value = null, options = {}) {
-    if (this.#outbox) throw new RangeError('a signal cannot be part of a transaction: commit, and then send it without within')
+    if (this.#outbox) {
+      throw new RangeError('a signal cannot be part of a transaction: commit, and then send it without within')
+    }
     const { key, expires } = internal.only(options, ['key', 'expires'])
     internal.checkText('key', key ?? '')
     internal.checkTime('expires', expires)
-    if (key === '' || expires === 0) throw new RangeError("a signal's key must not be empty, and expires must be more than 0")
+    if (key === '' || expires === 0) {
+      throw new RangeError("a signal's key must not be empty, and expires must be more than 0")
+    }
     internal.checkTime('wait', this.#options.wait)
-    return statusOf(await this.#shared.store.request('magne.signal', [checkId(id), name, value], this.#options.wait || WAIT, { key, expires }))
+    return statusOf(
+      await this.#shared.store.request('magne.signal', [checkId(id), name, value], this.#options.wait || WAIT, {
+        key,
+        expires,
+      }),
+    )
   }
 
   /** @param {Record<string, any>} [filters] */
@@ -191,7 +227,10 @@ class Jobs {
     internal.checkTime('wait', this.#options.wait)
     const kwargs = { queue: this.#options.queue, ...filtersOf(filters) }
     const { jobs, next } = await this.#shared.store.request('magne.list', [], this.#options.wait || WAIT, kwargs)
-    return { jobs: await Promise.all(jobs.map((/** @type {import('./status').JobRecord} */ record) => statusOf(record))), next }
+    return {
+      jobs: await Promise.all(jobs.map((/** @type {import('./status').JobRecord} */ record) => statusOf(record))),
+      next,
+    }
   }
 
   /** @param {string} [queue] */
@@ -214,7 +253,10 @@ class Jobs {
   /**
    * Validates and encodes a job. The options of this object override those of the definition, which
    * override the queue of the constructor.
-   * @param {Definition} definition @param {unknown[]} args @param {Options} [options] @param {object[]} [then] the later steps of a chain
+   * @param {Definition} definition
+   * @param {unknown[]} args
+   * @param {Options} [options]
+   * @param {object[]} [then] the later steps of a chain
    */
   #build(definition, args, options = this.#options, then = []) {
     const { queue, limits } = this.#shared
@@ -232,7 +274,11 @@ class Jobs {
     return { ...job, last: (later.at(-1) ?? first).definition }
   }
 
-  /** Resolves when the broker has confirmed the job. @param {Job} job @param {number} [wait] seconds to wait for a reply */
+  /**
+   * Resolves when the broker has confirmed the job.
+   * @param {Job} job
+   * @param {number} [wait] seconds to wait for a reply
+   */
   async #publish(job, wait) {
     if (job.checked) await job.checked
     return await this.#shared.broker.publish(job, wait)
@@ -269,21 +315,30 @@ class Jobs {
     try {
       await this.#request('magne.replace', job.id, revision, job.task, internal.delayOf(job.options))
     } catch (/** @type {any} */ e) {
-      throw new Unknown(`job ${job.id} was sent, but an earlier job with its id may still run, so send it again: ${e.message}`, job.id)
+      throw new Unknown(
+        `job ${job.id} was sent, but an earlier job with its id may still run, so send it again: ${e.message}`,
+        job.id,
+      )
     }
   }
 
   /** @param {string} where */
   #refuseReplace(where) {
-    if (this.#options.replace) throw new RangeError(`replace does not work with ${where}: use send, for one job at a time`)
+    if (this.#options.replace) {
+      throw new RangeError(`replace does not work with ${where}: use send, for one job at a time`)
+    }
   }
 
   /** @param {Job} job */
   async #call(job) {
     this.#refuseReplace('call')
-    if (this.#outbox) throw new RangeError('a job in the outbox cannot run before the commit: use send, commit, and then use wait')
+    if (this.#outbox) {
+      throw new RangeError('a job in the outbox cannot run before the commit: use send, commit, and then use wait')
+    }
     const { wait = WAIT } = job.options
-    if (internal.delayOf(job.options) || !wait) throw new RangeError('a call cannot have a delay or a wait of 0: use send')
+    if (internal.delayOf(job.options) || !wait) {
+      throw new RangeError('a call cannot have a delay or a wait of 0: use send')
+    }
     const answer = await (await this.#shared.track(this.#publish(job, wait)))?.reply
     if (!answer) {
       const cause = 'it is still queued or running (tasks that call their own pool can occupy all its workers)'
@@ -292,10 +347,17 @@ class Jobs {
     return resultOf(job, answer)
   }
 
-  /** Publishes jobs without waiting for each confirm, and starts no more after the first failure. @param {Job[]} jobs */
+  /**
+   * Publishes jobs without waiting for each confirm, and starts no more after the first failure.
+   * @param {Job[]} jobs
+   */
   async #publishAll(jobs) {
     for (const [i, { checked }] of jobs.entries()) {
-      if (checked) await checked.catch((e) => { throw atIndex(e, i) })
+      if (checked) {
+        await checked.catch((e) => {
+          throw atIndex(e, i)
+        })
+      }
     }
     if (this.#outbox) return this.#outbox.add(jobs).then(() => jobs.map(({ id }) => id))
     /** @type {(string | SendError)[]} */
@@ -316,14 +378,20 @@ class Jobs {
     }
     await Promise.all(Array.from({ length: Math.min(WINDOW, jobs.length) }, publishRest))
     if (!failed) return /** @type {string[]} */ (results)
-    for (; next < jobs.length; next++) results[next] = new Unsent(`job ${jobs[next].id} was not sent, because an earlier one failed`, jobs[next].id)
+    for (; next < jobs.length; next++) {
+      results[next] = new Unsent(`job ${jobs[next].id} was not sent, because an earlier one failed`, jobs[next].id)
+    }
     throw new PartlySent(results)
   }
 
   /** @param {{worker?: object | object[]}} [options] */
   useFake(options = {}) {
     const shared = this.#shared
-    const fake = Jobs.fake({ queue: this.#options.queue ?? shared.queue, ...shared.limits, ...internal.only(options, ['worker']) })
+    const fake = Jobs.fake({
+      queue: this.#options.queue ?? shared.queue,
+      ...shared.limits,
+      ...internal.only(options, ['worker']),
+    })
     shared.fakes.push(fake.#shared)
     const restore = () => {
       shared.fakes = shared.fakes.filter((other) => other !== fake.#shared)
@@ -341,13 +409,22 @@ class Jobs {
       internal.checkTime('seconds', seconds)
       return broker.drain(seconds)
     }
-    return Object.assign(jobs, { sent, results, steps, run: broker.run.bind(broker), drain: () => broker.drain(), advance })
+    return Object.assign(jobs, {
+      sent,
+      results,
+      steps,
+      run: broker.run.bind(broker),
+      drain: () => broker.drain(),
+      advance,
+    })
   }
 }
 
 /** @param {{priorities?: number, maxBody?: number}} options */
 function limitsOf({ priorities = 0, maxBody }) {
-  if (maxBody !== undefined && !(Number.isInteger(maxBody) && maxBody > 0)) throw new RangeError(`maxBody ${maxBody}: want a number of bytes`)
+  if (maxBody !== undefined && !(Number.isInteger(maxBody) && maxBody > 0)) {
+    throw new RangeError(`maxBody ${maxBody}: want a number of bytes`)
+  }
   return { priorities, maxBody }
 }
 

@@ -52,10 +52,16 @@ class Link {
     this.#channel = channel
     this.#destroy = destroy
     this.#timeout = timeout
-    connection.on('blocked', (reason) => { this.blocked = `the broker blocks publishers (${reason})` })
-    connection.on('unblocked', () => { this.blocked = '' })
+    connection.on('blocked', (reason) => {
+      this.blocked = `the broker blocks publishers (${reason})`
+    })
+    connection.on('unblocked', () => {
+      this.blocked = ''
+    })
     channel.on('return', ({ properties }) => this.#returned.push(properties.messageId))
-    channel.on('error', (e) => { this.#fault = e })
+    channel.on('error', (e) => {
+      this.#fault = e
+    })
     channel.on('close', () => {
       this.#calls.forEach((answered) => answered(null))
       this.close()
@@ -85,13 +91,25 @@ class Link {
       const connection = await within(deadline, library.connect(target, settings))
       connection.on('error', () => {}) // the channel is closed, too
       coalesce(/** @type {any} */ (connection.connection).stream)
-      return new Link(connection, await within(deadline, connection.createConfirmChannel()), () => socket.abort(), timeout)
+      return new Link(
+        connection,
+        await within(deadline, connection.createConfirmChannel()),
+        () => socket.abort(),
+        timeout,
+      )
     } catch (/** @type {any} */ e) {
       socket.abort()
-      const advice = e.code === 'ECONNREFUSED' && endpoint.isLocal ? '. Is `magne-actors run` running? It is the broker, unless you use RabbitMQ' : ''
+      const advice =
+        e.code === 'ECONNREFUSED' && endpoint.isLocal
+          ? '. Is `magne-actors run` running? It is the broker, unless you use RabbitMQ'
+          : ''
       const text = (e.message || e.code) + advice
-      if (/got <ConnectionClose/.test(text)) throw new Refused("the user may not use the URL's virtual host, or there is none")
-      throw /ACCESS.REFUSED|certificate|SASL/.test(text) || /^ERR_(TLS|SSL|OSSL)/.test(e.code) ? new Refused(text) : new Lost(text)
+      if (/got <ConnectionClose/.test(text)) {
+        throw new Refused("the user may not use the URL's virtual host, or there is none")
+      }
+      throw /ACCESS.REFUSED|certificate|SASL/.test(text) || /^ERR_(TLS|SSL|OSSL)/.test(e.code)
+        ? new Refused(text)
+        : new Lost(text)
     }
   }
 
@@ -107,7 +125,10 @@ class Link {
    */
   close(deadline = performance.now() + Math.min(this.#timeout, 1000)) {
     this.lost = true
-    return this.#closing ??= Promise.resolve().then(() => within(deadline, this.#connection.close())).catch(() => {}).finally(this.#destroy)
+    return (this.#closing ??= Promise.resolve()
+      .then(() => within(deadline, this.#connection.close()))
+      .catch(() => {})
+      .finally(this.#destroy))
   }
 
   /** Wait while the broker blocks publishers: it would not read what is published. @param {number} deadline */
@@ -118,7 +139,10 @@ class Link {
     }
   }
 
-  /** Returns the deadline, extended so that the time in which the broker answered ask does not count. @param {number} deadline */
+  /**
+   * Returns the deadline, extended so that the time in which the broker answered ask does not count.
+   * @param {number} deadline
+   */
   extended(deadline) {
     return Math.max(deadline, this.answered + this.#timeout)
   }
@@ -163,15 +187,22 @@ class Link {
   async publish(exchange, key, body, properties, deadline) {
     if (this.lost) throw new Lost('the connection is closed')
     try {
-      await within(deadline, new Promise((resolve, reject) => {
-        this.#channel.publish(exchange, key, body, properties, (e) => e ? reject(e) : resolve(e))
-      }))
+      await within(
+        deadline,
+        new Promise((resolve, reject) => {
+          this.#channel.publish(exchange, key, body, properties, (e) => (e ? reject(e) : resolve(e)))
+        }),
+      )
     } catch (/** @type {any} */ e) {
-      if (e.message === 'message nacked') throw new Refused('the broker rejected it (nack), for example because the queue is full')
+      if (e.message === 'message nacked') {
+        throw new Refused('the broker rejected it (nack), for example because the queue is full')
+      }
       // One bad message closes the channel for all messages on it. Check whether the error is about
       // this one.
       const fault = this.#fault?.message ?? ''
-      if (fault.includes(`'${exchange || 'amq.default'}'`) || fault.includes(` ${body.length} `)) throw new Refused(fault, this.#fault.code)
+      if (fault.includes(`'${exchange || 'amq.default'}'`) || fault.includes(` ${body.length} `)) {
+        throw new Refused(fault, this.#fault.code)
+      }
       if (!this.blocked) this.close()
       throw new Lost(this.blocked || fault || e.message, true)
     }
@@ -189,7 +220,11 @@ class Link {
    */
   async call(exchange, key, body, properties, deadline, wait) {
     try {
-      this.#listening ??= this.#channel.consume(REPLIES, (m) => m && this.#calls.get(m.properties.correlationId)?.(m.content), { noAck: true })
+      this.#listening ??= this.#channel.consume(
+        REPLIES,
+        (m) => m && this.#calls.get(m.properties.correlationId)?.(m.content),
+        { noAck: true },
+      )
       await within(deadline, this.#listening)
     } catch (/** @type {any} */ e) {
       this.close()
@@ -205,7 +240,13 @@ class Link {
     } finally {
       if (!routed) forget()
     }
-    return routed && { reply: within(performance.now() + 1000 * wait, answer).catch(() => undefined).finally(forget) }
+    return (
+      routed && {
+        reply: within(performance.now() + 1000 * wait, answer)
+          .catch(() => undefined)
+          .finally(forget),
+      }
+    )
   }
 }
 
@@ -234,7 +275,13 @@ function coalesce(socket) {
   }
 }
 
-/** Rejects with Lost if the promise has not settled by the deadline. @template T @param {number} deadline @param {Promise<T>} promise @returns {Promise<T>} */
+/**
+ * Rejects with Lost if the promise has not settled by the deadline.
+ * @template T
+ * @param {number} deadline
+ * @param {Promise<T>} promise
+ * @returns {Promise<T>}
+ */
 function within(deadline, promise) {
   return new Promise((resolve, reject) => {
     /** @type {NodeJS.Timeout} */
@@ -244,7 +291,16 @@ function within(deadline, promise) {
       timer = left > LONGEST_TIMER ? setTimeout(arm, LONGEST_TIMER) : setTimeout(expire, left, reject)
     }
     arm()
-    promise.then((value) => { clearTimeout(timer); resolve(value) }, (e) => { clearTimeout(timer); reject(e) })
+    promise.then(
+      (value) => {
+        clearTimeout(timer)
+        resolve(value)
+      },
+      (e) => {
+        clearTimeout(timer)
+        reject(e)
+      },
+    )
   })
 }
 

@@ -37,8 +37,11 @@
  */
 try {
   require('node:fs')
-} catch { // a bundle in ESM format has no require, which this package and amqplib need for Node's own modules
-  /** @type {any} */ (globalThis).require = /** @type {any} */ (process).getBuiltinModule?.('node:module').createRequire(process.argv[1] ?? process.execPath)
+} catch {
+  // a bundle in ESM format has no require, which this package and amqplib need for Node's own modules
+  ;/** @type {any} */ (globalThis).require = /** @type {any} */ (process)
+    .getBuiltinModule?.('node:module')
+    .createRequire(process.argv[1] ?? process.execPath)
 }
 const { AsyncLocalStorage } = require('node:async_hooks')
 const fs = require('node:fs')
@@ -64,7 +67,8 @@ const HOOK = ':on_failure' // ends the task name of a failure hook
 const MEMBER = Symbol.for('magne-actors.member') // how gather reads what job() returns
 const UNCONFIRMED = Symbol.for('magne-actors.unconfirmed') // marks the errors of Jobs that a broker outage can cause
 const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1') // the global under which an OpenTelemetry SDK registers
-const UNREAD = 20 // milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10
+// Milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10.
+const UNREAD = 20
 const EMPTY = Buffer.alloc(0)
 const FLUSH = 2000 // milliseconds that a stopping worker waits for its spans to be exported
 
@@ -74,7 +78,8 @@ const FLUSH = 2000 // milliseconds that a stopping worker waits for its spans to
  * @template T @param {string} name @param {T} value @returns {T}
  */
 function shared(name, value) {
-  return /** @type {any} */ (globalThis)[Symbol.for(`magne-actors.${name}`)] ??= value
+  const globals = /** @type {any} */ (globalThis)
+  return (globals[Symbol.for(`magne-actors.${name}`)] ??= value)
 }
 
 // encoding.js: Encodes arguments and results as JSON.
@@ -85,7 +90,9 @@ function shared(name, value) {
  */
 function argument(value, index) {
   // A replacer makes JSON.stringify several times slower, and these need none.
-  if (['string', 'number', 'boolean'].includes(typeof value) && !missing(value, value, false)) return JSON.stringify(value)
+  if (['string', 'number', 'boolean'].includes(typeof value) && !missing(value, value, false)) {
+    return JSON.stringify(value)
+  }
   const wrong = (/** @type {string} */ what) => new TypeError(`argument ${index + 1} is no JSON: ${what}`)
   /** @type {string | undefined} */
   let text
@@ -102,7 +109,12 @@ function argument(value, index) {
   return text
 }
 
-/** Describes v if JSON cannot represent it, else returns ''. original is v before toJSON. @param {any} original @param {any} v @param {boolean} inArray */
+/**
+ * Describes v if JSON cannot represent it, else returns ''. original is v before toJSON.
+ * @param {any} original
+ * @param {any} v
+ * @param {boolean} inArray
+ */
 function missing(original, v, inArray) {
   switch (typeof v) {
     case 'number':
@@ -127,8 +139,12 @@ function missing(original, v, inArray) {
 function encode(result) {
   if (result === undefined || result instanceof Uint8Array) return result
   const text = JSON.stringify(result, (key, v) => {
-    if (util.types.isMap(v) || util.types.isSet(v)) throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
-    if (typeof v === 'number' && !Number.isFinite(v)) throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
+    if (util.types.isMap(v) || util.types.isSet(v)) {
+      throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
+    }
+    if (typeof v === 'number' && !Number.isFinite(v)) {
+      throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
+    }
     return v
   })
   if (text === undefined) throw new TypeError(`a ${typeof result} is no JSON`)
@@ -183,7 +199,9 @@ class History {
     this.hasOrder = 'order' in start // release 0.5.0 has no order, and ends no wait during a run
     /** @type {string[]} */ this.order = start.order ?? []
     this.open = new Set(start.open)
-    const keys = this.hasOrder ? this.order : [...Object.keys(this.values), ...Object.keys(this.failures).map((name) => `step:${name}`)]
+    const keys = this.hasOrder
+      ? this.order
+      : [...Object.keys(this.values), ...Object.keys(this.failures).map((name) => `step:${name}`)]
     this.positions = new Map(keys.map((key, i) => [key, this.hasOrder ? i : 0]))
   }
 
@@ -210,7 +228,10 @@ class History {
     return this.passed.has(key) || key === this.expected()
   }
 
-  /** Gives a wait whose list of signals has changed the outcome that it had under its earlier name. @param {Operation} wait */
+  /**
+   * Gives a wait whose list of signals has changed the outcome that it had under its earlier name.
+   * @param {Operation} wait
+   */
   adopt(wait) {
     if (this.open.has(wait.key)) return false
     for (const key of this.order) {
@@ -237,7 +258,10 @@ function accepts(signals, earlier, outcome) {
 
 // mistakes.js: Explains mistakes that would otherwise show late, or without saying what to write.
 
-/** What to write in place of the options of other task queues. @type {Record<string, [ours: string, advice: string] | undefined>} */
+/**
+ * What to write in place of the options of other task queues.
+ * @type {Record<string, [ours: string, advice: string] | undefined>}
+ */
 const OUR_SPELLING = {
   retries: ['retry', 'write retry: N, where N counts the first attempt too'],
   retryLimit: ['retry', 'write retry: N, where N counts the first attempt too'],
@@ -249,22 +273,35 @@ const OUR_SPELLING = {
   jobId: ['id', 'write id'],
 }
 
-/** Returns what to write in place of an unknown option. @param {string} unknown @param {string[]} names the valid options */
+/**
+ * Returns what to write in place of an unknown option.
+ * @param {string} unknown
+ * @param {string[]} names the valid options
+ */
 function optionAdvice(unknown, names) {
-  const [ours, advice] = Object.hasOwn(OUR_SPELLING, unknown) && OUR_SPELLING[unknown] || []
+  const [ours, advice] = (Object.hasOwn(OUR_SPELLING, unknown) && OUR_SPELLING[unknown]) || []
   if (ours && names.includes(ours)) return advice
-  if ((ours === 'retry' || unknown === 'retry') && names.includes('queue')) return 'declare retries with the task, as in worker.task(name, fn, { retry: 3 })'
+  if ((ours === 'retry' || unknown === 'retry') && names.includes('queue')) {
+    return 'declare retries with the task, as in worker.task(name, fn, { retry: 3 })'
+  }
   return `there are ${names.join(', ')}`
 }
 
 /** @type {Set<string>} */
 const warnedTimes = new Set()
 
-/** Warns, once for each option, about a time that is whole thousands of seconds but not whole hours. @param {string} name @param {number} seconds */
+/**
+ * Warns, once for each option, about a time that is whole thousands of seconds but not whole hours.
+ * @param {string} name
+ * @param {number} seconds
+ */
 function warnOfMilliseconds(name, seconds) {
   if (seconds % 1000 !== 0 || seconds % 3600 === 0 || warnedTimes.has(name)) return
   warnedTimes.add(name)
-  process.emitWarning(`${name} ${seconds} is ${Math.round(seconds / 60)} minutes, because times are in seconds: if you meant milliseconds, write ${seconds / 1000}`, 'MagneActorsWarning')
+  process.emitWarning(
+    `${name} ${seconds} is ${Math.round(seconds / 60)} minutes, because times are in seconds: if you meant milliseconds, write ${seconds / 1000}`,
+    'MagneActorsWarning',
+  )
 }
 
 /**
@@ -272,14 +309,19 @@ function warnOfMilliseconds(name, seconds) {
  * @param {{definition: {name: string, input?: unknown}, fn: Function}} task @param {Function} hook
  */
 function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
-  const allAreCounted = fn.length > 0 && /^[\w\s$]*\([\w\s$,]*\)/.test(String(fn)) // length leaves out default and rest parameters
+  // fn.length leaves out default and rest parameters.
+  const allAreCounted = fn.length > 0 && /^[\w\s$]*\([\w\s$,]*\)/.test(String(fn))
   const count = input ? 1 : allAreCounted ? fn.length : Infinity
   if (hook.length <= count) return
-  process.emitWarning(`the failure hook of the task ${name} has ${hook.length} parameters, but gets only the arguments of the failed job: ` +
-    'give it the same parameters as the task, and read the error from current().failure', 'MagneActorsWarning')
+  process.emitWarning(
+    `the failure hook of the task ${name} has ${hook.length} parameters, but gets only the arguments of the failed job: ` +
+      'give it the same parameters as the task, and read the error from current().failure',
+    'MagneActorsWarning',
+  )
 }
 
-// stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+// stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps
+// and waits.
 // An entry "added LABEL" says instead that a step was added to the code before recorded steps.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
@@ -328,14 +370,21 @@ function isError(e) {
 /** Returns the text of what was thrown. The other properties of an object may hold credentials. @param {any} e */
 function messageOf(e) {
   if (Object(e) !== e) return util.inspect(e)
-  return isError(e) || typeof e.message === 'string' ? String(e.message) : 'an object that is not an Error and has no message'
+  return isError(e) || typeof e.message === 'string'
+    ? String(e.message)
+    : 'an object that is not an Error and has no message'
 }
 
-/** Returns an error's name, which survives minification. A name that only a base class has given it does not count. @param {any} e */
+/**
+ * Returns an error's name, which survives minification. A name that only a base class has given it does not count.
+ * @param {any} e
+ */
 function kindOf(e) {
   let own = typeof e?.name === 'string' && isError(e) && !/^(error)?$/i.test(e.name)
-  for (let base = own && Object.getPrototypeOf(e.constructor ?? {}); base; base = Object.getPrototypeOf(base)) own &&= base.name !== e.name
-  return own ? e.name : e?.constructor?.name ?? typeof e
+  for (let base = own && Object.getPrototypeOf(e.constructor ?? {}); base; base = Object.getPrototypeOf(base)) {
+    own &&= base.name !== e.name
+  }
+  return own ? e.name : (e?.constructor?.name ?? typeof e)
 }
 
 /** Returns the beginning of the stack of an error and of each of its causes, and nothing else. @param {any} error */
@@ -347,22 +396,37 @@ function traceOf(error) {
     }
   }
   const share = Math.floor(TRACE / errors.size)
-  const first = (/** @type {string} */ text, /** @type {number} */ bytes) => Buffer.from(text).toString('utf8', 0, bytes)
-  return [...errors].map((e) => {
-    const stack = isError(e) && typeof e.stack === 'string' ? e.stack : messageOf(e)
-    const frames = stack.indexOf('\n    at ')
-    return first(frames < 0 ? stack : first(stack.slice(0, frames), share >> 1) + stack.slice(frames), share)
-  }).join('\nCaused by: ')
+  const first = (/** @type {string} */ text, /** @type {number} */ bytes) =>
+    Buffer.from(text).toString('utf8', 0, bytes)
+  return [...errors]
+    .map((e) => {
+      const stack = isError(e) && typeof e.stack === 'string' ? e.stack : messageOf(e)
+      const frames = stack.indexOf('\n    at ')
+      return first(frames < 0 ? stack : first(stack.slice(0, frames), share >> 1) + stack.slice(frames), share)
+    })
+    .join('\nCaused by: ')
 }
 
-/** Returns value with the errors in its arrays and plain objects replaced by their stacks. @param {any} value @returns {any} */
+/**
+ * Returns value with the errors in its arrays and plain objects replaced by their stacks.
+ * @param {any} value
+ * @returns {any}
+ */
 function withoutErrors(value, depth = 4) {
   if (isError(value)) return traceOf(value)
-  if (!depth || Object(value) !== value || !(Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)) return value
+  if (
+    !depth ||
+    Object(value) !== value ||
+    !(Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)
+  ) {
+    return value
+  }
   let copy = value
   for (const [key, { value: item }] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
     const replaced = withoutErrors(item, depth - 1)
-    if (!Object.is(replaced, item)) copy = Object.assign(Array.isArray(copy) ? [...copy] : { ...copy }, { [key]: replaced })
+    if (!Object.is(replaced, item)) {
+      copy = Object.assign(Array.isArray(copy) ? [...copy] : { ...copy }, { [key]: replaced })
+    }
   }
   return copy
 }
@@ -384,19 +448,34 @@ function openTelemetry() {
     tracingApi = require('@opentelemetry/api')
   } catch {
     tracingApi = null
-    process.emitWarning('jobs are not traced, because magne-actors cannot load @opentelemetry/api: add it to your dependencies', 'MagneActorsWarning')
+    process.emitWarning(
+      'jobs are not traced, because magne-actors cannot load @opentelemetry/api: add it to your dependencies',
+      'MagneActorsWarning',
+    )
   }
   return tracingApi
 }
 
-/** Calls run in the trace context of a job's W3C headers. @template T @param {Record<string, string>} headers @param {() => T} run */
+/**
+ * Calls run in the trace context of a job's W3C headers.
+ * @template T
+ * @param {Record<string, string>} headers
+ * @param {() => T} run
+ */
 function inTrace({ traceparent = '', tracestate, baggage }, run) {
   const api = openTelemetry()
   if (!api) return run()
   const context = api.propagation.extract(api.ROOT_CONTEXT, { baggage })
   // The program's propagator may have another format, and the instance writes only this one.
-  const [, traceId = '', spanId = '', flags] = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(traceparent) ?? []
-  const parent = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true, traceState: tracestate ? api.createTraceState(tracestate) : undefined }
+  const [, traceId = '', spanId = '', flags] =
+    /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})/.exec(traceparent) ?? []
+  const parent = {
+    traceId,
+    spanId,
+    traceFlags: parseInt(flags, 16),
+    isRemote: true,
+    traceState: tracestate ? api.createTraceState(tracestate) : undefined,
+  }
   return api.context.with(api.isSpanContextValid(parent) ? api.trace.setSpanContext(context, parent) : context, run)
 }
 
@@ -405,7 +484,9 @@ async function flushSpans() {
   /** @type {any} */
   const proxy = openTelemetry()?.trace.getTracerProvider()
   const flushed = (proxy?.getDelegate?.() ?? proxy)?.forceFlush?.()
-  if (flushed) await Promise.race([flushed, sleep(FLUSH)]).catch((e) => console.warn('the last spans were not exported: %s', e))
+  if (flushed) {
+    await Promise.race([flushed, sleep(FLUSH)]).catch((e) => console.warn('the last spans were not exported: %s', e))
+  }
 }
 
 // options.js: Validates the options and durations that a program passes in.
@@ -417,15 +498,27 @@ async function flushSpans() {
  *   headers?: Record<string, string>, wait?: number}} Options
  */
 
-/** Returns options, or throws if it has a key that is not in names. @template {object} O @param {O} options @param {string[]} names */
+/**
+ * Returns options, or throws if it has a key that is not in names.
+ * @template {object} O
+ * @param {O} options
+ * @param {string[]} names
+ */
 function only(options, names) {
-  if (options === null || typeof options !== 'object') throw new TypeError(`options must be an object with any of ${names.join(', ')}`)
+  if (options === null || typeof options !== 'object') {
+    throw new TypeError(`options must be an object with any of ${names.join(', ')}`)
+  }
   const unknown = Object.keys(options).find((name) => !names.includes(name))
   if (unknown) throw new TypeError(`no option ${unknown}: ${optionAdvice(unknown, names)}`)
   return options
 }
 
-/** Like only, for the options of a job. @template {object} O @param {O} options @param {string[]} more names that it may have */
+/**
+ * Like only, for the options of a job.
+ * @template {object} O
+ * @param {O} options
+ * @param {string[]} more names that it may have
+ */
 function known(options, ...more) {
   return only(options, [...OPTIONS, ...more])
 }
@@ -465,18 +558,26 @@ function checkOptions(options) {
   checkTime('expires', expires)
   checkTime('wait', wait)
   if (at !== undefined) {
-    if (!util.types.isDate(at) || !(delayOf(options) <= LONGEST)) throw new RangeError(`at ${at}: want a Date at most 366 days from now`)
+    if (!util.types.isDate(at) || !(delayOf(options) <= LONGEST)) {
+      throw new RangeError(`at ${at}: want a Date at most 366 days from now`)
+    }
     if (options.delay !== undefined) throw new RangeError('at and delay cannot be combined')
   }
   if (headers !== undefined) checkHeaders(headers)
-  if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError(`priority ${priority}: want 0 to 255`)
+  if (!Number.isInteger(priority) || priority < 0 || priority > 255) {
+    throw new RangeError(`priority ${priority}: want 0 to 255`)
+  }
   const delay = delayOf(options)
-  if (expires !== undefined && expires <= delay) throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+  if (expires !== undefined && expires <= delay) {
+    throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+  }
 }
 
 /** @param {Record<string, string>} headers */
 function checkHeaders(headers) {
-  if (!isPlain(headers) || Object.keys(headers).length > HEADERS) throw new RangeError(`headers: want an object with at most ${HEADERS} strings`)
+  if (!isPlain(headers) || Object.keys(headers).length > HEADERS) {
+    throw new RangeError(`headers: want an object with at most ${HEADERS} strings`)
+  }
   for (const [name, value] of Object.entries(headers)) {
     if (typeof value !== 'string' || missing(value, value, false)) throw new RangeError(`header ${name}: want a string`)
   }
@@ -485,15 +586,22 @@ function checkHeaders(headers) {
 /** @param {string} name @param {unknown} text */
 function checkText(name, text) {
   if (typeof text !== 'string' || Buffer.byteLength(text) > 255 || text.includes('\0')) {
-    throw new RangeError(`${name} ${util.inspect(text, { maxStringLength: 40 })}: want a text of at most 255 bytes, without NUL`)
+    throw new RangeError(
+      `${name} ${util.inspect(text, { maxStringLength: 40 })}: want a text of at most 255 bytes, without NUL`,
+    )
   }
 }
 
-/** @param {string} name @param {unknown} time @param {boolean} mayBeMilliseconds false if the program has written a unit */
+/**
+ * @param {string} name
+ * @param {unknown} time
+ * @param {boolean} mayBeMilliseconds false if the program has written a unit
+ */
 function checkTime(name, time, mayBeMilliseconds = true) {
   if (time === undefined) return
   if (!(typeof time === 'number' && time >= 0 && time <= LONGEST)) {
-    const unit = mayBeMilliseconds && typeof time === 'number' && time > LONGEST ? '; times are in seconds, not milliseconds' : ''
+    const unit =
+      mayBeMilliseconds && typeof time === 'number' && time > LONGEST ? '; times are in seconds, not milliseconds' : ''
     throw new RangeError(`${name} ${time}: want 0 to ${LONGEST} seconds, which are 366 days${unit}`)
   }
   if (mayBeMilliseconds) warnOfMilliseconds(name, time)
@@ -503,7 +611,14 @@ function checkTime(name, time, mayBeMilliseconds = true) {
 function written(options) {
   checkOptions(options)
   const { queue, id, priority, expires, headers } = options
-  return { queue, id, delay: delayOf(options) || undefined, priority, headers, expires: expires && new Date(Date.now() + expires * 1000).toISOString() }
+  return {
+    queue,
+    id,
+    delay: delayOf(options) || undefined,
+    priority,
+    headers,
+    expires: expires && new Date(Date.now() + expires * 1000).toISOString(),
+  }
 }
 
 /** @param {string | undefined} parent @param {number} n */
@@ -530,7 +645,10 @@ function period(name, value) {
   throw new RangeError(`${name} is a number of whole seconds, or a text like '90s', '15m', '1h30m' or '1d'`)
 }
 
-/** Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff. @param {any} seconds */
+/**
+ * Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff.
+ * @param {any} seconds
+ */
 function milliseconds(seconds) {
   const n = Math.round(Number(seconds) * 1000)
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
@@ -561,16 +679,27 @@ class Channel {
   #filled = 0 // bytes of #body that have arrived
 
   // With onread, unlike with data events, a paused socket does not read ahead.
-  #onread = { buffer: Buffer.allocUnsafe(65536), callback: (/** @type {number} */ size) => { this.#push(this.#onread.buffer, size); return true } }
+  #onread = {
+    buffer: Buffer.allocUnsafe(65536),
+    callback: (/** @type {number} */ size) => {
+      this.#push(this.#onread.buffer, size)
+      return true
+    },
+  }
   /** @type {(head: Record<string, any>, body: Buffer) => void} */ #onFrame = () => {}
   /** @type {net.Socket | undefined} */ #input
   /** @type {NodeJS.Timeout | undefined} */ #paused // ends the pause
 
   #socket
   #requests = 0
-  /** @type {Map<number, (response: {kind: string, msg?: string, value: string}) => void>} */ #responses = new Map() // by request
+  // The pending responses, by request.
+  /** @type {Map<number, (response: {kind: string, msg?: string, value: string}) => void>} */ #responses = new Map()
 
-  /** @param {number} fdIn @param {number} fdOut @param {string} [path] of the fallback socket, to use instead of both */
+  /**
+   * @param {number} fdIn
+   * @param {number} fdOut
+   * @param {string} [path] of the fallback socket, to use instead of both
+   */
   constructor(fdIn, fdOut, path) {
     if (path) {
       // Connecting to a Unix socket is synchronous, so frames can be written immediately.
@@ -616,14 +745,20 @@ class Channel {
     const head = { t: 'log', id, level, msg: clip(message) }
     try {
       this.send(fields ? { ...head, f: withoutErrors(fields) } : head)
-    } catch { // fields that are too long, or no JSON
+    } catch {
+      // fields that are too long, or no JSON
       this.send(head)
     }
   }
 
-  /** Sends a task's request. @param {Record<string, any>} head @param {Buffer} body @returns {Promise<{kind: string, msg?: string, value: string}>} */
+  /**
+   * Sends a task's request.
+   * @param {Record<string, any>} head
+   * @param {Buffer} body
+   * @returns {Promise<{kind: string, msg?: string, value: string}>}
+   */
   request(head, body) {
-    const n = head.n = ++this.#requests
+    const n = (head.n = ++this.#requests)
     this.send(head, body)
     this.resume()
     return new Promise((resolve) => this.#responses.set(n, resolve))
@@ -667,7 +802,11 @@ class Channel {
     this.#input?.resume()
   }
 
-  /** Passes on the frames that are complete, and keeps the rest. @param {Buffer} chunk is overwritten by the next read @param {number} size */
+  /**
+   * Passes on the frames that are complete, and keeps the rest.
+   * @param {Buffer} chunk is overwritten by the next read
+   * @param {number} size
+   */
   #push(chunk, size) {
     for (let at = 0; at < size;) {
       if (!this.#head) {
@@ -676,7 +815,9 @@ class Channel {
           this.#line = Buffer.concat([this.#line, chunk.subarray(at, size)])
           return
         }
-        const line = this.#line.length ? Buffer.concat([this.#line, chunk.subarray(at, end)]).toString() : chunk.toString('utf8', at, end)
+        const line = this.#line.length
+          ? Buffer.concat([this.#line, chunk.subarray(at, end)]).toString()
+          : chunk.toString('utf8', at, end)
         this.#line = EMPTY
         this.#head = JSON.parse(line)
         this.#body = Buffer.allocUnsafe(this.#head?.len ?? 0)
@@ -698,7 +839,10 @@ class Channel {
 /** @type {{channel: ?Channel}} */
 const connection = shared('connection', { channel: null }) // this process's channel, shared by all Workers
 
-/** Opens the channel to the supervisor, if it started this process. Removes MAGNE_PROTO so that child processes do not act as workers. */
+/**
+ * Opens the channel to the supervisor, if it started this process. Removes MAGNE_PROTO so that child processes do not
+ * act as workers.
+ */
 function connect() {
   if (process.env.MAGNE_PROTO) connection.channel = openChannel(process.env)
   delete process.env.MAGNE_PROTO
@@ -713,10 +857,14 @@ function connect() {
 function openChannel({ MAGNE_FD_IN = '3', MAGNE_FD_OUT = '4', MAGNE_FD_INODE: inode, MAGNE_FALLBACK_SOCKET: path }) {
   const [fdIn, fdOut] = [Number(MAGNE_FD_IN), Number(MAGNE_FD_OUT)]
   const pipe = stat(fdIn)
-  if (path && String(pipe && BigInt.asUintN(64, pipe.ino)) !== inode && fs.existsSync(path)) return new Channel(fdIn, fdOut, path)
+  if (path && String(pipe && BigInt.asUintN(64, pipe.ino)) !== inode && fs.existsSync(path)) {
+    return new Channel(fdIn, fdOut, path)
+  }
   if (fdIn > 2 && !pipe?.isFIFO() && !pipe?.isSocket()) {
-    process.stderr.write(`The worker's command has not passed on file descriptor ${fdIn}, and there is no fallback socket: ` +
-      'give magne-actors a writable TMPDIR, or start node directly, as in [node, --import, tsx, worker.ts].\n')
+    process.stderr.write(
+      `The worker's command has not passed on file descriptor ${fdIn}, and there is no fallback socket: ` +
+        'give magne-actors a writable TMPDIR, or start node directly, as in [node, --import, tsx, worker.ts].\n',
+    )
     process.exit(1)
   }
   return new Channel(fdIn, fdOut)
@@ -733,71 +881,104 @@ function stat(fd) {
 
 // errors.js: The errors that a task throws or receives.
 
-/** Throw it to run the task again after some seconds; 0 uses the pool's backoff. It uses up no attempt, and retry.max_snoozes limits how often. */
-const Retry = shared('Retry', class Retry extends Error {
-  /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
-  constructor(message = '', options = {}) {
-    super(message)
-    this.name = 'Retry'
-    const { after = 0 } = only(options, ['after'])
-    this.after = after
-  }
-})
+/**
+ * Throw it to run the task again after some seconds; 0 uses the pool's backoff. It uses up no attempt, and
+ * retry.max_snoozes limits how often.
+ */
+const Retry = shared(
+  'Retry',
+  class Retry extends Error {
+    /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
+    constructor(message = '', options = {}) {
+      super(message)
+      this.name = 'Retry'
+      const { after = 0 } = only(options, ['after'])
+      this.after = after
+    }
+  },
+)
 
 /** The task failed and trying again would not help: put it into the dead-letter queue. */
-const Discard = shared('Discard', class Discard extends Error {
-  /** @param {string} [message] */
-  constructor(message = '') {
-    super(message)
-    this.name = 'Discard'
-  }
-})
+const Discard = shared(
+  'Discard',
+  class Discard extends Error {
+    /** @param {string} [message] */
+    constructor(message = '') {
+      super(message)
+      this.name = 'Discard'
+    }
+  },
+)
 
 /** The abort reason of a cancelled task's signal: timeout, revoked or shutdown. */
-const Cancelled = shared('Cancelled', class Cancelled extends Error {
-  /** @param {string} reason */
-  constructor(reason) {
-    super(reason)
-    this.name = 'Cancelled'
-    this.reason = reason
-  }
-})
+const Cancelled = shared(
+  'Cancelled',
+  class Cancelled extends Error {
+    /** @param {string} reason */
+    constructor(reason) {
+      super(reason)
+      this.name = 'Cancelled'
+      this.reason = reason
+    }
+  },
+)
 
 /** Ends a task whose job has to wait. The task runs again, from its first line, when the wait is over. */
-const Suspended = shared('Suspended', class Suspended extends Retry {
-  name = 'Suspended'
-})
+const Suspended = shared(
+  'Suspended',
+  class Suspended extends Retry {
+    name = 'Suspended'
+  },
+)
 
 /** Thrown by waitFor if no signal has arrived in time. */
-const WaitTimeout = shared('WaitTimeout', class WaitTimeout extends Error {
-  name = 'WaitTimeout'
-})
+const WaitTimeout = shared(
+  'WaitTimeout',
+  class WaitTimeout extends Error {
+    name = 'WaitTimeout'
+  },
+)
 
 /** The task uses steps wrongly, so its job becomes a dead letter. */
-const StepError = shared('StepError', class StepError extends Discard {
-  name = 'StepError'
-})
+const StepError = shared(
+  'StepError',
+  class StepError extends Discard {
+    name = 'StepError'
+  },
+)
 
-/** Thrown in a durable task by a step that has failed for good, in this run and in all later ones. Its name is that of the step's error. */
-const StepFailed = shared('StepFailed', class StepFailed extends Discard {
-  kind = ''
-  step = ''
-})
+/**
+ * Thrown in a durable task by a step that has failed for good, in this run and in all later ones. Its name is that of
+ * the step's error.
+ */
+const StepFailed = shared(
+  'StepFailed',
+  class StepFailed extends Discard {
+    kind = ''
+    step = ''
+  },
+)
 
 // policies.js: The policies that a task declares: retries, a unique key and limits.
 
 /**
  * @typedef {{maxAttempts?: number, initial?: number | string, max?: number | string, factor?: number, jitter?: number,
  *   retryOn?: (string | Function)[], discardOn?: (string | Function)[], maxSnoozes?: number}} RetryPolicy
- * @typedef {{durable?: boolean, retry?: number | RetryPolicy, unique?: string, rateLimit?: string, burst?: number, maxRunning?: number, per?: string}} Policy
+ * @typedef {{durable?: boolean, retry?: number | RetryPolicy, unique?: string, rateLimit?: string, burst?: number,
+ *   maxRunning?: number, per?: string}} Policy
  */
 
 const POLICY = ['retry', 'unique', 'rateLimit', 'burst', 'maxRunning', 'per', 'durable']
 
-/** Validates a task's policy, and converts it to the form that magne-actors reads. Returns undefined if it is empty. @param {Policy} options */
+/**
+ * Validates a task's policy, and converts it to the form that magne-actors reads. Returns undefined if it is empty.
+ * @param {Policy} options
+ */
 function policyJSON({ durable = false, retry, unique, rateLimit, burst, maxRunning, per }) {
   if (typeof durable !== 'boolean') throw new TypeError('durable is true or false')
-  if (durable && unique !== undefined) throw new RangeError('a durable task cannot be unique: give its jobs an id instead')
+  if (durable && unique !== undefined) {
+    throw new RangeError('a durable task cannot be unique: give its jobs an id instead')
+  }
   checkCount('burst', burst)
   checkCount('maxRunning', maxRunning)
   checkKey('unique', unique)
@@ -806,7 +987,13 @@ function policyJSON({ durable = false, retry, unique, rateLimit, burst, maxRunni
     throw new RangeError("rateLimit: write a count and a period, as in '10/s', '100/15m' or '1000/d'")
   }
   const policy = {
-    durable: durable || undefined, retry: retry === undefined ? undefined : retryJSON(retry), unique, rate_limit: rateLimit, burst, max_running: maxRunning, per,
+    durable: durable || undefined,
+    retry: retry === undefined ? undefined : retryJSON(retry),
+    unique,
+    rate_limit: rateLimit,
+    burst,
+    max_running: maxRunning,
+    per,
   }
   return Object.values(policy).some((value) => value !== undefined) ? policy : undefined
 }
@@ -817,14 +1004,28 @@ function retryJSON(retry) {
     checkCount('retry', retry, 'the number of attempts, which is 1 for no retry, or a policy')
     return { max_attempts: retry }
   }
-  const { maxAttempts, initial, max, factor, jitter, retryOn, discardOn, maxSnoozes } =
-    only(retry, ['maxAttempts', 'initial', 'max', 'factor', 'jitter', 'retryOn', 'discardOn', 'maxSnoozes'])
+  const { maxAttempts, initial, max, factor, jitter, retryOn, discardOn, maxSnoozes } = only(retry, [
+    'maxAttempts',
+    'initial',
+    'max',
+    'factor',
+    'jitter',
+    'retryOn',
+    'discardOn',
+    'maxSnoozes',
+  ])
   checkCount('maxAttempts', maxAttempts)
   checkCount('maxSnoozes', maxSnoozes)
   if (retryOn?.length === 0) throw new RangeError('retryOn is empty: write maxAttempts: 1 to retry nothing')
   return {
-    max_attempts: maxAttempts, initial: backoffTime('initial', initial), max: backoffTime('max', max), factor, jitter,
-    retry_on: errorNames('retryOn', retryOn), discard_on: errorNames('discardOn', discardOn), max_snoozes: maxSnoozes,
+    max_attempts: maxAttempts,
+    initial: backoffTime('initial', initial),
+    max: backoffTime('max', max),
+    factor,
+    jitter,
+    retry_on: errorNames('retryOn', retryOn),
+    discard_on: errorNames('discardOn', discardOn),
+    max_snoozes: maxSnoozes,
   }
 }
 
@@ -837,7 +1038,9 @@ function backoffTime(name, time) {
 
 /** @param {string} name @param {unknown} value */
 function checkCount(name, value, want = 'a whole number of at least 1') {
-  if (value !== undefined && !(Number.isSafeInteger(value) && Number(value) >= 1)) throw new RangeError(`${name} ${value}: want ${want}`)
+  if (value !== undefined && !(Number.isSafeInteger(value) && Number(value) >= 1)) {
+    throw new RangeError(`${name} ${value}: want ${want}`)
+  }
 }
 
 /** @param {string} name @param {unknown} key */
@@ -850,16 +1053,18 @@ function checkKey(name, key) {
 /** @param {string} name @param {(string | Function)[] | undefined} errors */
 function errorNames(name, errors) {
   if (errors === undefined) return undefined
-  if (!Array.isArray(errors) || !errors.every((e) => typeof e === 'string' || typeof e === 'function' && e.name)) {
+  if (!Array.isArray(errors) || !errors.every((e) => typeof e === 'string' || (typeof e === 'function' && e.name))) {
     throw new TypeError(`${name}: want an array of error classes`)
   }
-  return errors.map((e) => typeof e === 'string' ? e : e.name)
+  return errors.map((e) => (typeof e === 'string' ? e : e.name))
 }
 
 /** Returns the names by which a retry policy can refer to an error's classes. @param {any} e */
 function basesOf(e) {
   const names = []
-  for (let cls = e?.constructor; typeof cls === 'function' && names.length < 32; cls = Object.getPrototypeOf(cls)) names.push(cls.name)
+  for (let cls = e?.constructor; typeof cls === 'function' && names.length < 32; cls = Object.getPrototypeOf(cls)) {
+    names.push(cls.name)
+  }
   return names.join(' ').trim().slice(0, 4096)
 }
 
@@ -885,14 +1090,27 @@ function define(name, options = {}) {
   checkOptions(defaults)
   for (const [key, schema] of Object.entries({ input, output })) {
     if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function') {
-      throw new TypeError(`task ${name}: ${key} must be a Standard Schema, such as one of zod 3.24 or valibot 1.0 and later`)
+      throw new TypeError(
+        `task ${name}: ${key} must be a Standard Schema, such as one of zod 3.24 or valibot 1.0 and later`,
+      )
     }
   }
-  const definition = { [DEFINITION]: true, name, options: merge({}, defaults), input, output, returns: () => definition }
+  const definition = {
+    [DEFINITION]: true,
+    name,
+    options: merge({}, defaults),
+    input,
+    output,
+    returns: () => definition,
+  }
   return Object.freeze(definition)
 }
 
-/** Returns the definition of a task that is given by its name or by its definition. @param {any} task @returns {Definition} */
+/**
+ * Returns the definition of a task that is given by its name or by its definition.
+ * @param {any} task
+ * @returns {Definition}
+ */
 function definitionOf(task) {
   if (task?.[DEFINITION]) return task
   checkName(task)
@@ -907,7 +1125,9 @@ function definitionOf(task) {
 function parse(schema, value, invalid) {
   const unwrap = (/** @type {Validated} */ { issues, value }) => {
     if (!issues) return value
-    const problems = issues.map(({ path = [], message }) => [path.map((part) => String(part?.key ?? part)).join('.'), message].filter(Boolean).join(': '))
+    const problems = issues.map(({ path = [], message }) =>
+      [path.map((part) => String(part?.key ?? part)).join('.'), message].filter(Boolean).join(': '),
+    )
     throw invalid(problems.join('; '))
   }
   const result = schema['~standard'].validate(value)
@@ -921,23 +1141,44 @@ function parse(schema, value, invalid) {
  */
 function parseInput(name, input, args, Invalid) {
   if (args.length > 1) throw new Invalid(`task ${name} takes one argument, not ${args.length}`)
-  return parse(input, args[0], (problems) => new Invalid(`task ${name}: the argument, as JSON, does not match the schema: ${problems}`))
+  return parse(
+    input,
+    args[0],
+    (problems) => new Invalid(`task ${name}: the argument, as JSON, does not match the schema: ${problems}`),
+  )
 }
 
 /**
  * Throws TypeError if a worker would reject these arguments. An asynchronous schema reports that
  * through the returned promise.
- * @param {Definition} definition @param {unknown[]} args as decoded from JSON @param {unknown} [original] the argument before it became JSON
+ * @param {Definition} definition
+ * @param {unknown[]} args as decoded from JSON
+ * @param {unknown} [original] the argument before it became JSON
  */
 function checkInput({ name, input }, args, original = args[0]) {
   const parsed = input && parseInput(name, input, args, TypeError)
   if (parsed instanceof Promise) return parsed
-  const lost = input && !util.isDeepStrictEqual(original, args[0]) && lostDate(parseQuietly(input, original)?.value, parsed, 'the argument')
-  if (lost) throw new TypeError(`task ${name}: ${lost} is a Date that would arrive as a string: convert it in the schema, as z.coerce.date() does`)
-  if (input && !warnedSchemas.has(input) && !util.isDeepStrictEqual(parsed, args[0]) && changesItsOutput(input, parsed)) {
+  const lost =
+    input &&
+    !util.isDeepStrictEqual(original, args[0]) &&
+    lostDate(parseQuietly(input, original)?.value, parsed, 'the argument')
+  if (lost) {
+    throw new TypeError(
+      `task ${name}: ${lost} is a Date that would arrive as a string: convert it in the schema, as z.coerce.date() does`,
+    )
+  }
+  if (
+    input &&
+    !warnedSchemas.has(input) &&
+    !util.isDeepStrictEqual(parsed, args[0]) &&
+    changesItsOutput(input, parsed)
+  ) {
     warnedSchemas.add(input)
-    process.emitWarning(`the schema of the task ${name} changes a value each time it parses it, and the worker parses what you send: ` +
-      'send the unparsed value, or move the conversion into the task', 'MagneActorsWarning')
+    process.emitWarning(
+      `the schema of the task ${name} changes a value each time it parses it, and the worker parses what you send: ` +
+        'send the unparsed value, or move the conversion into the task',
+      'MagneActorsWarning',
+    )
   }
   return undefined
 }
@@ -945,28 +1186,47 @@ function checkInput({ name, input }, args, original = args[0]) {
 /** @type {WeakSet<Schema>} */
 const warnedSchemas = new WeakSet()
 
-/** Returns undefined if the schema rejects the value, throws or is asynchronous. @param {Schema} schema @param {unknown} value */
+/**
+ * Returns undefined if the schema rejects the value, throws or is asynchronous.
+ * @param {Schema} schema
+ * @param {unknown} value
+ */
 function parseQuietly(schema, value) {
   try {
     const result = schema['~standard'].validate(value)
     if (!(result instanceof Promise)) return result.issues ? undefined : result
     result.catch(() => {})
-  } catch { // a transform need not expect this value
+  } catch {
+    // a transform need not expect this value
   }
   return undefined
 }
 
-/** Reports whether a schema accepts its own output and makes another value of it. @param {Schema} schema @param {unknown} output */
+/**
+ * Reports whether a schema accepts its own output and makes another value of it.
+ * @param {Schema} schema
+ * @param {unknown} output
+ */
 function changesItsOutput(schema, output) {
   const again = parseQuietly(schema, output)
   return again !== undefined && !util.isDeepStrictEqual(again.value, output)
 }
 
-/** Returns the path of a Date in sent that is a string in received, or ''. @param {any} sent @param {any} received @param {string} path @returns {string} */
+/**
+ * Returns the path of a Date in sent that is a string in received, or ''.
+ * @param {any} sent
+ * @param {any} received
+ * @param {string} path
+ * @returns {string}
+ */
 function lostDate(sent, received, path) {
   if (util.types.isDate(sent)) return typeof received === 'string' ? path : ''
   if (!(isPlain(sent) || Array.isArray(sent)) || Object(received) !== received) return ''
-  return Object.keys(sent).map((key) => lostDate(sent[key], received[key], `${path}.${key}`)).find(Boolean) ?? ''
+  return (
+    Object.keys(sent)
+      .map((key) => lostDate(sent[key], received[key], `${path}.${key}`))
+      .find(Boolean) ?? ''
+  )
 }
 
 /** @param {unknown} task */
@@ -985,7 +1245,11 @@ function succeed(channel, ctx, result) {
     channel.send({ t: 'ok', id: ctx.id }, encode(result))
   } catch (e) {
     const why = e instanceof Error ? e.message : e
-    channel.log(ctx.id, 'warning', `the task ${ctx.name} is done, but what it returned is dropped: ${why}; it should be JSON, a Buffer or undefined`)
+    channel.log(
+      ctx.id,
+      'warning',
+      `the task ${ctx.name} is done, but what it returned is dropped: ${why}; it should be JSON, a Buffer or undefined`,
+    )
     channel.send({ t: 'ok', id: ctx.id, msg: clip(`${why}`) })
   }
 }
@@ -999,14 +1263,22 @@ function fail(channel, ctx, e) {
     channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
     return
   }
-  const head = { t: 'error', id: ctx.id, kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), msg: message, permanent: e instanceof Discard }
+  const head = {
+    t: 'error',
+    id: ctx.id,
+    kind: clip(kindOf(e)).slice(0, 256),
+    bases: basesOf(e),
+    msg: message,
+    permanent: e instanceof Discard,
+  }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
 }
 
 /** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
 function failedToSend(e) {
-  for (let depth = 0; e && depth < 16; e = e.cause, depth++) { // causes can form a cycle
+  for (let depth = 0; e && depth < 16; e = e.cause, depth++) {
+    // causes can form a cycle
     if (e[UNCONFIRMED]) return true
   }
   return false
@@ -1016,11 +1288,18 @@ function failedToSend(e) {
 
 /** @typedef {(task: Context, run: () => Promise<unknown>) => unknown} Middleware */
 
-/** Calls a task's function with the job's arguments. @param {{definition: Definition, fn: Function}} task @param {Context} ctx */
+/**
+ * Calls a task's function with the job's arguments.
+ * @param {{definition: Definition, fn: Function}} task
+ * @param {Context} ctx
+ */
 async function invoke({ definition: { name, input }, fn }, ctx) {
   const result = await (input ? fn(await parseInput(name, input, ctx.arguments(), Discard)) : fn(...ctx.arguments()))
-  if (util.types.isGeneratorObject(result)) { // calling a function* runs none of its code
-    throw new Discard(`the task ${name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task`)
+  if (util.types.isGeneratorObject(result)) {
+    // calling a function* runs none of its code
+    throw new Discard(
+      `the task ${name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task`,
+    )
   }
   return result
 }
@@ -1036,22 +1315,30 @@ async function wrap(middleware, ctx, run) {
   let called = false
   const result = await middleware(ctx, () => {
     called = true
-    const running = unfinished = run()
-    // Wait one turn, so that a task that fails immediately still counts as unfinished for a middleware that does not wait.
-    const reported = running.finally(() => nextTurn()).finally(() => {
-      if (unfinished === running) unfinished = undefined
-    })
+    const running = (unfinished = run())
+    // Wait one turn, so that a task that fails immediately still counts as unfinished for a middleware that does not
+    // wait.
+    const reported = running
+      .finally(() => nextTurn())
+      .finally(() => {
+        if (unfinished === running) unfinished = undefined
+      })
     reported.catch(() => {}) // the caller of wrap gets the error if the middleware ignores this promise
     return reported
   })
-  if (!called && result === undefined) throw new Error(`middleware has returned nothing without calling run(), so the task ${ctx.name} has not run: to skip a task, return null`)
+  if (!called && result === undefined) {
+    throw new Error(
+      `middleware has returned nothing without calling run(), so the task ${ctx.name} has not run: to skip a task, return null`,
+    )
+  }
   return unfinished ?? result
 }
 
 // steps.js: What Context needs for durable steps.
 
 /** @type {Record<string, new (message: string) => Error>} */
-const STEP_ERRORS = { suspended: Suspended, timeout: WaitTimeout, refused: StepError, retry: Retry } // by the kind of a response
+// The error class for each kind of response.
+const STEP_ERRORS = { suspended: Suspended, timeout: WaitTimeout, refused: StepError, retry: Retry }
 
 /** @type {AsyncLocalStorage<string>} */
 const runningStep = shared('step', new AsyncLocalStorage()) // the name of the step whose function is running
@@ -1059,7 +1346,9 @@ const runningStep = shared('step', new AsyncLocalStorage()) // the name of the s
 /** @param {string} what */
 function checkOutsideStep(what) {
   const step = runningStep.getStore()
-  if (step !== undefined) throw new StepError(`${what} is inside the step "${step}", which later runs skip: move it out of the step`)
+  if (step !== undefined) {
+    throw new StepError(`${what} is inside the step "${step}", which later runs skip: move it out of the step`)
+  }
 }
 
 /** Returns the JSON of a step's result. @param {string} name @param {unknown} result */
@@ -1067,19 +1356,31 @@ function stepValue(name, result) {
   try {
     return argument(result ?? null, 0)
   } catch (/** @type {any} */ e) {
-    throw new StepError(`the step "${name}" has run, but its result cannot be recorded: ${e.message.replace('argument 1', 'it')}`)
+    throw new StepError(
+      `the step "${name}" has run, but its result cannot be recorded: ${e.message.replace('argument 1', 'it')}`,
+    )
   }
 }
 
 /** Parses the value of a signal. @param {string} name @param {unknown} value @param {Schema} [schema] */
 function signalValue(name, value, schema) {
   const advice = 'send it again with a correct value, and replay the job'
-  return schema ? parse(schema, value, (problems) => new StepError(`the signal "${name}" does not match the schema: ${problems}; ${advice}`)) : value
+  return schema
+    ? parse(
+        schema,
+        value,
+        (problems) => new StepError(`the signal "${name}" does not match the schema: ${problems}; ${advice}`),
+      )
+    : value
 }
 
 /** @param {string} what */
 function notDurable(what) {
-  return Promise.reject(new StepError(`${what} needs a job that has been durable since its first step: register the task with { durable: true }`))
+  return Promise.reject(
+    new StepError(
+      `${what} needs a job that has been durable since its first step: register the task with { durable: true }`,
+    ),
+  )
 }
 
 // branches.js: Tells a durable run how its task combines promises. JavaScript has no way to ask what an async function is
@@ -1098,16 +1399,22 @@ function watchCombinators() {
   const functions = /** @type {any} */ (Promise)
   for (const name of ['all', 'allSettled', 'race', 'any']) {
     const original = functions[name]
-    functions[name] = Object.defineProperty(/** @this {any} @param {any} values */ function (values) {
-      const run = durableRun.getStore()
-      if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
-      const given = Array.from(values)
-      const branches = given.map((value) => Promise.resolve(value))
-      const combined = original.call(this, branches)
-      if (name.startsWith('all')) return run.onBranches(branches, combined)
-      run.onRace(name, given, branches, combined)
-      return combined
-    }, 'name', { value: name })
+    functions[name] = Object.defineProperty(
+      /** @this {any} @param {any} values */ function (values) {
+        const run = durableRun.getStore()
+        if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) {
+          return original.call(this, values)
+        }
+        const given = Array.from(values)
+        const branches = given.map((value) => Promise.resolve(value))
+        const combined = original.call(this, branches)
+        if (name.startsWith('all')) return run.onBranches(branches, combined)
+        run.onRace(name, given, branches, combined)
+        return combined
+      },
+      'name',
+      { value: name },
+    )
   }
 }
 
@@ -1134,7 +1441,8 @@ class Branches {
   }
 
   /**
-   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them can continue.
+   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them
+   * can continue.
    * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
    */
   onBranches(branches, all) {
@@ -1181,8 +1489,13 @@ class Branches {
       const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
       if (!run.inOrder && run.turn > turn && losesSteps) {
         const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
-        if (isDirect) run.refuse(new StepError(`a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`))
-        else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
+        if (isDirect) {
+          run.refuse(
+            new StepError(
+              `a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`,
+            ),
+          )
+        } else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
       }
       if (!run.inOrder && !losesSteps) return
       for (const operation of begun) operation.raced = true
@@ -1234,16 +1547,27 @@ class BranchGroup {
   constructor(branches, changed) {
     this.branches = branches
     this.pending = new Set(branches.keys())
-    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
-      this.pending.delete(i)
-      if (!this.pending.size) this.report()
-      changed()
-    }))
+    branches.forEach((branch, i) =>
+      branch
+        .then(undefined, (error) => this.#errors.set(i, error))
+        .then(() => {
+          this.pending.delete(i)
+          if (!this.pending.size) this.report()
+          changed()
+        }),
+    )
   }
 
-  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
+  /**
+   * Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same
+   * in every run.
+   */
   async holdFailure() {
-    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
+    if (this.pending.size) {
+      await new Promise((resolve) => {
+        this.report = () => resolve(undefined)
+      })
+    }
     throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
   }
 }
@@ -1268,7 +1592,11 @@ function watchAwait(promise, awaited) {
 
 /**
  * Calls awaited for each caller that waits for an operation. A chain of then counts once.
- * @template T @param {Promise<T>} promise @param {Operation} operation @param {() => void} awaited @returns {Promise<T>}
+ * @template T
+ * @param {Promise<T>} promise
+ * @param {Operation} operation
+ * @param {() => void} awaited
+ * @returns {Promise<T>}
  */
 function watchOperation(promise, operation, awaited, derived = false) {
   sources.set(promise, { operation, derived })
@@ -1282,8 +1610,9 @@ function watchOperation(promise, operation, awaited, derived = false) {
 }
 
 // scheduler.js: Hands the outcomes of steps and waits to a durable task one at a time, in the same order in every run.
-// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the order
-// of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
+// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the
+// order of the requests that have recorded them. The order is given up only if the task cannot continue, as after a
+// code change.
 
 const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
 const HIDDEN_BRANCHES = 'hidden branches' // an entry in the record of stopped branches
@@ -1352,7 +1681,12 @@ class Scheduler {
     this.notify()
   }
 
-  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  /**
+   * @template T
+   * @param {Operation} operation
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @returns {Promise<T>}
+   */
   async carryOut(operation, attempt) {
     this.#enter(operation)
     try {
@@ -1378,9 +1712,15 @@ class Scheduler {
     const { title } = operation
     const other = this.#latest.get(title)
     if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
-      if (!this.#history.hasOrder) throw new Retry(`${title} is used by two branches, which this release of magne-actors does not support: upgrade it`)
+      if (!this.#history.hasOrder) {
+        throw new Retry(
+          `${title} is used by two branches, which this release of magne-actors does not support: upgrade it`,
+        )
+      }
       if (!this.inOrder && other.turn !== this.turn && other.consumers) {
-        throw new StepError(`${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`)
+        throw new StepError(
+          `${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`,
+        )
       }
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
         const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
@@ -1422,7 +1762,11 @@ class Scheduler {
     this.#recorded.splice(before < 0 ? this.#recorded.length : before, 0, operation)
   }
 
-  /** Called just before the request that records the outcome of a step. @param {Operation} operation @param {boolean} failed */
+  /**
+   * Called just before the request that records the outcome of a step.
+   * @param {Operation} operation
+   * @param {boolean} failed
+   */
   joinQueue(operation, failed) {
     this.#queue.add(operation)
     if (failed) this.#failures.add(operation)
@@ -1489,7 +1833,11 @@ class Scheduler {
   }
 
   #refuseAbandoned() {
-    this.refuse(new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead'))
+    this.refuse(
+      new StepError(
+        'the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead',
+      ),
+    )
   }
 
   /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
@@ -1499,11 +1847,12 @@ class Scheduler {
     this.turn++
     this.#changed = false
     this.#noteHiddenBranches()
-    if (this.#handOverNext() || await this.#startNext()) return true
+    if (this.#handOverNext() || (await this.#startNext())) return true
     const idle = this.states.running.size ? Infinity : await this.#whenIdle()
     if (this.#changed || idle === 0) return true
     if (idle === undefined) return false
-    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a signal.
+    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a
+    // signal.
     const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
     await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
     return true
@@ -1538,7 +1887,8 @@ class Scheduler {
 
   #handOverNext() {
     this.#history.expected()
-    if (!this.branches.failing.size && this.#passStoppedStep()) return true // otherwise it marks when the failure was reported
+    // While a branch is failing, a stopped step marks when the failure was reported.
+    if (!this.branches.failing.size && this.#passStoppedStep()) return true
     const recorded = this.#recorded.at(-1)
     const [operation] = recorded ? [recorded] : this.#queue
     const isDue = recorded ? this.#position(recorded) <= this.#history.cursor || this.isEnding : this.#hasCaughtUp()
@@ -1571,7 +1921,8 @@ class Scheduler {
     if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
     const held = this.#startable()
     if (!polls && !held.length) return false
-    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) { // a task that is about to fail may stop nothing in its retry
+    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) {
+      // a task that is about to fail may stop nothing in its retry
       await this.stopped.save()
       return true
     }
@@ -1613,14 +1964,17 @@ class Scheduler {
     return this.awaited().length >= this.branches.count()
   }
 
-  /** Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run. */
+  /**
+   * Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run.
+   */
   async #whenIdle() {
     await nextTurn() // the task may continue from a step that has just ended
     if (this.#changed) return 0
     if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
     if (!this.pending.size) return Infinity
     const caughtUp = this.#hasCaughtUp()
-    const expectsOutcome = !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
+    const expectsOutcome =
+      !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
     if (caughtUp ? !this.allWait() : expectsOutcome) {
       if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
       const left = this.#active + GRACE - performance.now()
@@ -1636,15 +1990,15 @@ class Scheduler {
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */
   async #untilRetry() {
     const hasBackoff = this.#history.hasOrder && [...this.states.open].some(({ kind }) => kind === 'step')
-    const ms = hasBackoff && await this.#request('idle', '')
+    const ms = hasBackoff && (await this.#request('idle', ''))
     if (!ms) return undefined
     this.#nextPoll = Math.min(this.#nextPoll, performance.now() + Number(ms))
     return Number(ms)
   }
 
   /**
-   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it lets
-   * the branches run to their end instead. Returns whether it has done either.
+   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it
+   * lets the branches run to their end instead. Returns whether it has done either.
    */
   #stopBranches() {
     const group = this.branches.failedGroup()
@@ -1657,8 +2011,9 @@ class Scheduler {
       this.branches.letEnd()
       return true
     }
-    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
-    for (const operation of new Set([...waits, ...this.#hasCaughtUp() ? this.states.held : []])) {
+    // The members of a gather must not run after the task has handled the failure.
+    if (waits.some(({ kind }) => kind === 'gather')) return false
+    for (const operation of new Set([...waits, ...(this.#hasCaughtUp() ? this.states.held : [])])) {
       this.stopped.add(operation.label)
       this.#withdraw(operation, 'abandoned')
     }
@@ -1668,11 +2023,16 @@ class Scheduler {
     return true
   }
 
-  /** The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there. */
+  /**
+   * The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead
+   * there.
+   */
   #leaveOrder() {
     const recorded = this.#recorded.at(-1)
     const renamed = [...this.states.held].find((held) => held.kind === 'wait' && this.#history.adopt(held))
-    const added = [...this.states.ready].find((ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`))
+    const added = [...this.states.ready].find(
+      (ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`),
+    )
     const steps = this.#startable().filter(({ kind }) => kind === 'step')
     if (renamed) {
       this.#wake(renamed)
@@ -1699,9 +2059,14 @@ async function settle() {
 
 const AFTER = 'x-magne-after' // the header that names the last wait before a child job
 
-/** @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>} Request */
+/**
+ * @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>}
+ *   Request
+ */
 
-/** One run of a durable job. By default a wait that is not over never settles, so no catch can take it for a failure. */
+/**
+ * One run of a durable job. By default a wait that is not over never settles, so no catch can take it for a failure.
+ */
 class DurableRun {
   throwsOnSuspend = false
   #request
@@ -1715,7 +2080,11 @@ class DurableRun {
   /** @type {Operation[]} */ #failed = []
   /** @type {Set<string>} */ #warnings = new Set()
 
-  /** @param {any} start what earlier runs have recorded @param {Request} request @param {(message: string) => void} log */
+  /**
+   * @param {any} start what earlier runs have recorded
+   * @param {Request} request
+   * @param {(message: string) => void} log
+   */
   constructor(start, request, log) {
     this.#round = start.round ?? 0
     this.#hasChildren = Boolean(start.children)
@@ -1725,17 +2094,27 @@ class DurableRun {
     this.#scheduler = new Scheduler(this.#history, request, (message) => this.#warn(message))
   }
 
-  /** Calls the task. Rejects with Suspended when all its branches have ended or wait. @param {() => Promise<unknown>} task */
+  /**
+   * Calls the task. Rejects with Suspended when all its branches have ended or wait.
+   * @param {() => Promise<unknown>} task
+   */
   async run(task) {
     watchCombinators()
     const scheduler = this.#scheduler
-    const settled = durableRun.run(scheduler.branches, task).then((result) => ({ result }), (error) => ({ error })).then((outcome) => {
-      this.#warnIfSuspended()
-      scheduler.outcome = outcome
-      scheduler.notify()
-    })
+    const settled = durableRun
+      .run(scheduler.branches, task)
+      .then(
+        (result) => ({ result }),
+        (error) => ({ error }),
+      )
+      .then((outcome) => {
+        this.#warnIfSuspended()
+        scheduler.outcome = outcome
+        scheduler.notify()
+      })
     for (let continues = true; continues;) {
-      continues = await scheduler.takeTurn().catch((error) => Boolean(scheduler.stop ??= error)) // running steps still end
+      // After an error, the loop continues until the running steps have ended.
+      continues = await scheduler.takeTurn().catch((error) => Boolean((scheduler.stop ??= error)))
     }
     this.#ended = true
     try {
@@ -1761,19 +2140,28 @@ class DurableRun {
     const scheduler = this.#scheduler
     if (!scheduler.states.open.size) {
       const [{ title }] = scheduler.pending
-      throw scheduler.stop = new StepError(`${title} was stopped by the failure of another branch, which no longer fails: give it a new name`)
+      throw (scheduler.stop = new StepError(
+        `${title} was stopped by the failure of another branch, which no longer fails: give it a new name`,
+      ))
     }
     scheduler.stop = new Suspended('the job is suspended until its wait is over')
     if (!scheduler.allWait()) {
-      this.#warn('the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer')
+      this.#warn(
+        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer',
+      )
     }
-    if (scheduler.branches.failing.size) this.#warn('a branch has failed, and Promise.all reports that after the waits of its other branches')
+    if (scheduler.branches.failing.size) {
+      this.#warn('a branch has failed, and Promise.all reports that after the waits of its other branches')
+    }
     await scheduler.stopped.save()
     await this.#request('suspend', '')
     throw scheduler.stop
   }
 
-  /** Rejects the operations that have not ended, so that the task's finally blocks run. @param {Promise<void>} settled */
+  /**
+   * Rejects the operations that have not ended, so that the task's finally blocks run.
+   * @param {Promise<void>} settled
+   */
   async #unwind(settled) {
     const { stop, states } = this.#scheduler
     const isInterrupted = Boolean(stop) && !(stop instanceof Suspended)
@@ -1781,11 +2169,16 @@ class DurableRun {
       ? Object.values(states).flatMap((set) => [...set])
       : [...states.held, ...states.open].filter(({ kind }) => isInterrupted && kind === 'step')
     if (!operations.length) return
-    const error = this.#scheduler.stop ??= new Suspended('the run has ended')
+    const error = (this.#scheduler.stop ??= new Suspended('the run has ended'))
     await withoutCrash(error, async () => {
       for (const operation of operations) operation.reject(error)
       let timer
-      await Promise.race([settled, new Promise((resolve) => { timer = setTimeout(resolve, this.throwsOnSuspend ? GRACE : 0) })])
+      await Promise.race([
+        settled,
+        new Promise((resolve) => {
+          timer = setTimeout(resolve, this.throwsOnSuspend ? GRACE : 0)
+        }),
+      ])
       clearTimeout(timer)
     })
   }
@@ -1798,13 +2191,19 @@ class DurableRun {
 
   #warnIfSuspended() {
     if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
-      this.#warn('a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait')
+      this.#warn(
+        'a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait',
+      )
     }
   }
 
   /**
    * Carries out the next use of a name. attempt rejects with Suspended while it has to wait, and is then called again.
-   * @template T @param {string} kind @param {string} name @param {(operation: Operation) => Promise<T>} attempt @param {string[]} signals
+   * @template T
+   * @param {string} kind
+   * @param {string} name
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @param {string[]} signals
    */
   #perform(kind, name, attempt, signals = []) {
     const operation = new Operation(kind, name, this.#history.count(`${kind}:${name}`), signals)
@@ -1813,7 +2212,12 @@ class DurableRun {
     return watchOperation(promise, operation, () => this.#scheduler.onAwait(operation))
   }
 
-  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  /**
+   * @template T
+   * @param {Operation} operation
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @returns {Promise<T>}
+   */
   async #carryOut(operation, attempt) {
     const scheduler = this.#scheduler
     checkOutsideStep(operation.title)
@@ -1843,7 +2247,9 @@ class DurableRun {
     scheduler.mayAbandon = true
     const isNew = operation.kind === 'step' && !this.#history.positions.has(operation.key)
     if (isNew && !scheduler.branches.hasGroups && scheduler.awaited().some(({ raced }) => !raced)) {
-      this.#warn('a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all')
+      this.#warn(
+        'a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all',
+      )
     }
   }
 
@@ -1864,11 +2270,16 @@ class DurableRun {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
       if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
       if (operation.key in values) return values[operation.key]
-      return JSON.parse(await this.#begin(operation) || await this.#call(operation, fn, retry))
+      return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, retry)))
     })
   }
 
-  /** Calls a step's function, and records its outcome unless it is tried again. @param {Operation} operation @param {() => unknown} fn @param {object} [retry] */
+  /**
+   * Calls a step's function, and records its outcome unless it is tried again.
+   * @param {Operation} operation
+   * @param {() => unknown} fn
+   * @param {object} [retry]
+   */
   async #call(operation, fn, retry) {
     const { name } = operation
     let result
@@ -1876,10 +2287,22 @@ class DurableRun {
       result = await runningStep.run(name, fn)
     } catch (e) {
       if (e instanceof StepError) throw e
-      const attempt = { kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), permanent: e instanceof Discard, snooze: e instanceof Retry, retry }
+      const attempt = {
+        kind: clip(kindOf(e)).slice(0, 256),
+        bases: basesOf(e),
+        permanent: e instanceof Discard,
+        snooze: e instanceof Retry,
+        retry,
+      }
       const after = e instanceof Retry ? milliseconds(e.after) / 1000 : 0
       this.#scheduler.joinQueue(operation, true)
-      const failure = await this.#request('failed', name, after, JSON.stringify(attempt), clip(messageOf(e)).slice(0, TEXT / 2))
+      const failure = await this.#request(
+        'failed',
+        name,
+        after,
+        JSON.stringify(attempt),
+        clip(messageOf(e)).slice(0, TEXT / 2),
+      )
       throw stepFailed(name, JSON.parse(failure))
     }
     this.#scheduler.joinQueue(operation, false)
@@ -1900,17 +2323,26 @@ class DurableRun {
   wait(names, timeout, schema, pick) {
     const signals = Array.isArray(names) ? [...names] : []
     const joined = signals.join('|')
-    return this.#perform('wait', joined, async (operation) => {
-      if (!joined || !signals.every((name) => typeof name === 'string')) throw new StepError('want the name of a signal, or for waitAny an array of names')
-      const { name, value } = this.#history.values[operation.key] ?? JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
-      if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
-      try {
-        return pick({ name, value: await signalValue(name, value, schema) })
-      } catch (e) {
-        await this.#request('reject', operation.name).catch(() => {}) // the wrong type matters more
-        throw e
-      }
-    }, signals)
+    return this.#perform(
+      'wait',
+      joined,
+      async (operation) => {
+        if (!joined || !signals.every((name) => typeof name === 'string')) {
+          throw new StepError('want the name of a signal, or for waitAny an array of names')
+        }
+        const { name, value } =
+          this.#history.values[operation.key] ??
+          JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
+        if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
+        try {
+          return pick({ name, value: await signalValue(name, value, schema) })
+        } catch (e) {
+          await this.#request('reject', operation.name).catch(() => {}) // the wrong type matters more
+          throw e
+        }
+      },
+      signals,
+    )
   }
 
   /** @param {string} name @param {(name: string, message: string) => Promise<unknown>} gather */
@@ -1922,17 +2354,22 @@ class DurableRun {
   restart(encode) {
     return this.#perform('restart', '', async () => {
       await this.#request('restart', '', 0, `{"args":${encode()}}`)
-      throw this.#scheduler.stop ??= new Suspended('the job starts again')
+      throw (this.#scheduler.stop ??= new Suspended('the job starts again'))
     })
   }
 
   /**
-   * The id of a child job depends on the job and not on its position, because branches may send in another order in the next run.
+   * The id of a child job depends on the job and not on its position, because branches may send in another order in the
+   * next run.
    * @param {string} parent @param {Record<string, any>} job
    */
   childID(parent, job) {
     if (this.#scheduler.isEnding) throw this.#scheduler.stop ?? new Suspended('the run has ended')
-    const digest = require('node:crypto').createHash('sha256').update(JSON.stringify([job.queue, job.args])).digest('hex').slice(0, 12)
+    const digest = require('node:crypto')
+      .createHash('sha256')
+      .update(JSON.stringify([job.queue, job.args]))
+      .digest('hex')
+      .slice(0, 12)
     const name = `${job.task}-${digest}${this.#round ? `@${this.#round}` : ''}`
     if (this.#lastWait && this.#isOutsideBranches()) job.headers = { ...job.headers, [AFTER]: this.#lastWait }
     return sentID(`${parent}/${name}`, this.#history.count(`send ${name}`))
@@ -1947,7 +2384,11 @@ function onUnhandled(error) {
   if (!expectedErrors.has(error) && process.listenerCount('unhandledRejection') === 1) throw error
 }
 
-/** Keeps an error from ending the process if it reaches a branch that the task has not awaited yet. @param {unknown} error @param {() => Promise<void>} fn */
+/**
+ * Keeps an error from ending the process if it reaches a branch that the task has not awaited yet.
+ * @param {unknown} error
+ * @param {() => Promise<void>} fn
+ */
 async function withoutCrash(error, fn) {
   if (!expectedErrors.size) process.on('unhandledRejection', onUnhandled)
   expectedErrors.add(error)
@@ -1958,11 +2399,13 @@ async function withoutCrash(error, fn) {
 }
 
 /**
- * Returns the error of a step that has failed for good. It is the same in every run, so that the task takes the same path.
+ * Returns the error of a step that has failed for good. It is the same in every run, so that the task takes the same
+ * path.
  * @param {string} step @param {{kind: string, message: string}} failure
  */
 function stepFailed(step, { kind, message }) {
-  const Named = Object.defineProperty(class extends StepFailed {}, 'name', { value: kind }) // so that a dead letter has this kind
+  // A dead letter takes its kind from the name of the class.
+  const Named = Object.defineProperty(class extends StepFailed {}, 'name', { value: kind })
   return Object.assign(new Named(message), { name: kind, kind, step })
 }
 
@@ -1979,7 +2422,8 @@ class Context {
   /** @type {Set<Promise<unknown>> | undefined} */ #steps // those that have not ended
   /** @type {DurableRun | undefined} */ #durable
   #replied = false
-  /** @type {AbortController | undefined} */ #abort // created on first use, which saves 8% of the CPU time of an empty task
+  // Created on first use, which saves 8% of the CPU time of an empty task.
+  /** @type {AbortController | undefined} */ #abort
 
   /**
    * @param {Record<string, any>} [head]
@@ -2010,14 +2454,18 @@ class Context {
 
   /** In a failure hook, the job that has failed. Elsewhere its fields are empty. */
   get failure() {
-    const [jobId, reason, kind, message, attempt] = ['id', 'reason', 'kind', 'message', 'attempt'].map((name) => this.headers[`magne-failed-${name}`] ?? '')
+    const [jobId, reason, kind, message, attempt] = ['id', 'reason', 'kind', 'message', 'attempt'].map(
+      (name) => this.headers[`magne-failed-${name}`] ?? '',
+    )
     return { jobId, reason, kind, message, attempt: Number(attempt) }
   }
 
   /** Replaces the pool's timeout for this task. @param {number} seconds */
   limit(seconds) {
     if (!this.#channel) return
-    if (!this.#channel.caps.includes('timeout')) throw new Error('this release of magne-actors does not support timeouts for single tasks: upgrade it')
+    if (!this.#channel.caps.includes('timeout')) {
+      throw new Error('this release of magne-actors does not support timeouts for single tasks: upgrade it')
+    }
     this.#ends = performance.now() + seconds * 1000
     this.#channel.send({ t: 'begin', id: this.id, timeout_ms: Math.max(1, milliseconds(seconds)) })
   }
@@ -2118,21 +2566,39 @@ class Context {
     })
   }
 
-  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. @param {string} name */
+  /**
+   * Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name.
+   * @param {string} name
+   */
   isRecorded(name) {
-    if (!this.#durable) throw new StepError('isRecorded needs a job that has been durable since its first step: register the task with { durable: true }')
+    if (!this.#durable) {
+      throw new StepError(
+        'isRecorded needs a job that has been durable since its first step: register the task with { durable: true }',
+      )
+    }
     return this.#durable.isRecorded(name)
   }
 
-  /** Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run. */
+  /**
+   * Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run.
+   */
   throwOnSuspend() {
     if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
   }
 
-  /** Pauses the job without occupying a worker. @param {string} name @param {number | Date} time seconds, or when it ends */
+  /**
+   * Pauses the job without occupying a worker.
+   * @param {string} name
+   * @param {number | Date} time seconds, or when it ends
+   */
   sleep(name, time) {
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
-    return this.#durable?.sleep(name, seconds) ?? this.#track(async () => { await this.#request('sleep', name, seconds) })
+    return (
+      this.#durable?.sleep(name, seconds) ??
+      this.#track(async () => {
+        await this.#request('sleep', name, seconds)
+      })
+    )
   }
 
   /**
@@ -2140,8 +2606,12 @@ class Context {
    * @param {string} name @param {number} timeout seconds @param {Schema} [schema] parses the value
    */
   waitFor(name, timeout, schema) {
-    return this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
-      this.#track(async () => signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema))
+    return (
+      this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
+      this.#track(async () =>
+        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema),
+      )
+    )
   }
 
   /**
@@ -2161,19 +2631,29 @@ class Context {
     let members
     const gather = async (/** @type {string} */ key, message = '') => {
       members ??= Array.from(jobs, (job) => job?.[MEMBER]?.())
-      if (members.includes(undefined)) throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
-      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message))
+      if (members.includes(undefined)) {
+        throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
+      }
+      const records = JSON.parse(
+        await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message),
+      )
       return Promise.all(members.map(({ status }, i) => status(records[i])))
     }
     return this.#durable?.gather(name, gather) ?? this.#track(() => gather(name))
   }
 
-  /** Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps. @param {...unknown} args */
+  /**
+   * Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps.
+   * @param {...unknown} args
+   */
   restart(...args) {
     return this.#durable?.restart(() => `[${args.map(argument).join()}]`) ?? notDurable('restart')
   }
 
-  /** In a failure hook, resolves to the results of the failed job's steps by name. A durable job cannot be replayed afterwards. */
+  /**
+   * In a failure hook, resolves to the results of the failed job's steps by name. A durable job cannot be replayed
+   * afterwards.
+   */
   async results() {
     return JSON.parse(await this.#request('results', ''))
   }
@@ -2182,14 +2662,16 @@ class Context {
   async runDurable(task) {
     const start = JSON.parse(await this.#request('start', '', 0, '', 'ordered'))
     if (!start.durable) return task() // the job began before its task became durable
-    if (start.arguments) Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
+    if (start.arguments) {
+      Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
+    }
     this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))
     return this.#durable.run(task)
   }
 
   /** @template T @param {() => Promise<T>} run */
   #track(run) {
-    const steps = this.#steps ??= new Set()
+    const steps = (this.#steps ??= new Set())
     const step = run()
     steps.add(step)
     const end = () => steps.delete(step)
@@ -2211,16 +2693,32 @@ class Context {
     })
   }
 
-  /** Passes a step on to magne-actors, which decides about it. @param {string} kind @param {string} name @param {number} seconds */
+  /**
+   * Passes a step on to magne-actors, which decides about it.
+   * @param {string} kind
+   * @param {string} name
+   * @param {number} seconds
+   */
   async #request(kind, name, seconds = 0, value = '', msg = '') {
     checkOutsideStep(`${kind} "${name}"`)
-    if (!this.#channel || this.#replied) throw new Error('not inside a task: await each step, and use Jobs.fake() in a test')
+    if (!this.#channel || this.#replied) {
+      throw new Error('not inside a task: await each step, and use Jobs.fake() in a test')
+    }
     const capability = kind === 'start' || kind === 'results' ? 'durable' : 'steps'
-    if (!this.#channel.caps.includes(capability)) throw new Retry('this release of magne-actors does not support these steps: upgrade it')
-    if (typeof name !== 'string' || !Number.isFinite(seconds)) throw new StepError(`${kind} ${util.inspect(name)}: want a name, and a time in seconds`)
+    if (!this.#channel.caps.includes(capability)) {
+      throw new Retry('this release of magne-actors does not support these steps: upgrade it')
+    }
+    if (typeof name !== 'string' || !Number.isFinite(seconds)) {
+      throw new StepError(`${kind} ${util.inspect(name)}: want a name, and a time in seconds`)
+    }
     const body = Buffer.from(value)
-    if (body.length > this.#channel.maxBody) throw new StepError(`${kind} "${name}": its value of ${body.length} bytes is too large`)
-    const response = await this.#channel.request({ t: 'request', id: this.id, kind, name: clip(name), timeout_ms: milliseconds(seconds), msg }, body)
+    if (body.length > this.#channel.maxBody) {
+      throw new StepError(`${kind} "${name}": its value of ${body.length} bytes is too large`)
+    }
+    const response = await this.#channel.request(
+      { t: 'request', id: this.id, kind, name: clip(name), timeout_ms: milliseconds(seconds), msg },
+      body,
+    )
     if (response.kind === 'ok') return response.value
     throw this.#abort?.signal.reason ?? new (STEP_ERRORS[response.kind] ?? Error)(response.msg ?? '')
   }
@@ -2228,8 +2726,14 @@ class Context {
   /** @param {{id?: string, [key: string]: unknown}} job that has been checked */
   handOver(job) {
     checkOutsideStep(`sending the job ${job.task}`)
-    if (!this.#channel) throw new Error('not inside a task: use Jobs of the package magne-actors, or Jobs.fake().run(task, ...args) in a test')
-    if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
+    if (!this.#channel) {
+      throw new Error(
+        'not inside a task: use Jobs of the package magne-actors, or Jobs.fake().run(task, ...args) in a test',
+      )
+    }
+    if (!this.#channel.caps.includes('send')) {
+      throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
+    }
     this.#sent++
     // The children of a job that has replaced another need new ids, or they would be skipped as duplicates.
     const revision = this.headers['magne-revision']
@@ -2249,7 +2753,8 @@ class Context {
     } catch (e) {
       throw new Discard(`the body is not JSON: ${e}`)
     }
-    const { args = [], kwargs = {} } = data !== null && typeof data === 'object' && !Array.isArray(data) ? data : { args: null }
+    const { args = [], kwargs = {} } =
+      data !== null && typeof data === 'object' && !Array.isArray(data) ? data : { args: null }
     if (!Array.isArray(args) || kwargs === null || typeof kwargs !== 'object') {
       throw new Discard('the body is not an object with args and kwargs')
     }
@@ -2268,7 +2773,10 @@ function current() {
 
 // logs.js: Sends the output of console to the log of magne-actors.
 
-/** Writes a marker that tells the supervisor which task prints the following lines. Skips redirected streams. @param {string} text */
+/**
+ * Writes a marker that tells the supervisor which task prints the following lines. Skips redirected streams.
+ * @param {string} text
+ */
 function mark(text) {
   for (const stream of [process.stdout, process.stderr]) {
     if (stream instanceof net.Socket && stream.writable) stream.write(`\x1emagne:${text}\n`)
@@ -2277,9 +2785,16 @@ function mark(text) {
 
 /** Sends what goes to console to the log of magne-actors. @param {Channel} channel */
 function bridge(channel) {
-  for (const [method, level] of Object.entries({ debug: 'debug', log: 'info', info: 'info', warn: 'warning', error: 'error' })) {
+  for (const [method, level] of Object.entries({
+    debug: 'debug',
+    log: 'info',
+    info: 'info',
+    warn: 'warning',
+    error: 'error',
+  })) {
     // @ts-ignore: by name
-    console[method] = (...args) => channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
+    console[method] = (...args) =>
+      channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
   }
 }
 
@@ -2287,7 +2802,8 @@ function bridge(channel) {
 
 /** Registers tasks and runs them. */
 class Worker {
-  /** @type {Map<string, {definition: Definition, fn: Function, timeout?: number, policy?: Record<string, any>}>} */ #tasks = new Map()
+  /** @type {Map<string, {definition: Definition, fn: Function, timeout?: number, policy?: Record<string, any>}>} */ #tasks =
+    new Map()
   /** @type {Middleware[]} */ #middleware = []
   /** @type {object[]} */ #schedules = []
   /** @type {Context[]} */ #waiting = []
@@ -2313,14 +2829,23 @@ class Worker {
    * @param {{concurrency?: number, heartbeat?: boolean, console?: boolean, jobs?: any}} [options]
    */
   constructor(options = {}) {
-    const { concurrency = 1, heartbeat = true, console = true, jobs } = only(options, ['concurrency', 'heartbeat', 'console', 'jobs'])
+    const {
+      concurrency = 1,
+      heartbeat = true,
+      console = true,
+      jobs,
+    } = only(options, ['concurrency', 'heartbeat', 'console', 'jobs'])
     if (jobs !== undefined && !jobs?.[QUEUE]) throw new TypeError('the option jobs takes a Jobs')
     this.#jobs = jobs
     if (!(concurrency >= 1)) throw new RangeError(`concurrency ${concurrency}, want at least 1`)
     this.#concurrency = concurrency
     this.#options = { concurrency, heartbeat, console }
     this.#channel = connect()
-    if (!this.#channel && !process.env.MAGNE_DESCRIBE) setImmediate(() => { this.#loaded = true })
+    if (!this.#channel && !process.env.MAGNE_DESCRIBE) {
+      setImmediate(() => {
+        this.#loaded = true
+      })
+    }
   }
 
   /**
@@ -2329,7 +2854,8 @@ class Worker {
    * @template {Function} F
    * @param {string | Definition | F} task
    * @param {F} [fn]
-   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text such as '5m'; it replaces the pool's timeout
+   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text
+   *   such as '5m'; it replaces the pool's timeout
    * @returns {F}
    */
   task(task, fn, options = {}) {
@@ -2380,30 +2906,67 @@ class Worker {
    * options are the keys of a schedule in magne.yaml. A period is a number of seconds, or a string
    * such as '15m' or '1d'. An invalid schedule prevents the worker from starting.
    * @param {string | Definition} scheduled
-   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?: string,
+   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?:
+   *   string,
    *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
    *   headers?: Record<string, string>, enabled?: boolean}} options
    */
   schedule(scheduled, options) {
     if (this.#loaded) {
-      process.emitWarning('worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. ' +
-        'To run a job later from a request or a task, send it with the option at or delay')
+      process.emitWarning(
+        'worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. ' +
+          'To run a job later from a request or a task, send it with the option at or delay',
+      )
     }
     const definition = definitionOf(scheduled)
     const { name: task, options: defaults } = definition
-    only(options, ['cron', 'timezone', 'every', 'args', 'name', 'queue', 'jitter', 'missed', 'expires', 'priority', 'headers', 'enabled'])
+    only(options, [
+      'cron',
+      'timezone',
+      'every',
+      'args',
+      'name',
+      'queue',
+      'jitter',
+      'missed',
+      'expires',
+      'priority',
+      'headers',
+      'enabled',
+    ])
     const { cron, timezone, every, args = [], name, jitter = 0, missed, headers, enabled = true } = options
-    const { queue = defaults.queue, priority = defaults.priority ?? 0, expires = defaults.expires && Math.ceil(defaults.expires) } = options
-    if ((cron === undefined) === (every === undefined)) throw new TypeError(`a schedule of ${task} needs either cron or every`)
+    const {
+      queue = defaults.queue,
+      priority = defaults.priority ?? 0,
+      expires = defaults.expires && Math.ceil(defaults.expires),
+    } = options
+    if ((cron === undefined) === (every === undefined)) {
+      throw new TypeError(`a schedule of ${task} needs either cron or every`)
+    }
     if (!Array.isArray(args)) throw new TypeError('args is an array')
-    if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError('priority is a number from 0 to 255')
-    if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) throw new TypeError('the values of headers are strings')
+    if (!Number.isInteger(priority) || priority < 0 || priority > 255) {
+      throw new RangeError('priority is a number from 0 to 255')
+    }
+    if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) {
+      throw new TypeError('the values of headers are strings')
+    }
     if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
     const json = `[${args.map(argument).join()}]`
     checkInput(definition, JSON.parse(json), args[0])?.catch(() => {}) // too late to throw; the worker checks again
     this.#schedules.push({
-      task, cron, timezone, name, queue, missed, priority, headers, enabled, args: JSON.parse(json),
-      every: period('every', every), jitter: period('jitter', jitter), expires: period('expires', expires),
+      task,
+      cron,
+      timezone,
+      name,
+      queue,
+      missed,
+      priority,
+      headers,
+      enabled,
+      args: JSON.parse(json),
+      every: period('every', every),
+      jitter: period('jitter', jitter),
+      expires: period('expires', expires),
     })
   }
 
@@ -2426,7 +2989,9 @@ class Worker {
     const channel = this.#channel
     if (!channel) {
       this.#describeIfAsked()
-      process.stderr.write('This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.\n')
+      process.stderr.write(
+        'This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.\n',
+      )
       process.exit(1)
     }
     if (this.#options.console) bridge(channel)
@@ -2435,16 +3000,28 @@ class Worker {
       if (hook) warnOfExtraParameters(task, hook.fn)
     }
     /** @type {Promise<void>} */
-    const over = new Promise((resolve) => { this.#over = resolve })
-    channel.listen((head, body) => this.#take(channel, head, body), () => this.#drain())
+    const over = new Promise((resolve) => {
+      this.#over = resolve
+    })
+    channel.listen(
+      (head, body) => this.#take(channel, head, body),
+      () => this.#drain(),
+    )
     const declared = this.#declarations()
     this.#loaded = true
     this.#pulls = this.#concurrency === 1 && channel.direct
-    channel.send({
-      t: 'hello', proto: PROTO, tasks: [...this.#tasks.keys()].sort(), concurrency: this.#options.concurrency,
-      caps: ['cancel', this.#options.heartbeat && 'beat', this.#pulls && 'decline', ...declared.caps].filter(Boolean),
-      sdk: `node/${VERSION}`, pid: process.pid,
-    }, declared.body)
+    channel.send(
+      {
+        t: 'hello',
+        proto: PROTO,
+        tasks: [...this.#tasks.keys()].sort(),
+        concurrency: this.#options.concurrency,
+        caps: ['cancel', this.#options.heartbeat && 'beat', this.#pulls && 'decline', ...declared.caps].filter(Boolean),
+        sdk: `node/${VERSION}`,
+        pid: process.pid,
+      },
+      declared.body,
+    )
     await over
     clearInterval(this.#beats)
     try {
@@ -2459,10 +3036,16 @@ class Worker {
   /** Returns the body of the hello frame, and the capabilities that describe it. */
   #declarations() {
     const policies = [...this.#tasks].filter(([, { policy }]) => policy).map(([name, { policy }]) => [name, policy])
-    if (policies.length) { // a supervisor that would ignore them cannot decode this body, and refuses the worker
-      return { caps: ['schedules', 'policies'], body: Buffer.from(JSON.stringify({ schedules: this.#schedules, policies: Object.fromEntries(policies) })) }
+    if (policies.length) {
+      // a supervisor that would ignore them cannot decode this body, and refuses the worker
+      return {
+        caps: ['schedules', 'policies'],
+        body: Buffer.from(JSON.stringify({ schedules: this.#schedules, policies: Object.fromEntries(policies) })),
+      }
     }
-    return this.#schedules.length ? { caps: ['schedules'], body: Buffer.from(JSON.stringify(this.#schedules)) } : { caps: [] }
+    return this.#schedules.length
+      ? { caps: ['schedules'], body: Buffer.from(JSON.stringify(this.#schedules)) }
+      : { caps: [] }
   }
 
   /** Tells `magne-actors run FILE` which queues the tasks need, and exits. */
@@ -2557,7 +3140,8 @@ class Worker {
       await ctx.finishSteps()?.catch(() => {}) // the task's own error matters more
       try {
         fail(channel, ctx, e)
-      } catch { // inspecting the thrown value threw as well
+      } catch {
+        // inspecting the thrown value threw as well
         channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose message cannot be read' })
       }
     }
@@ -2572,22 +3156,65 @@ class Worker {
     const task = this.#tasks.get(ctx.name)
     if (!task) throw new Discard(`no task ${JSON.stringify(ctx.name)} here`) // magne-actors appends the worker's tasks
     if (task.timeout) ctx.limit(task.timeout)
-    const call = () => task.policy?.durable ? ctx.runDurable(() => invoke(task, ctx)) : invoke(task, ctx)
+    const call = () => (task.policy?.durable ? ctx.runDurable(() => invoke(task, ctx)) : invoke(task, ctx))
     /** @param {number} depth @returns {Promise<unknown>} */
-    const run = (depth) => depth < this.#middleware.length ? wrap(this.#middleware[depth], ctx, () => run(depth + 1)) : call()
+    const run = (depth) =>
+      depth < this.#middleware.length ? wrap(this.#middleware[depth], ctx, () => run(depth + 1)) : call()
     return storage.run(ctx, run, 0)
   }
 }
 
-/** Calls then when no microtask is left and the event loop has made further turns. @param {number} turns @param {() => void} then */
+/**
+ * Calls then when no microtask is left and the event loop has made further turns.
+ * @param {number} turns
+ * @param {() => void} then
+ */
 function afterMicrotasks(turns, then) {
   queueMicrotask(() => process.nextTick(turns ? () => setImmediate(afterMicrotasks, turns - 1, then) : then))
 }
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  AFTER, HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime,
-  definitionOf, delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  AFTER,
+  HEADERS,
+  HOOK,
+  LONGEST,
+  MEMBER,
+  QUEUE,
+  STOPPED_STEP,
+  TASKS,
+  UNCONFIRMED,
+  VERSION,
+  argument,
+  checkInput,
+  checkOptions,
+  checkText,
+  checkTime,
+  definitionOf,
+  delayOf,
+  encode,
+  isPlain,
+  known,
+  merge,
+  only,
+  openTelemetry,
+  parse,
+  sentID,
+  storage,
+  written,
 }
 
-module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }
+module.exports = {
+  Cancelled,
+  Context,
+  Discard,
+  Retry,
+  StepError,
+  StepFailed,
+  Suspended,
+  WaitTimeout,
+  Worker,
+  current,
+  define,
+  internal,
+}

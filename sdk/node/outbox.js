@@ -5,7 +5,8 @@ const { SendSpan } = require('./tracing')
 
 /** @typedef {import('./job').Job} Job */
 
-const INSERT = 'INSERT INTO magne_outbox (job) SELECT unnest($1::text[])' // one statement, so a batch is never partly inserted
+// A single statement, so that a batch is never partly inserted.
+const INSERT = 'INSERT INTO magne_outbox (job) SELECT unnest($1::text[])'
 const UNDEFINED_TABLE = '42P01' // PostgreSQL's error code
 
 /** The outbox table, as seen through one node-postgres client. */
@@ -14,9 +15,13 @@ class Outbox {
 
   /** @param {any} client */
   constructor(client) {
-    if (typeof client?.query !== 'function') throw new TypeError('within takes the node-postgres client that has the transaction')
+    if (typeof client?.query !== 'function') {
+      throw new TypeError('within takes the node-postgres client that has the transaction')
+    }
     if ('idleCount' in client) {
-      throw new TypeError('within cannot use a Pool, which would insert the job outside the transaction: pass the client from pool.connect() on which you ran BEGIN')
+      throw new TypeError(
+        'within cannot use a Pool, which would insert the job outside the transaction: pass the client from pool.connect() on which you ran BEGIN',
+      )
     }
     this.#client = client
   }
@@ -28,7 +33,9 @@ class Outbox {
     try {
       await this.#client.query(INSERT, [jobs.map((job, i) => rowOf(job, spans[i].headers))])
     } catch (/** @type {any} */ e) {
-      if (e?.code === UNDEFINED_TABLE) e.message += ': create it with the SQL that `magne-actors outbox schema postgres` prints'
+      if (e?.code === UNDEFINED_TABLE) {
+        e.message += ': create it with the SQL that `magne-actors outbox schema postgres` prints'
+      }
       for (const span of spans) span.end(e)
       throw e
     }

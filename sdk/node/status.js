@@ -37,13 +37,25 @@ class Store {
     this.#closes++
   }
 
-  /** @param {string} task @param {unknown[]} args @param {number} wait seconds @param {object} [kwargs] @returns {Promise<JobRecord>} */
+  /**
+   * @param {string} task
+   * @param {unknown[]} args
+   * @param {number} wait seconds
+   * @param {object} [kwargs]
+   * @returns {Promise<JobRecord>}
+   */
   async request(task, args, wait, kwargs) {
     const options = { queue: QUEUE, expires: Math.min(wait + CLOCK_SKEW, internal.LONGEST) }
     const job = encode(internal.definitionOf(task), args, options, { priorities: 0 })
-    if (kwargs) job.body = Buffer.concat([job.body.subarray(0, -1), Buffer.from(`,"kwargs":${JSON.stringify(kwargs)}}`)])
+    if (kwargs) {
+      job.body = Buffer.concat([job.body.subarray(0, -1), Buffer.from(`,"kwargs":${JSON.stringify(kwargs)}}`)])
+    }
     const reply = await this.#replyTo(job, wait)
-    if (!reply) throw new Interrupted(`no instance with a job store has replied within ${Math.ceil(wait)} s: check that one is running`)
+    if (!reply) {
+      throw new Interrupted(
+        `no instance with a job store has replied within ${Math.ceil(wait)} s: check that one is running`,
+      )
+    }
     const { state, result, error } = JSON.parse(reply.toString())
     if (error?.kind === 'invalid_request') throw new RangeError(error.message)
     if (error || state !== 'done') throw new Interrupted(`the job store is unavailable: ${error?.message ?? state}`)
@@ -59,7 +71,9 @@ class Store {
     const deadline = performance.now() + 1000 * wait
     for (;;) {
       try {
-        return await (await this.#publish(job, wait))?.reply
+        return await (
+          await this.#publish(job, wait)
+        )?.reply
       } catch (cause) {
         const mayRepeat = job.task !== 'magne.wait' && closes === this.#closes && performance.now() < deadline
         if (!(cause instanceof Unknown && mayRepeat)) throw cause instanceof SendError ? unavailable(cause) : cause
@@ -67,7 +81,11 @@ class Store {
     }
   }
 
-  /** Waits until the job has ended, also through an outage of the store. @param {string} id @param {number} timeout seconds */
+  /**
+   * Waits until the job has ended, also through an outage of the store.
+   * @param {string} id
+   * @param {number} timeout seconds
+   */
   async finalRecord(id, timeout) {
     const closes = this.#closes
     const deadline = performance.now() + 1000 * timeout
@@ -97,11 +115,16 @@ class Store {
 /** @param {SendError} cause */
 function unavailable(cause) {
   if (cause instanceof Unroutable) {
-    return new StoreUnavailable(`no instance with a job store has been started on this broker, so it has no queue ${QUEUE}: ` +
-      'add `store: {}` to magne.yaml and `store: true` to the pool', { cause })
+    return new StoreUnavailable(
+      `no instance with a job store has been started on this broker, so it has no queue ${QUEUE}: ` +
+        'add `store: {}` to magne.yaml and `store: true` to the pool',
+      { cause },
+    )
   }
   const why = cause.message.replace(`job ${cause.id}`, 'the request') // its id would look like that of another job
-  return new (cause instanceof Unknown ? Interrupted : StoreUnavailable)(`cannot reach the job store: ${why}`, { cause })
+  return new (cause instanceof Unknown ? Interrupted : StoreUnavailable)(`cannot reach the job store: ${why}`, {
+    cause,
+  })
 }
 
 /** @param {string} id */
@@ -111,13 +134,26 @@ function checkId(id) {
   return id
 }
 
-/** Validates the filters of Jobs.list, and converts them to the form that magne-actors reads. @param {Record<string, any>} given */
+/**
+ * Validates the filters of Jobs.list, and converts them to the form that magne-actors reads.
+ * @param {Record<string, any>} given
+ */
 function filtersOf(given) {
-  const { task, idPrefix, since, limit = 50, ...texts } = internal.only(given, ['state', 'queue', 'task', 'idPrefix', 'since', 'grep', 'limit', 'after'])
+  const {
+    task,
+    idPrefix,
+    since,
+    limit = 50,
+    ...texts
+  } = internal.only(given, ['state', 'queue', 'task', 'idPrefix', 'since', 'grep', 'limit', 'after'])
   if (texts.state && !STATES.includes(texts.state)) {
-    throw new RangeError(`state ${texts.state}: want one of ${STATES.join(', ')}. Queued jobs have no records, but counts has their number`)
+    throw new RangeError(
+      `state ${texts.state}: want one of ${STATES.join(', ')}. Queued jobs have no records, but counts has their number`,
+    )
   }
-  if (!Number.isInteger(limit) || limit < 1 || limit > LARGEST_PAGE) throw new RangeError(`limit ${limit}: want 1 to ${LARGEST_PAGE}`)
+  if (!Number.isInteger(limit) || limit < 1 || limit > LARGEST_PAGE) {
+    throw new RangeError(`limit ${limit}: want 1 to ${LARGEST_PAGE}`)
+  }
   const isDate = since instanceof Date && !Number.isNaN(since.getTime())
   if (since !== undefined && !isDate) throw new TypeError('since: want a valid Date')
   for (const [name, text] of Object.entries({ ...texts, idPrefix })) {
@@ -137,14 +173,24 @@ function hasEnded({ state }) {
  * @param {JobRecord} record @param {Definition} [definition]
  */
 async function statusOf(record, definition) {
-  const { cancel_requested: cancelRequested = false, waits_for: waitsFor, replacement_waits: replacementWaits, ...fields } = record
+  const {
+    cancel_requested: cancelRequested = false,
+    waits_for: waitsFor,
+    replacement_waits: replacementWaits,
+    ...fields
+  } = record
   /** @type {JobRecord} */
-  const status = { attempt: 0, ...fields, cancelRequested, ...waitsFor && { waitsFor }, finished: hasEnded(record) }
+  const status = { attempt: 0, ...fields, cancelRequested, ...(waitsFor && { waitsFor }), finished: hasEnded(record) }
   if (replacementWaits) status.replacementWaits = true
   for (const time of ['started', 'updated', 'due']) {
     if (record[time]) status[time] = new Date(record[time])
   }
-  if (record.failures) status.failures = record.failures.map((/** @type {JobRecord} */ failure) => ({ ...failure, started: new Date(failure.started) }))
+  if (record.failures) {
+    status.failures = record.failures.map((/** @type {JobRecord} */ failure) => ({
+      ...failure,
+      started: new Date(failure.started),
+    }))
+  }
   if (record.progress) status.progress = { percent: 0, message: '', ...record.progress }
   if (record.error) status.error = { kind: '', message: '', reason: '', ...record.error }
   else if (record.state === 'done' && definition) {
@@ -158,7 +204,11 @@ async function statusOf(record, definition) {
   return status
 }
 
-/** Returns the result of a job that has ended, or throws JobFailed. @param {JobRecord} record @param {Definition} [definition] */
+/**
+ * Returns the result of a job that has ended, or throws JobFailed.
+ * @param {JobRecord} record
+ * @param {Definition} [definition]
+ */
 async function finalResult(record, definition) {
   const { id, step, state, result, error } = await statusOf(record, definition)
   if (error || state !== 'done') throw new JobFailed(step || id, state, error)

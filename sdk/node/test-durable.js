@@ -24,7 +24,8 @@ function setUp() {
   programs.register(sdk, worker, call)
   /** @type {any} */
   const jobs = Jobs.fake({ queue: 'q', worker })
-  const waits = async (/** @type {string} */ id) => (await jobs.status(id)).waitsFor.map((/** @type {any} */ wait) => wait.name)
+  const waits = async (/** @type {string} */ id) =>
+    (await jobs.status(id)).waitsFor.map((/** @type {any} */ wait) => wait.name)
   /** Runs a function as a durable task. @param {(t: any) => unknown} fn */
   const run = (fn) => {
     worker.task('task', () => fn(current()), { durable: true })
@@ -48,9 +49,15 @@ test('an order is refunded when shipping fails for good', async () => {
 test('an agent asks before each approval', async () => {
   const { jobs, calls } = setUp()
   const id = await jobs.send('agent', 4)
-  for (const [turn, person] of [[1, 'ada'], [3, 'bob']]) {
+  for (const [turn, person] of [
+    [1, 'ada'],
+    [3, 'bob'],
+  ]) {
     await jobs.advance(60)
-    assert.deepEqual([calls.at(-1), (await jobs.status(id)).waitsFor], [`notify-${turn}`, [{ kind: 'signal', name: 'approved' }]])
+    assert.deepEqual(
+      [calls.at(-1), (await jobs.status(id)).waitsFor],
+      [`notify-${turn}`, [{ kind: 'signal', name: 'approved' }]],
+    )
     await jobs.signal(id, 'approved', person)
   }
   assert.deepEqual(await jobs.wait(id), ['ada', 'bob'])
@@ -78,7 +85,13 @@ test('three approvers are asked in parallel', async () => {
   const { jobs, calls, waits } = setUp()
   const id = await jobs.send('approvers', ['x', 'y', 'z'])
   await jobs.advance()
-  assert.deepEqual([calls, await waits(id)], [['ask-x', 'ask-y', 'ask-z'], ['x', 'y', 'z']])
+  assert.deepEqual(
+    [calls, await waits(id)],
+    [
+      ['ask-x', 'ask-y', 'ask-z'],
+      ['x', 'y', 'z'],
+    ],
+  )
   await jobs.signal(id, 'z', '3')
   await jobs.advance()
   assert.deepEqual([calls.at(-1), await waits(id)], ['thank-z', ['x', 'y']])
@@ -103,7 +116,9 @@ test('code outside steps runs again after each wait, but catch and finally do no
 test('a failure has its name and message in every run', async () => {
   const { calls, call, run } = setUp()
   await run(async (t) => {
-    const e = await t.step('charge', () => call('charge', 1, new RangeError('no funds')), { retry: 1 }).catch((/** @type {unknown} */ e) => e)
+    const e = await t
+      .step('charge', () => call('charge', 1, new RangeError('no funds')), { retry: 1 })
+      .catch((/** @type {unknown} */ e) => e)
     calls.push([e instanceof StepFailed, e.name, e.step, e.message].join())
     await t.sleep('pause', 1)
   })
@@ -112,12 +127,16 @@ test('a failure has its name and message in every run', async () => {
 
 test('a wait that is awaited later does not end the run early', async () => {
   const { jobs, worker, calls, call } = setUp()
-  worker.task('later', async () => {
-    const approval = current().waitFor('ok', DAY)
-    await sleep(30)
-    await current().step('ask', () => call('ask'))
-    return approval
-  }, { durable: true })
+  worker.task(
+    'later',
+    async () => {
+      const approval = current().waitFor('ok', DAY)
+      await sleep(30)
+      await current().step('ask', () => call('ask'))
+      return approval
+    },
+    { durable: true },
+  )
   await jobs.send('later')
   await jobs.advance()
   assert.deepEqual(calls, ['ask'])
@@ -125,43 +144,68 @@ test('a wait that is awaited later does not end the run early', async () => {
 
 test('the failure of one branch ends the wait of another', async () => {
   const { jobs, call, run } = setUp()
-  assert.equal(await run((t) => Promise.all([t.waitFor('ok', DAY), t.step('ship', () => call('ship', 1, new Discard('no')))])
-    .catch(() => t.step('refund', () => call('refund')))), 'refund')
+  assert.equal(
+    await run((t) =>
+      Promise.all([t.waitFor('ok', DAY), t.step('ship', () => call('ship', 1, new Discard('no')))]).catch(() =>
+        t.step('refund', () => call('refund')),
+      ),
+    ),
+    'refund',
+  )
   assert.deepEqual(jobs.steps, ['failure ship', 'step refund'])
 })
 
 test('a race inside a step, or of other promises, is allowed', async () => {
   const { run } = setUp()
-  assert.equal(await run(async (t) => await t.step('fast', () => Promise.race([sleep(50, 1), 2])) + await Promise.race([3])), 5)
+  assert.equal(
+    await run(async (t) => (await t.step('fast', () => Promise.race([sleep(50, 1), 2]))) + (await Promise.race([3]))),
+    5,
+  )
 })
 
 /** @type {Record<string, (t: any, refund: () => unknown) => unknown>} */
 const misuses = {
   'race against current': (t) => Promise.race([t.step('slow', () => sleep(60)), sleep(1)]),
   'its own names': (t) => Promise.all([t.sleep('z', 1), sleep(5).then(() => t.sleep('z', 1))]),
-  'use waitAny': (t) => Promise.race([t.sleep('z', 1), (async () => await t.waitFor('s', DAY))()]).then(() => t.waitFor('s', DAY)),
-  'still waits': (t) => { t.sleep('z', 1) },
+  'use waitAny': (t) =>
+    Promise.race([t.sleep('z', 1), (async () => await t.waitFor('s', DAY))()]).then(() => t.waitFor('s', DAY)),
+  'still waits': (t) => {
+    t.sleep('z', 1)
+  },
   'cannot be recorded': (t, refund) => t.step('ship', () => new Map()).catch(() => t.step('refund', refund)),
 }
 for (const [message, misuse] of Object.entries(misuses)) {
   test(`a misuse is refused with "${message}"`, async () => {
     const { calls, call, run } = setUp()
-    await assert.rejects(run((t) => misuse(t, () => call('refund'))), new RegExp(`StepError.*${message}`))
+    await assert.rejects(
+      run((t) => misuse(t, () => call('refund'))),
+      new RegExp(`StepError.*${message}`),
+    )
     assert.deepEqual(calls, [])
   })
 }
 
 test('a failure hook reads the results', async () => {
   const { worker, calls, call, run } = setUp()
-  worker.onFailure('task', async () => { calls.push(await current().results()) })
-  await assert.rejects(run(async (t) => { throw new Discard(await t.step('charge', () => call('charge'))) }))
+  worker.onFailure('task', async () => {
+    calls.push(await current().results())
+  })
+  await assert.rejects(
+    run(async (t) => {
+      throw new Discard(await t.step('charge', () => call('charge')))
+    }),
+  )
   assert.deepEqual(calls, ['charge', { charge: 'charge' }])
 })
 
 test('members run, and are cancelled with their parent', async () => {
   const { worker, jobs } = setUp()
-  worker.task('member', (n) => n ? current().waitFor('ok', DAY) : n, { durable: true })
-  worker.task('parent', async () => (await current().gather('g', [job('member', 0), job('member', 1)], 60)).map(({ state }) => state), { durable: true })
+  worker.task('member', (n) => (n ? current().waitFor('ok', DAY) : n), { durable: true })
+  worker.task(
+    'parent',
+    async () => (await current().gather('g', [job('member', 0), job('member', 1)], 60)).map(({ state }) => state),
+    { durable: true },
+  )
   assert.deepEqual(await jobs.call('parent'), ['done', 'failed'])
   const id = await jobs.send('parent')
   await jobs.advance()

@@ -35,8 +35,13 @@ test('the fake runs only the last replacement', async () => {
   const jobs = Jobs.fake({ queue: 'work', worker })
   await jobs.options({ id: 'r-1', delay: 3 }).send('remind', 'first')
   await jobs.cancel('r-1')
-  for (const text of ['second', 'third']) await jobs.options({ id: 'r-1', delay: 7, replace: true }).send('remind', text)
-  assert.deepEqual((await jobs.drain()).map((done) => done.result), ['third'])
+  for (const text of ['second', 'third']) {
+    await jobs.options({ id: 'r-1', delay: 7, replace: true }).send('remind', text)
+  }
+  assert.deepEqual(
+    (await jobs.drain()).map((done) => done.result),
+    ['third'],
+  )
 })
 
 test('bad arguments', async () => {
@@ -45,10 +50,30 @@ test('bad arguments', async () => {
   endless.self = endless
   class Empty {}
   const wrong = [
-    NaN, Infinity, undefined, 1n, Symbol('x'), () => 1, new Map([[1, 2]]), new Set(), Promise.resolve(1), Buffer.from('x'), new Error('x'),
-    new Empty(), new Date(NaN), '\ud800', endless, { a: [undefined] }, { a: { b: new Map() } },
+    NaN,
+    Infinity,
+    undefined,
+    1n,
+    Symbol('x'),
+    () => 1,
+    new Map([[1, 2]]),
+    new Set(),
+    Promise.resolve(1),
+    Buffer.from('x'),
+    new Error('x'),
+    new Empty(),
+    new Date(NaN),
+    '\ud800',
+    endless,
+    { a: [undefined] },
+    { a: { b: new Map() } },
   ]
-  for (const value of wrong) await assert.rejects(jobs.send('resize', 'a.png', value), { name: 'TypeError', message: /^argument 2 is no JSON: / })
+  for (const value of wrong) {
+    await assert.rejects(jobs.send('resize', 'a.png', value), {
+      name: 'TypeError',
+      message: /^argument 2 is no JSON: /,
+    })
+  }
   await assert.rejects(jobs.send('resize', 'a'.repeat(16 << 20)), /store the data elsewhere and send a reference/)
   assert.deepEqual(jobs.sent, [])
 })
@@ -76,12 +101,17 @@ test('bad options', async () => {
     [{ queue: '' }, /^no queue: /],
     [{ queue: null }, /want a text/],
   ]
-  for (const [options, error] of wrong) await assert.rejects(jobs.options(options).send('resize'), { name: 'RangeError', message: error })
+  for (const [options, error] of wrong) {
+    await assert.rejects(jobs.options(options).send('resize'), { name: 'RangeError', message: error })
+  }
   // @ts-expect-error: for those without a type checker
   assert.throws(() => jobs.options({ delya: 5 }), /no option delya/)
   for (const task of ['', 're size', '9', undefined, 'a\n']) await assert.rejects(jobs.send(task), /want a name/)
   assert.deepEqual(jobs.sent, [])
-  assert.throws(() => new Jobs('http://user:secret@mq/'), (e) => e instanceof Error && /want amqp:/.test(e.message) && !/secret/.test(e.message))
+  assert.throws(
+    () => new Jobs('http://user:secret@mq/'),
+    (e) => e instanceof Error && /want amqp:/.test(e.message) && !/secret/.test(e.message),
+  )
 })
 
 test('unknown options', () => {
@@ -89,9 +119,18 @@ test('unknown options', () => {
   const timout = { timout: 1 }
   const worker = new Worker()
   for (const use of [
-    () => new Jobs(undefined, timout), () => new Jobs('amqps://mq', { tls: timout }), () => Jobs.fake(timout), () => new Worker(timout),
-    () => new Retry('', timout), () => define('a', timout), () => job('a').options(timout), () => current().options(timout), () => worker.schedule('a', timout),
-  ]) assert.throws(use, /no option timout: there are /)
+    () => new Jobs(undefined, timout),
+    () => new Jobs('amqps://mq', { tls: timout }),
+    () => Jobs.fake(timout),
+    () => new Worker(timout),
+    () => new Retry('', timout),
+    () => define('a', timout),
+    () => job('a').options(timout),
+    () => current().options(timout),
+    () => worker.schedule('a', timout),
+  ]) {
+    assert.throws(use, /no option timout: there are /)
+  }
   assert.throws(() => new Jobs('amqp://mq', { tls: { caFile: 'ca.pem' } }), /amqps/)
   assert.throws(() => new Jobs('amqps://mq', { tls: { certFile: 'cert.pem' } }), /keyFile/)
 })
@@ -99,7 +138,10 @@ test('unknown options', () => {
 test('options are merged', async () => {
   const jobs = fake()
   const at = new Date(0)
-  await jobs.options({ id: 'a', delay: 5, headers: { a: '1' } }).options({ queue: undefined, at, headers: { b: '2' } }).send('resize')
+  await jobs
+    .options({ id: 'a', delay: 5, headers: { a: '1' } })
+    .options({ queue: undefined, at, headers: { b: '2' } })
+    .send('resize')
   assert.deepEqual(jobs.sent, [{ queue: 'images', task: 'resize', id: 'a', args: [], at, headers: { a: '1', b: '2' } }])
 })
 
@@ -108,24 +150,38 @@ test('jobs above max_body', async (t) => {
   const large = 'a'.repeat(1 << 20)
   await assert.rejects(Jobs.fake({ queue: 'q', maxBody: 1 << 20 }).send('a', large), /more than maxBody/)
   await fake().sendMany('a', [[large], [large]])
-  assert.deepEqual(warn.mock.calls.map((call) => /becomes a dead letter/.test(String(call.arguments[0]))), [true])
+  assert.deepEqual(
+    warn.mock.calls.map((call) => /becomes a dead letter/.test(String(call.arguments[0]))),
+    [true],
+  )
 })
 
 test('broker URLs', () => {
   const { parseURL } = require('./url')
   const { cases, secret } = JSON.parse(require('node:fs').readFileSync(`${__dirname}/../testdata/urls.json`, 'utf8'))
   for (const { url, why, error, ...want } of cases) {
-    if (error) assert.throws(() => new Jobs(url), (e) => e instanceof RangeError && !inspect(e).includes(secret), why)
-    else assert.deepEqual({ ...parseURL(url), query: null }, { ...want, query: null }, why)
+    if (error) {
+      assert.throws(
+        () => new Jobs(url),
+        (e) => e instanceof RangeError && !inspect(e).includes(secret),
+        why,
+      )
+    } else assert.deepEqual({ ...parseURL(url), query: null }, { ...want, query: null }, why)
   }
 })
 
 test('sendMany', async () => {
   const jobs = fake()
-  await assert.rejects(jobs.sendMany('a', [[1], [NaN]]), /nothing was sent, because of the job at index 1: argument 1 is no JSON/)
+  await assert.rejects(
+    jobs.sendMany('a', [[1], [NaN]]),
+    /nothing was sent, because of the job at index 1: argument 1 is no JSON/,
+  )
   await assert.rejects(jobs.sendMany('a', /** @type {any} */ (['ada'])), /want an array of arguments/)
   await assert.rejects(jobs.options({ id: 'same' }).sendMany('a', [[1], [2]]), /cannot share an id/)
-  await assert.rejects(jobs.sendMany([1, 2].map((n) => job('a', n).options({ id: 'same' }))), /job at index 1: its id "same" is also that of an earlier job/)
+  await assert.rejects(
+    jobs.sendMany([1, 2].map((n) => job('a', n).options({ id: 'same' }))),
+    /job at index 1: its id "same" is also that of an earlier job/,
+  )
   assert.deepEqual([await jobs.sendMany('a', []), jobs.sent.length], [[], 0])
   const ids = await jobs.options({ delay: 5 }).sendMany('a', new Set([[1], [2]]))
   assert.deepEqual(await jobs.sendMany([job('b', 3).options({ id: 'own', queue: 'mail' })]), ['own'])
@@ -141,16 +197,31 @@ test('a call', async () => {
   jobs.results.measure = { width: 640 }
   assert.deepEqual(await jobs.options({ wait: 1 }).call('measure', 'a.png'), { width: 640 })
   assert.equal(await jobs.call('resize'), undefined)
-  assert.deepEqual(jobs.sent.map(({ task }) => task), ['measure', 'resize'])
+  assert.deepEqual(
+    jobs.sent.map(({ task }) => task),
+    ['measure', 'resize'],
+  )
   await assert.rejects(jobs.options({ delay: 1 }).call('measure'), /use send/)
 })
 
 test('a chain', async () => {
   const jobs = fake()
   jobs.results.b = 3
-  assert.equal(await jobs.options({ id: 'v' }).chain(job('a', 1).options({ queue: 'first' }), job('b', RESULT, 2).options({ delay: 5 })).call(), 3)
+  assert.equal(
+    await jobs
+      .options({ id: 'v' })
+      .chain(job('a', 1).options({ queue: 'first' }), job('b', RESULT, 2).options({ delay: 5 }))
+      .call(),
+    3,
+  )
   assert.deepEqual(jobs.sent, [
-    { queue: 'first', task: 'a', id: 'v', args: [1], then: [{ queue: 'images', task: 'b', args: [null, 2], into: '0', delay: 5 }] },
+    {
+      queue: 'first',
+      task: 'a',
+      id: 'v',
+      args: [1],
+      then: [{ queue: 'images', task: 'b', args: [null, 2], into: '0', delay: 5 }],
+    },
   ])
 })
 
@@ -176,7 +247,10 @@ test('from a task', async () => {
   await assert.rejects(jobs.run(task, NaN), /argument 1 is no JSON/)
   const id = await jobs.run(task, 2)
   const [a, b, ...rest] = jobs.sent
-  assert.deepEqual([a.queue, a.delay, b.then?.[0].task, rest], ['mail', 5, 'c', [{ queue: 'images', task: 'd', args: [2], id }]])
+  assert.deepEqual(
+    [a.queue, a.delay, b.then?.[0].task, rest],
+    ['mail', 5, 'c', [{ queue: 'images', task: 'd', args: [2], id }]],
+  )
 })
 
 test('a repeated send is the same message', async (t) => {
@@ -207,10 +281,16 @@ test('a blocked event loop is no timeout', async () => {
 
 test('ES modules can import every name', async () => {
   const names = Object.keys(await import('./index.js'))
-  assert.deepEqual(Object.keys(require('.')).filter((name) => !names.includes(name)), [])
+  assert.deepEqual(
+    Object.keys(require('.')).filter((name) => !names.includes(name)),
+    [],
+  )
 })
 
 test('workers need no amqplib', () => {
   assert.equal(typeof new Worker().task, 'function')
-  assert.deepEqual(Object.keys(require.cache).filter((name) => name.includes('amqplib')), [])
+  assert.deepEqual(
+    Object.keys(require.cache).filter((name) => name.includes('amqplib')),
+    [],
+  )
 })

@@ -15,14 +15,23 @@ class Supervisor {
     const transport = stdio ? { MAGNE_FD_IN: '0', MAGNE_FD_OUT: '1' } : {}
     const path = JSON.stringify(require.resolve('./magne-worker'))
     source = `const path = ${path}; const { Worker, Retry, Discard, current } = require(path);\n` + source
-    this.child = spawn(process.execPath, ['-e', source], { stdio: fds, env: { ...process.env, MAGNE_PROTO: '1', ...transport, ...env } })
+    this.child = spawn(process.execPath, ['-e', source], {
+      stdio: fds,
+      env: { ...process.env, MAGNE_PROTO: '1', ...transport, ...env },
+    })
     this.to = /** @type {import('node:stream').Writable} */ (this.child.stdio[stdio ? 0 : 3])
     this.of = this.child.stdio[stdio ? 1 : 4]
     this.buffer = Buffer.alloc(0)
     this.ids = 0
     this.stdout = this.stderr = ''
-    if (!stdio) this.child.stdout.on('data', (d) => { this.stdout += d })
-    this.child.stderr.on('data', (d) => { this.stderr += d })
+    if (!stdio) {
+      this.child.stdout.on('data', (d) => {
+        this.stdout += d
+      })
+    }
+    this.child.stderr.on('data', (d) => {
+      this.stderr += d
+    })
     this.chunks = this.of[Symbol.asyncIterator]()
     this.exited = once(this.child, 'exit')
     this.to.on('error', () => {}) // it may be gone before it has read everything
@@ -37,7 +46,10 @@ class Supervisor {
   /** @param {string} name @param {unknown[]} args @param {Record<string, any>} options */
   task(name, args = [], { body, kwargs, ...more } = {}) {
     const ct = body ? 'image/png' : 'application/json'
-    this.send({ t: 'task', id: ++this.ids, name, attempt: 1, ct, ...more }, body ?? Buffer.from(JSON.stringify({ args, kwargs })))
+    this.send(
+      { t: 'task', id: ++this.ids, name, attempt: 1, ct, ...more },
+      body ?? Buffer.from(JSON.stringify({ args, kwargs })),
+    )
     return this.ids
   }
 
@@ -129,8 +141,8 @@ test('hello, tasks, results', options, async (t) => {
   s.task('nothing')
   assert.deepEqual((await s.read())[0], { t: 'ok', id: 2 })
   const blob = Buffer.alloc(300_000, Buffer.from(Array.from({ length: 256 }, (_, i) => i)))
-  s.task('raw', [], { body: blob });
-  [head, body] = await s.read()
+  s.task('raw', [], { body: blob })
+  ;[head, body] = await s.read()
   assert.ok(head.id === 3 && body.equals(blob))
   s.to.end()
   assert.deepEqual(await once(s.child, 'close'), [0, null])
@@ -147,26 +159,39 @@ test('outcomes', options, async (t) => {
     return [head, body.toString()]
   }
   let [head, body] = await reply('fails')
-  assert.deepEqual(head, { t: 'error', id: 1, kind: 'RangeError', bases: 'RangeError Error', msg: 'no "width"', permanent: false })
-  assert.match(body, /RangeError: no "width"\n +at/);
-  [head] = await reply('long')
-  assert.equal(head.kind, 'Error');
-  [head] = await reply('odd')
-  assert.deepEqual([head.t, head.msg], ['error', 'null']);
-  [head] = await reply('discards')
-  assert.deepEqual([head.permanent, head.msg], [true, 'no such user']);
-  [head] = await reply('retries')
-  assert.deepEqual(head, { t: 'retry', id: 5, after_ms: 5000, msg: 'rate limited' });
-  [head] = await reply('never')
-  assert.equal(head.after_ms, 0);
-  [head] = await reply('hostile')
+  assert.deepEqual(head, {
+    t: 'error',
+    id: 1,
+    kind: 'RangeError',
+    bases: 'RangeError Error',
+    msg: 'no "width"',
+    permanent: false,
+  })
+  assert.match(body, /RangeError: no "width"\n +at/)
+  ;[head] = await reply('long')
+  assert.equal(head.kind, 'Error')
+  ;[head] = await reply('odd')
+  assert.deepEqual([head.t, head.msg], ['error', 'null'])
+  ;[head] = await reply('discards')
+  assert.deepEqual([head.permanent, head.msg], [true, 'no such user'])
+  ;[head] = await reply('retries')
+  assert.deepEqual(head, { t: 'retry', id: 5, after_ms: 5000, msg: 'rate limited' })
+  ;[head] = await reply('never')
+  assert.equal(head.after_ms, 0)
+  ;[head] = await reply('hostile')
   assert.deepEqual([head.t, head.id], ['error', 7])
   s.task('bad')
-  assert.deepEqual([(await s.read())[0].level, (await s.read())[0]], ['warning', { t: 'ok', id: 8, msg: 'Do not know how to serialize a BigInt' }])
+  assert.deepEqual(
+    [(await s.read())[0].level, (await s.read())[0]],
+    ['warning', { t: 'ok', id: 8, msg: 'Do not know how to serialize a BigInt' }],
+  )
   assert.deepEqual(await reply('imports'), [{ t: 'ok', id: 9 }, '"done\\n"'])
-  for (const broken of [['nobody'], ['echo', [], { body: Buffer.from('{'), ct: 'application/json' }],
-    ['echo', [], { body: Buffer.from('[]'), ct: 'application/json' }]]) {
-    [head] = await reply(...broken)
+  for (const broken of [
+    ['nobody'],
+    ['echo', [], { body: Buffer.from('{'), ct: 'application/json' }],
+    ['echo', [], { body: Buffer.from('[]'), ct: 'application/json' }],
+  ]) {
+    ;[head] = await reply(...broken)
     assert.deepEqual([head.t, head.permanent], ['error', true], String(broken[0]))
   }
 })
@@ -190,7 +215,9 @@ test('a result that JSON would empty is reported', options, async (t) => {
 })
 
 test('two copies of the SDK work together', options, async (t) => {
-  const s = new Supervisor(t, `
+  const s = new Supervisor(
+    t,
+    `
     const worker = new Worker()
     delete require.cache[path]
     const other = require(path.replace('magne-worker', 'index'))
@@ -198,25 +225,35 @@ test('two copies of the SDK work together', options, async (t) => {
     worker.task('retries', () => { throw new other.Retry('', { after: 600 }) })
     worker.task('sends', () => new other.Jobs(undefined, { queue: 'q' }).chain(other.job('a')).onSuccess())
     new other.Worker().step('same channel')
-    worker.run()`)
+    worker.run()`,
+  )
   assert.equal((await s.read())[0].msg, 'same channel')
   await s.hello({ caps: ['send'] })
   for (const name of ['discards', 'retries', 'sends']) s.task(name)
-  assert.deepEqual([(await s.read())[0].permanent, (await s.read())[0].after_ms, (await s.read())[0].t], [true, 600_000, 'send'])
+  assert.deepEqual(
+    [(await s.read())[0].permanent, (await s.read())[0].after_ms, (await s.read())[0].t],
+    [true, 600_000, 'send'],
+  )
 })
 
 test('a schema parses the argument, or discards the job', options, async (t) => {
-  const s = new Supervisor(t, `
+  const s = new Supervisor(
+    t,
+    `
     const validate = ({ n }) => n > 0 ? { value: 2 * n } : { issues: [{ message: 'too small', path: [{ key: 'n' }] }] }
     const worker = new Worker()
     worker.task(require(path).define('double', { input: { '~standard': { validate } } }), (n) => n)
-    worker.run()`)
+    worker.run()`,
+  )
   await s.hello()
   s.task('double', [], { kwargs: { n: 2 } })
   assert.equal((await s.read())[1].toString(), '4')
   s.task('double', [{ n: 0 }])
   const [head] = await s.read()
-  assert.deepEqual([head.permanent, head.msg], [true, 'task double: the argument, as JSON, does not match the schema: n: too small'])
+  assert.deepEqual(
+    [head.permanent, head.msg],
+    [true, 'task double: the argument, as JSON, does not match the schema: n: too small'],
+  )
 })
 
 test('without the pipes and the fallback socket', options, async (t) => {
@@ -241,13 +278,19 @@ test('context, logs and stdout', options, async (t) => {
 })
 
 test('an error is reported without its properties', options, async (t) => {
-  const s = new Supervisor(t, SOURCE.replace('worker.run(', `worker.task('secret', () => {
+  const s = new Supervisor(
+    t,
+    SOURCE.replace(
+      'worker.run(',
+      `worker.task('secret', () => {
     const e = Object.assign(new Error('404', { cause: new Error('socket') }), { name: 'Declined', config: { token: 'SECRET' } })
     console.error(e, { e })
     current().log('error', 'fields', { e })
     throw e
   })
-  worker.run(`))
+  worker.run(`,
+    ),
+  )
   await s.hello()
   s.task('secret')
   const frames = [await s.read(), await s.read(), await s.read()]
@@ -263,7 +306,12 @@ test('cancel, beats, concurrency, drain', options, async (t) => {
   const fetching = s.task('fetches')
   await s.wait('beat')
   const waiting = s.task('echo')
-  for (const [id, reason] of [[waiting, 'revoked'], [hanging, 'timeout'], [fetching, 'shutdown'], [99, 'revoked']]) {
+  for (const [id, reason] of [
+    [waiting, 'revoked'],
+    [hanging, 'timeout'],
+    [fetching, 'shutdown'],
+    [99, 'revoked'],
+  ]) {
     s.send({ t: 'cancel', id, reason })
     if (id === 99) break
     const [head] = await s.wait('error')
@@ -287,7 +335,9 @@ test('cancel, beats, concurrency, drain', options, async (t) => {
 const SINGLE = SOURCE.replace('{ concurrency: 2 }', '')
 
 test('a busy worker leaves the next task in its pipe', options, async (t) => {
-  const s = new Supervisor(t, `
+  const s = new Supervisor(
+    t,
+    `
     globalThis.setTimeout = () => setInterval(() => {}, 60_000) // the pause never ends by itself
     const turn = () => new Promise(setImmediate)
     const worker = new Worker()
@@ -298,13 +348,20 @@ test('a busy worker leaves the next task in its pipe', options, async (t) => {
       current().progress(1)
       await released.then(turn).then(turn)
     })
-    worker.run()`)
+    worker.run()`,
+  )
   assert.ok((await s.hello({ caps: ['decline'] })).caps.includes('decline'))
   s.task('waits')
   await s.wait('progress')
   s.task('nothing')
   s.child.kill('SIGUSR2')
-  assert.deepEqual([(await s.read())[0], (await s.read())[0]], [{ t: 'ok', id: 1 }, { t: 'ok', id: 2 }])
+  assert.deepEqual(
+    [(await s.read())[0], (await s.read())[0]],
+    [
+      { t: 'ok', id: 1 },
+      { t: 'ok', id: 2 },
+    ],
+  )
 })
 
 test('during a long task a worker declines other tasks and reads cancel frames', options, async (t) => {
@@ -330,7 +387,10 @@ test('a worker declines nothing if the supervisor does not support that', option
 })
 
 test('a reply waits neither for a running task nor for the next one', options, async (t) => {
-  const s = new Supervisor(t, SOURCE.replace('worker.run(', "worker.task('crashes', () => process.kill(process.pid, 'SIGKILL')); worker.run("))
+  const s = new Supervisor(
+    t,
+    SOURCE.replace('worker.run(', "worker.task('crashes', () => process.kill(process.pid, 'SIGKILL')); worker.run("),
+  )
   await s.hello()
   s.task('hangs')
   s.task('nothing')
@@ -347,14 +407,17 @@ for (const [what, action, middleware] of [
   ['crashes the process, with middleware', "process.kill(process.pid, 'SIGKILL')", 3],
 ]) {
   test(`finished tasks are reported before a task of the same read ${what}`, options, async (t) => {
-    const s = new Supervisor(t, `
+    const s = new Supervisor(
+      t,
+      `
       const worker = new Worker({ concurrency: 10 })
       for (let i = 0; i < ${middleware}; i++) worker.use((_, run) => run())
       worker.task('plain', () => {})
       worker.task('awaits', async () => { await null; await null })
       worker.task('fails', () => { throw new Error() })
       worker.task('last', () => { ${action} })
-      worker.run()`)
+      worker.run()`,
+    )
     await s.hello()
     s.to.cork()
     for (const name of ['plain', 'awaits', 'fails', 'last']) s.task(name)
@@ -367,7 +430,9 @@ for (const [what, action, middleware] of [
 }
 
 test('frames that span reads', options, async (t) => {
-  const s = new Supervisor(t, `
+  const s = new Supervisor(
+    t,
+    `
     const worker = new Worker({ concurrency: 300 })
     let release
     const all = new Promise((resolve) => { release = resolve })
@@ -377,11 +442,14 @@ test('frames that span reads', options, async (t) => {
       await all
       return text + headers.text
     })
-    worker.run()`)
+    worker.run()`,
+  )
   await s.hello()
   const texts = new Map()
   s.to.cork()
-  for (let n = 0; n < 300; n++) texts.set(s.task('echo', ['é'.repeat(n)], { hdr: { text: 'ü'.repeat(3 * n) } }), 'é'.repeat(n) + 'ü'.repeat(3 * n))
+  for (let n = 0; n < 300; n++) {
+    texts.set(s.task('echo', ['é'.repeat(n)], { hdr: { text: 'ü'.repeat(3 * n) } }), 'é'.repeat(n) + 'ü'.repeat(3 * n))
+  }
   s.to.uncork()
   const results = new Map()
   while (results.size < texts.size) {
@@ -413,7 +481,10 @@ test('a library', () => {
   cancelled.cancel('revoked') // before the task has asked for its signal
   assert.equal(cancelled.signal.reason.reason, 'revoked')
   const worker = new Worker()
-  const double = worker.task('double', (n) => { current().progress(50); return 2 * n })
+  const double = worker.task('double', (n) => {
+    current().progress(50)
+    return 2 * n
+  })
   assert.equal(double(4), 8)
   assert.throws(() => worker.task('double', double), /two tasks/)
   assert.throws(() => worker.task('x'), TypeError)
@@ -421,9 +492,12 @@ test('a library', () => {
 })
 
 test('a timeout may be a duration', options, async (t) => {
-  const s = new Supervisor(t, `const worker = new Worker()
+  const s = new Supervisor(
+    t,
+    `const worker = new Worker()
     worker.task('t', () => {}, { timeout: '1m30s' })
-    worker.run()`)
+    worker.run()`,
+  )
   await s.hello({ caps: ['timeout'] })
   s.task('t')
   assert.equal((await s.wait('begin'))[0].timeout_ms, 90_000)

@@ -14,7 +14,11 @@ async function start(fn) {
   const jobs = Jobs.fake({ queue: 'q', worker })
   /** @type {unknown[]} */
   const calls = []
-  worker.task('task', () => fn(Object.assign(current(), { log: (/** @type {string} */ level) => calls.push(level) }), calls), { durable: true })
+  worker.task(
+    'task',
+    () => fn(Object.assign(current(), { log: (/** @type {string} */ level) => calls.push(level) }), calls),
+    { durable: true },
+  )
   const id = await jobs.send('task')
   await jobs.advance()
   return { jobs, id, calls }
@@ -35,7 +39,7 @@ test('a wait that has lost a race leaves the signal to the next wait', async () 
 test('a wait that has lost a race can be awaited again', async () => {
   const { jobs, id, calls } = await start(async (t, calls) => {
     const approval = t.waitFor('ok', 7 * DAY)
-    while (!await Promise.race([approval, t.sleep('z', DAY)])) await t.step('remind', () => calls.push('remind'))
+    while (!(await Promise.race([approval, t.sleep('z', DAY)]))) await t.step('remind', () => calls.push('remind'))
     await t.sleep('end', 1)
     return approval
   })
@@ -95,10 +99,15 @@ test('a task can ask whether a step is recorded', async () => {
 })
 
 test('a failure beside branches that the SDK cannot stop is reported', async () => {
-  const { calls } = await start((t) => new Promise((resolve) => {
-    t.sleep('z', 1).then(resolve)
-    t.step('reserve', () => { throw new Discard('no') }).catch(resolve)
-  }))
+  const { calls } = await start(
+    (t) =>
+      new Promise((resolve) => {
+        t.sleep('z', 1).then(resolve)
+        t.step('reserve', () => {
+          throw new Discard('no')
+        }).catch(resolve)
+      }),
+  )
   assert.deepEqual(calls, ['warning'])
 })
 
@@ -106,7 +115,9 @@ test('branches that the SDK cannot count keep their order', async () => {
   const { jobs, id } = await start(async (t) => {
     const pay = (/** @type {string} */ name) => t.step('pay', () => name)
     const ann = t.sleep('z', 1).then(() => pay('ann'))
-    const bob = Promise.resolve(t.isRecorded('b') && sleep(20)).then(() => t.step('b', () => 1)).then(() => pay('bob'))
+    const bob = Promise.resolve(t.isRecorded('b') && sleep(20))
+      .then(() => t.step('b', () => 1))
+      .then(() => pay('bob'))
     const paid = [await ann, await bob]
     await t.sleep('end', 1)
     return paid
@@ -117,7 +128,12 @@ test('branches that the SDK cannot count keep their order', async () => {
 test('a sleep that has lost a race does not keep a later Promise.all from stopping its branches', async () => {
   const { calls } = await start(async (t, calls) => {
     await Promise.race([t.step('a', () => 1), t.sleep('deadline', DAY)])
-    await Promise.all([t.step('reserve', () => { throw new Discard('no') }), t.sleep('z', 1)]).catch(() => calls.push('failed'))
+    await Promise.all([
+      t.step('reserve', () => {
+        throw new Discard('no')
+      }),
+      t.sleep('z', 1),
+    ]).catch(() => calls.push('failed'))
   })
   assert.deepEqual(calls, ['failed'])
 })

@@ -8,8 +8,12 @@ const { defaultURL } = require('./endpoint')
 test('a wrong option says what to write', () => {
   /** @type {[any, RegExp][]} */
   const mistakes = [
-    [{ retries: 3 }, /write retry: N/], [{ retry: 0 }, /1 for no retry/], [{ rateLimit: 10 }, /'10\/s'/], [{ unique: 'user' }, /kwarg:FIELD/],
-    [{ retry: { discardOn: TypeError } }, /an array of error classes/], [{ timeout: 86_400_000 }, /not milliseconds/],
+    [{ retries: 3 }, /write retry: N/],
+    [{ retry: 0 }, /1 for no retry/],
+    [{ rateLimit: 10 }, /'10\/s'/],
+    [{ unique: 'user' }, /kwarg:FIELD/],
+    [{ retry: { discardOn: TypeError } }, /an array of error classes/],
+    [{ timeout: 86_400_000 }, /not milliseconds/],
     [{ timeout: '5 minutes' }, /90s/],
   ]
   for (const [options, want] of mistakes) assert.throws(() => new Worker().task('t', () => {}, options), want)
@@ -26,7 +30,9 @@ test('a time that looks like milliseconds raises one warning', (t) => {
 test('the fake runs the failure hook and rejects with the error', async () => {
   const worker = new Worker()
   const seen = []
-  worker.task('charge', () => { throw new Discard('declined') })
+  worker.task('charge', () => {
+    throw new Discard('declined')
+  })
   worker.onFailure('charge', (order) => seen.push([order, current().failure]))
   const jobs = Jobs.fake({ queue: 'work', worker })
   const jobId = await jobs.send('charge', 7)
@@ -36,7 +42,11 @@ test('the fake runs the failure hook and rejects with the error', async () => {
 })
 
 test('the default URL follows the environment', () => {
-  for (const [url, listen, want] of [['', '', '127.0.0.1:5672'], ['', '0.0.0.0:7', '127.0.0.1:7'], ['amqp://a:b@mq:8/', ':7', 'mq:8']]) {
+  for (const [url, listen, want] of [
+    ['', '', '127.0.0.1:5672'],
+    ['', '0.0.0.0:7', '127.0.0.1:7'],
+    ['amqp://a:b@mq:8/', ':7', 'mq:8'],
+  ]) {
     Object.assign(process.env, { MAGNE_BROKER_URL: url, MAGNE_BROKER_EMBEDDED_LISTEN: listen })
     assert.equal(new URL(defaultURL()).host, want)
   }

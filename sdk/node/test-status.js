@@ -20,10 +20,25 @@ function fake() {
 test('the fake keeps records', async () => {
   const jobs = fake()
   const [good, cancelled, bad] = await jobs.within({ query: assert.fail }).sendMany('double', [[1], [2], [-1]])
-  assert.deepEqual(await jobs.status(good), { id: good, state: 'unknown', finished: false, attempt: 0, cancelRequested: false })
+  assert.deepEqual(await jobs.status(good), {
+    id: good,
+    state: 'unknown',
+    finished: false,
+    attempt: 0,
+    cancelRequested: false,
+  })
   assert.equal((await jobs.cancel(cancelled)).state, 'cancelled')
-  await assert.rejects(jobs.wait(bad), { name: 'JobFailed', id: bad, state: 'failed', kind: 'Discard', reason: 'discarded' })
-  assert.deepEqual((await jobs.drain()).map(({ id }) => id), [good])
+  await assert.rejects(jobs.wait(bad), {
+    name: 'JobFailed',
+    id: bad,
+    state: 'failed',
+    kind: 'Discard',
+    reason: 'discarded',
+  })
+  assert.deepEqual(
+    (await jobs.drain()).map(({ id }) => id),
+    [good],
+  )
   const { state, progress, result } = await jobs.cancel(good)
   assert.deepEqual([state, progress, result], ['done', { percent: 50, message: 'half' }, 2])
   await assert.rejects(jobs.wait(cancelled), { name: 'JobFailed', state: 'cancelled' })
@@ -38,7 +53,11 @@ test('the fake keeps records', async () => {
 
 test('a result that does not match the schema is an error', async () => {
   const jobs = fake()
-  const double = define('double', { output: { '~standard': { validate: async (n) => n === 2 ? { value: 'two' } : { issues: [{ message: 'want 2' }] } } } })
+  const double = define('double', {
+    output: {
+      '~standard': { validate: async (n) => (n === 2 ? { value: 'two' } : { issues: [{ message: 'want 2' }] }) },
+    },
+  })
   assert.equal(await jobs.wait(await jobs.send('double', 1), double), 'two')
   const id = await jobs.send('double', 2)
   await assert.rejects(jobs.wait(id, double), { name: 'JobFailed', state: 'done', kind: 'TypeError' })
@@ -50,7 +69,9 @@ test('a result that does not match the schema is an error', async () => {
 test('invalid ids and options are refused', async () => {
   const jobs = fake()
   for (const id of ['a\0b', 'x'.repeat(10_000), '', undefined]) {
-    for (const method of ['status', 'wait', 'cancel']) await assert.rejects(jobs[method](id), { name: 'RangeError', message: /^.{10,150}$/ })
+    for (const method of ['status', 'wait', 'cancel']) {
+      await assert.rejects(jobs[method](id), { name: 'RangeError', message: /^.{10,150}$/ })
+    }
     if (id) await assert.rejects(jobs.options({ id }).send('double', 1), RangeError)
   }
   await assert.rejects(jobs.wait('a', { timeout: -1 }), RangeError)
@@ -63,7 +84,9 @@ const reply = (body) => ({ reply: Promise.resolve(Buffer.from(JSON.stringify(bod
 
 test('wait continues after a lost connection and an outage of the database', async () => {
   const script = [
-    () => { throw new Unknown('lost', 'request') },
+    () => {
+      throw new Unknown('lost', 'request')
+    },
     () => reply({ state: 'failed', error: { kind: 'store_unavailable', message: 'down' } }),
     () => reply({ state: 'done', result: { state: 'running' } }),
     () => reply({ state: 'done', result: { state: 'done', result: 1 } }),

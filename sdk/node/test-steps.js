@@ -6,10 +6,14 @@ const { Discard, Jobs, WaitTimeout, Worker, current, job } = require('.')
 
 function fake() {
   const worker = new Worker()
-  worker.task('ship', (n) => {
-    if (n < 0) throw new Discard('no such parcel')
-    return current().step('print', () => 2 * n)
-  }, { timeout: 60 })
+  worker.task(
+    'ship',
+    (n) => {
+      if (n < 0) throw new Discard('no such parcel')
+      return current().step('print', () => 2 * n)
+    },
+    { timeout: 60 },
+  )
   worker.task('order', async () => {
     const t = current()
     const charged = await t.step('charge', () => new Date(0))
@@ -25,7 +29,13 @@ test('a job with steps runs to its end', async () => {
   const jobs = fake()
   await jobs.signal('o', 'approved', { by: 'ada' })
   await jobs.signal('o', 'approved', 'the second signal')
-  assert.deepEqual(await jobs.options({ id: 'o' }).call('order'), ['1970-01-01T00:00:00.000Z', { by: 'ada' }, 2, 'failed', 'o/parcels/2'])
+  assert.deepEqual(await jobs.options({ id: 'o' }).call('order'), [
+    '1970-01-01T00:00:00.000Z',
+    { by: 'ada' },
+    2,
+    'failed',
+    'o/parcels/2',
+  ])
   assert.deepEqual(jobs.steps, ['step charge', 'sleep pause', 'signal approved', 'step print', 'gather parcels'])
   assert.equal((await jobs.call('order'))[1], 'timeout')
 })
@@ -46,10 +56,20 @@ test('misuse of steps', async () => {
     'make each member': (t) => t.gather('a', ['ship'], 1),
   }
   for (const [message, misuse] of Object.entries(cases)) {
-    await assert.rejects(jobs.run(() => misuse(current())), { name: 'StepError', message: new RegExp(message) })
+    await assert.rejects(
+      jobs.run(() => misuse(current())),
+      { name: 'StepError', message: new RegExp(message) },
+    )
   }
 })
 
 test('a step that is not awaited still fails its job', async () => {
-  await assert.rejects(fake().run(() => { current().step('a', () => { throw new Error('declined') }) }), /declined/)
+  await assert.rejects(
+    fake().run(() => {
+      current().step('a', () => {
+        throw new Error('declined')
+      })
+    }),
+    /declined/,
+  )
 })

@@ -5,9 +5,15 @@ const test = require('node:test')
 const { setImmediate: nextTurn } = require('node:timers/promises')
 const { Discard, Jobs, RESULT, Worker, current, define, job } = require('.')
 
-/** Returns a Standard Schema for {when: an ISO time}, whose output is a Date. @returns {import('.').Schema<any, Date>} */
+/**
+ * Returns a Standard Schema for {when: an ISO time}, whose output is a Date.
+ * @returns {import('.').Schema<any, Date>}
+ */
 function schema({ async = false } = {}) {
-  const validate = (value) => typeof value?.when === 'string' ? { value: new Date(value.when) } : { issues: [{ message: 'want a time', path: ['when'] }] }
+  const validate = (value) =>
+    typeof value?.when === 'string'
+      ? { value: new Date(value.when) }
+      : { issues: [{ message: 'want a time', path: ['when'] }] }
   return { '~standard': { validate: async ? async (value) => validate(value) : validate } }
 }
 
@@ -15,7 +21,7 @@ for (const async of [false, true]) {
   test(`schemas, async: ${async}`, async () => {
     const later = define('later', { input: schema({ async }), output: schema({ async }) })
     const worker = new Worker()
-    worker.task(later, (when) => when.getTime() ? { when: new Date(2 * when.getTime()) } : {})
+    worker.task(later, (when) => (when.getTime() ? { when: new Date(2 * when.getTime()) } : {}))
     const jobs = Jobs.fake({ queue: 'q', worker })
     const mismatch = { name: 'TypeError', message: /does not match the schema: when: want a time/ }
     await assert.rejects(Jobs.fake({ queue: 'q' }).send(later, {}), mismatch)
@@ -25,7 +31,11 @@ for (const async of [false, true]) {
     assert.equal(jobs.sent.length, 0)
     assert.deepEqual(await jobs.call(later, { when: new Date(1) }), new Date(2))
     assert.deepEqual(await jobs.chain(job(later, { when: new Date(1) }), job(later, RESULT)).call(), new Date(4))
-    await assert.rejects(jobs.call(later, { when: new Date(0) }), { name: 'JobFailed', state: 'done', kind: 'TypeError' })
+    await assert.rejects(jobs.call(later, { when: new Date(0) }), {
+      name: 'JobFailed',
+      state: 'done',
+      kind: 'TypeError',
+    })
     assert.deepEqual(await jobs.drain(), []) // a call has already run
   })
 }
@@ -37,7 +47,15 @@ test('the options of a definition', async () => {
   await jobs.options({ queue: 'urgent' }).send(mail)
   await jobs.run(() => current().options({ priority: 2 }).send(mail))
   await jobs.chain(job('first'), job(mail)).send()
-  assert.deepEqual(jobs.sent.map(({ queue, priority }) => [queue, priority]), [['mail', 1], ['urgent', 1], ['mail', 2], ['work', undefined]])
+  assert.deepEqual(
+    jobs.sent.map(({ queue, priority }) => [queue, priority]),
+    [
+      ['mail', 1],
+      ['urgent', 1],
+      ['mail', 2],
+      ['work', undefined],
+    ],
+  )
   assert.equal(jobs.sent[3].then[0].queue, 'mail')
   assert.throws(() => jobs.chain(job('a'), job('b').options({ at: new Date() })), /only the first step/)
 })
@@ -51,13 +69,24 @@ test('drain', async () => {
   })
   worker.task('echo', (value) => value)
   worker.task('misspells', () => current().send('ehco'))
-  worker.task('fails', () => { current().send('echo'); throw new Discard('no') })
+  worker.task('fails', () => {
+    current().send('echo')
+    throw new Discard('no')
+  })
   const jobs = Jobs.fake({ queue: 'q', worker })
   await assert.rejects(jobs.send('ehco'), /no task "ehco"/)
   await assert.rejects(jobs.chain(job('echo'), job('ehco')).send(), /no task "ehco"/)
-  await jobs.options({ id: 'a', headers: { trace: 't' } }).chain(job('order'), job('echo', RESULT)).send()
+  await jobs
+    .options({ id: 'a', headers: { trace: 't' } })
+    .chain(job('order'), job('echo', RESULT))
+    .send()
   const done = (await jobs.drain()).map(({ id, result }) => [id, result])
-  assert.deepEqual(done, [['a', ['a', 't']], ['a/2', 'now'], ['a.2', ['a', 't']], ['a/1', 'later']])
+  assert.deepEqual(done, [
+    ['a', ['a', 't']],
+    ['a/2', 'now'],
+    ['a.2', ['a', 't']],
+    ['a/1', 'later'],
+  ])
   await assert.rejects(jobs.call('fails'), { name: 'JobFailed', kind: 'Discard', reason: 'discarded' })
   await jobs.send('misspells')
   await assert.rejects(jobs.drain(), /no task "ehco"/)
@@ -77,16 +106,31 @@ async function wrapped(fn, ...middleware) {
 test('middleware', async () => {
   const named = (name) => async (task, run) => `${name} ${task === current()}(${await run()})`
   assert.equal(await wrapped(() => 'task', named('outer'), named('inner')), 'outer true(inner true(task))')
-  const fails = () => { throw new Error('failed') }
+  const fails = () => {
+    throw new Error('failed')
+  }
   await assert.rejects(wrapped(fails, named('outer')), /failed/)
   assert.equal(await wrapped(fails, (_task, run) => run().catch(() => 'handled')), 'handled')
 })
 
 test('middleware cannot lose a task by accident', async () => {
-  const forgetsAwait = (_task, run) => { run() }
+  const forgetsAwait = (_task, run) => {
+    run()
+  }
   assert.equal(await wrapped(() => nextTurn('finished'), forgetsAwait), 'finished')
-  await assert.rejects(wrapped(() => { throw new Error('failed') }, forgetsAwait), /failed/)
-  await assert.rejects(wrapped(() => {}, () => {}), /without calling run/)
+  await assert.rejects(
+    wrapped(() => {
+      throw new Error('failed')
+    }, forgetsAwait),
+    /failed/,
+  )
+  await assert.rejects(
+    wrapped(
+      () => {},
+      () => {},
+    ),
+    /without calling run/,
+  )
 })
 
 test('a schema that changes its own output gets one warning', async (t) => {

@@ -15,7 +15,10 @@ test('useFake reaches earlier copies until it is restored', async (t) => {
   await jobs.within({ query: async () => ({}) }).send('double', 2)
   fake.restore()
   await mail.send('double', 3)
-  assert.deepEqual(fake.sent.map(({ queue }) => queue), ['mail', 'work'])
+  assert.deepEqual(
+    fake.sent.map(({ queue }) => queue),
+    ['mail', 'work'],
+  )
   assert.equal(real.mock.callCount(), 1)
 })
 

@@ -15,11 +15,17 @@ class SendSpan {
     const api = this.#api
     if (!api) return
     const attributes = {
-      'messaging.system': 'rabbitmq', 'messaging.operation.name': 'send', 'messaging.operation.type': 'send',
-      'messaging.destination.name': queue, 'messaging.rabbitmq.destination.routing_key': queue,
-      'messaging.message.id': id, 'magne.task': task,
+      'messaging.system': 'rabbitmq',
+      'messaging.operation.name': 'send',
+      'messaging.operation.type': 'send',
+      'messaging.destination.name': queue,
+      'messaging.rabbitmq.destination.routing_key': queue,
+      'messaging.message.id': id,
+      'magne.task': task,
     }
-    this.#span = api.trace.getTracer('magne-actors', internal.VERSION).startSpan(`send ${queue}`, { kind: api.SpanKind.PRODUCER, attributes })
+    this.#span = api.trace
+      .getTracer('magne-actors', internal.VERSION)
+      .startSpan(`send ${queue}`, { kind: api.SpanKind.PRODUCER, attributes })
     this.#context = api.trace.setSpan(api.context.active(), this.#span)
     /** @type {Record<string, string>} */
     const injected = {}
@@ -41,7 +47,10 @@ class SendSpan {
   around(send) {
     if (!this.#api || !this.#context) return send()
     const sending = this.#api.context.with(this.#context, send)
-    sending.then(() => this.end(), (e) => this.end(e))
+    sending.then(
+      () => this.end(),
+      (e) => this.end(e),
+    )
     return sending
   }
 

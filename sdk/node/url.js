@@ -2,7 +2,8 @@
 // Parses a broker URL by the same rules as the program; sdk/testdata/urls.json has the cases. Errors
 // never quote the URL, because it may contain a password.
 
-const SYNTAX = /^(amqps?):\/\/(?:([^/?#]*)@)?(?:\[([0-9a-f:.]+)\]|([^/?#:@[\]]*))(?::(\d*))?(?:\/(\/|[^/?#@]*))?(?:\?([^#@]*))?$/i
+const SYNTAX =
+  /^(amqps?):\/\/(?:([^/?#]*)@)?(?:\[([0-9a-f:.]+)\]|([^/?#:@[\]]*))(?::(\d*))?(?:\/(\/|[^/?#@]*))?(?:\?([^#@]*))?$/i
 const NUMBERS = { heartbeat: 65535, connection_timeout: 2 ** 31 - 1, channel_max: 65535 } // the largest values
 const TEXTS = ['cacertfile', 'certfile', 'keyfile', 'server_name_indication']
 
@@ -14,7 +15,8 @@ const TEXTS = ['cacertfile', 'certfile', 'keyfile', 'server_name_indication']
  * @property {string} password
  * @property {string} vhost
  * @property {boolean} tls
- * @property {{heartbeat?: number, connection_timeout?: number, channel_max?: number, cacertfile?: string, certfile?: string,
+ * @property {{heartbeat?: number, connection_timeout?: number, channel_max?: number, cacertfile?: string, certfile?:
+ *   string,
  *   keyfile?: string, server_name_indication?: string, auth_mechanism?: string[]}} options
  * @property {URLSearchParams} query all options, including those of other clients
  */
@@ -31,8 +33,14 @@ function parseURL(url) {
   const [user, ...rest] = (login ?? 'guest').split(':')
   const query = new URLSearchParams(search)
   return {
-    host: ipv6 || decode(host) || 'localhost', port, user: decode(user), password: rest.length ? decode(rest.join(':')) : 'guest',
-    vhost: decode(vhost || '/'), tls, options: optionsOf(query), query,
+    host: ipv6 || decode(host) || 'localhost',
+    port,
+    user: decode(user),
+    password: rest.length ? decode(rest.join(':')) : 'guest',
+    vhost: decode(vhost || '/'),
+    tls,
+    options: optionsOf(query),
+    query,
   }
 }
 
@@ -43,7 +51,9 @@ function optionsOf(query) {
   for (const [name, largest] of Object.entries(NUMBERS)) {
     const value = query.get(name)
     if (value === null) continue
-    if (!/^\d+$/.test(value) || Number(value) > largest) throw new RangeError(`the broker's URL: ${name} must be a whole number from 0 to ${largest}`)
+    if (!/^\d+$/.test(value) || Number(value) > largest) {
+      throw new RangeError(`the broker's URL: ${name} must be a whole number from 0 to ${largest}`)
+    }
     options[name] = Number(value)
   }
   for (const name of TEXTS) {
@@ -63,7 +73,9 @@ function decode(text) {
 }
 
 function invalid() {
-  return new RangeError("the broker's URL: want amqp://user:password@host:5672/vhost or amqps://..., with special characters percent-encoded")
+  return new RangeError(
+    "the broker's URL: want amqp://user:password@host:5672/vhost or amqps://..., with special characters percent-encoded",
+  )
 }
 
 module.exports = { parseURL }

@@ -85,8 +85,9 @@ import traceback
 import weakref
 import zlib
 from typing import (
-    Any, AsyncIterator, Awaitable, Callable, Collection, Coroutine, Deque, Dict, Hashable, Iterable, Iterator, List, Mapping, NamedTuple, NoReturn,
-    Optional, Protocol, Sequence, Set, TYPE_CHECKING, Tuple, Type, TypeVar, Union, cast, overload,
+    Any, AsyncIterator, Awaitable, Callable, Collection, Coroutine, Deque, Dict, Hashable, Iterable, Iterator, List,
+    Mapping, NamedTuple, NoReturn, Optional, Protocol, Sequence, Set, TYPE_CHECKING, Tuple, Type, TypeVar, Union, cast,
+    overload,
 )  # fmt: skip
 
 if TYPE_CHECKING:
@@ -96,9 +97,21 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 __all__ = [
-    "Cancelled", "Context", "Discard", "FailedJob", "LogHandler", "Retry", "RetryPolicy", "Sender", "StepError", "Suspended", "WaitTimeout", "Worker",
-    "StepFailed", "current",
-]  # fmt: skip
+    "Cancelled",
+    "Context",
+    "Discard",
+    "FailedJob",
+    "LogHandler",
+    "Retry",
+    "RetryPolicy",
+    "Sender",
+    "StepError",
+    "Suspended",
+    "WaitTimeout",
+    "Worker",
+    "StepFailed",
+    "current",
+]
 
 
 # aliases.py: Type variables and type aliases.
@@ -147,7 +160,8 @@ def _result_json(result: Any, decodes: bool) -> bytes:
 
 
 def _load_json(data: bytes, loads: Callable[..., Any] = json.loads, valid: bool = False) -> Any:
-    """Return loads(data.decode()). loads must accept parse_constant. valid says that magne-actors has validated the JSON.
+    """Return loads(data.decode()). loads must accept parse_constant. valid says that magne-actors has validated the
+    JSON.
 
     The json module examines a string character by character. So long strings without escapes, such
     as Base64, are replaced with NaN, and parse_constant puts them back. That decodes a string of
@@ -201,18 +215,27 @@ def _plain(value: Any, binary: bool) -> Any:
 
         return base64.b64encode(value).decode()
     for module, name in ("uuid", "UUID"), ("decimal", "Decimal"), ("pathlib", "PurePath"):
-        if isinstance(value, getattr(sys.modules.get(module), name, ())):  # importing them would slow down every worker's start
+        # Importing these modules would slow down every worker's start.
+        if isinstance(value, getattr(sys.modules.get(module), name, ())):
             return str(value)
     if hasattr(type(value), "__pydantic_serializer__") or hasattr(type(value), "__get_pydantic_core_schema__"):
         return _plain_pydantic(value)
     if hasattr(type(value), "__dataclass_fields__"):
-        return {field.name: _plain(getattr(value, field.name), binary) for field in sys.modules["dataclasses"].fields(value)}
-    advice = "send the primary key of a Django model" if hasattr(type(value), "DoesNotExist") else "convert it to a dict, a dataclass or a string"
+        return {
+            field.name: _plain(getattr(value, field.name), binary) for field in sys.modules["dataclasses"].fields(value)
+        }
+    advice = (
+        "send the primary key of a Django model"
+        if hasattr(type(value), "DoesNotExist")
+        else "convert it to a dict, a dataclass or a string"
+    )
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable: {advice}")
 
 
 def _plain_pydantic(value: Any) -> Any:
-    plain = sys.modules["pydantic"].TypeAdapter(type(value)).dump_python(value, mode="json", by_alias=True, round_trip=True)
+    plain = (
+        sys.modules["pydantic"].TypeAdapter(type(value)).dump_python(value, mode="json", by_alias=True, round_trip=True)
+    )
     if "'**********'" in repr(plain) and re.search(r"Secret\w*\(b?'\*{10}'\)", repr(value)):
         raise TypeError("pydantic would replace a secret in it with asterisks")
     return plain
@@ -234,7 +257,9 @@ class _Executor:
     false in unit tests, where closing a connection would end the test's transaction.
     """
 
-    def __init__(self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True) -> None:
+    def __init__(
+        self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
+    ) -> None:
         self.worker, self.loop, self.manage_django = worker, loop, manage_django
         self.threads: Optional[concurrent.futures.ThreadPoolExecutor] = None
 
@@ -253,7 +278,9 @@ class _Executor:
     async def thread(self, function: Callable[..., Any], *args: Any) -> Any:
         """Call a blocking function in a thread."""
         if self.threads is None:  # each plain hook of a running task can occupy a thread of its own
-            self.threads = concurrent.futures.ThreadPoolExecutor(self.worker.concurrency * (1 + len(self.worker._hooks)), "task")
+            self.threads = concurrent.futures.ThreadPoolExecutor(
+                self.worker.concurrency * (1 + len(self.worker._hooks)), "task"
+            )
 
         def call() -> Tuple[Any, Optional[BaseException]]:
             try:
@@ -261,7 +288,9 @@ class _Executor:
             except BaseException as e:
                 return None, e
 
-        return _unpack(await asyncio.get_running_loop().run_in_executor(self.threads, contextvars.copy_context().run, call))
+        return _unpack(
+            await asyncio.get_running_loop().run_in_executor(self.threads, contextvars.copy_context().run, call)
+        )
 
     def django(self) -> Any:
         """Return the module django.db if the application uses it, and otherwise None."""
@@ -361,14 +390,19 @@ def _propagator() -> Any:
 def _w3c() -> Any:
     from importlib import import_module
 
-    return import_module("opentelemetry.propagators.composite").CompositePropagator([
-        import_module("opentelemetry.trace.propagation.tracecontext").TraceContextTextMapPropagator(),
-        import_module("opentelemetry.baggage.propagation").W3CBaggagePropagator(),
-    ])  # fmt: skip
+    return import_module("opentelemetry.propagators.composite").CompositePropagator(
+        [
+            import_module("opentelemetry.trace.propagation.tracecontext").TraceContextTextMapPropagator(),
+            import_module("opentelemetry.baggage.propagation").W3CBaggagePropagator(),
+        ]
+    )
 
 
 def _attach_trace(ctx: Context) -> Any:
-    """Make the job's trace context the current one. Return the token that detaches it, or None without OpenTelemetry."""
+    """Make the job's trace context the current one.
+
+    Return the token that detaches it, or None without OpenTelemetry.
+    """
     propagator = _propagator()
     if propagator is None:
         return None
@@ -385,7 +419,8 @@ def _flushing_spans() -> Iterator[None]:
         trace = sys.modules.get("opentelemetry.trace")
         provider: Any = trace and trace.get_tracer_provider()
         if hasattr(provider, "force_flush"):
-            thread = threading.Thread(target=provider.force_flush, daemon=True)  # the SDK ignores the timeout of force_flush
+            # OpenTelemetry's SDK ignores the timeout of force_flush.
+            thread = threading.Thread(target=provider.force_flush, daemon=True)
             thread.start()
             thread.join(2)
             if thread.is_alive():  # the collector is unreachable, and the SDK would wait for it again at exit
@@ -400,9 +435,13 @@ _HEADERS = 128  # the most headers that a job can have
 
 
 def _options(
-    queue: Optional[str], delay: Optional[Seconds], id: Optional[str], priority: Optional[int], expires: Optional[Seconds],
+    queue: Optional[str],
+    delay: Optional[Seconds],
+    id: Optional[str],
+    priority: Optional[int],
+    expires: Optional[Seconds],
     headers: Optional[Mapping[str, str]] = None,
-) -> Dict[str, Any]:  # fmt: skip
+) -> Dict[str, Any]:
     """Validate a child job's options and convert them to the form that magne-actors reads."""
     if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
         raise ValueError(f"priority {priority!r}: want 0 to 255")
@@ -413,14 +452,20 @@ def _options(
             raise ValueError(f"expires after {left:g} s, but is not due before {wait:g} s")
         until = datetime.datetime.fromtimestamp(time.time() + left, datetime.timezone.utc).isoformat()
     given = {
-        "queue": _short("queue", queue or ""), "id": _short("id", id or ""), "delay": wait, "priority": priority, "expires": until,
+        "queue": _short("queue", queue or ""),
+        "id": _short("id", id or ""),
+        "delay": wait,
+        "priority": priority,
+        "expires": until,
         "headers": _headers(headers or {}),
-    }  # fmt: skip
+    }
     return {name: value for name, value in given.items() if value}
 
 
 def _headers(headers: Mapping[str, str]) -> Dict[str, str]:
-    if not isinstance(headers, Mapping) or not all(isinstance(part, str) for header in headers.items() for part in header):
+    if not isinstance(headers, Mapping) or not all(
+        isinstance(part, str) for header in headers.items() for part in header
+    ):
         raise TypeError("headers: want strings as names and values")
     if len(headers) > _HEADERS:
         raise ValueError(f"{len(headers)} headers: want at most {_HEADERS}")
@@ -457,7 +502,9 @@ def _seconds(name: str, value: Seconds) -> float:
     """Convert a duration to seconds. Raise ValueError unless it is between 0 and 366 days."""
     number = value.total_seconds() if isinstance(value, datetime.timedelta) else value
     if not isinstance(number, (int, float)) or not 0 <= number <= _LONGEST:
-        unit = "; times are in seconds, not milliseconds" if isinstance(value, (int, float)) and value > _LONGEST else ""
+        unit = (
+            "; times are in seconds, not milliseconds" if isinstance(value, (int, float)) and value > _LONGEST else ""
+        )
         raise ValueError(f"{name} {value!r}: want 0 to {_LONGEST} seconds, which are 366 days{unit}")
     return float(number)
 
@@ -599,14 +646,18 @@ class RetryPolicy(NamedTuple):
     max_snoozes: Optional[int] = None
 
 
-_POLICY = ("retry", "unique", "rate_limit", "burst", "max_running", "per", "durable")  # the options of Worker.task that make up a policy
+# The options of Worker.task that make up a policy.
+_POLICY = ("retry", "unique", "rate_limit", "burst", "max_running", "per", "durable")
 _KEYS = ("unique", "per")  # those whose value is a key
 
 # What to write in place of the options of other task queues.
 _OUR_SPELLING = {
     **dict.fromkeys(("retries", "max_retries"), "retry=N, where N counts the first attempt too"),
     **dict.fromkeys(("attempts", "max_attempts"), "retry=N"),
-    **dict.fromkeys(("retry_delay", "default_retry_delay", "retry_backoff", "backoff", "min_backoff"), "retry=RetryPolicy(initial=SECONDS)"),
+    **dict.fromkeys(
+        ("retry_delay", "default_retry_delay", "retry_backoff", "backoff", "min_backoff"),
+        "retry=RetryPolicy(initial=SECONDS)",
+    ),
     **dict.fromkeys(("autoretry_for", "retry_on"), "retry=RetryPolicy(retry_on=[...])"),
     **dict.fromkeys(("dont_autoretry_for", "throws", "discard_on"), "retry=RetryPolicy(discard_on=[...])"),
     **dict.fromkeys(("time_limit", "soft_time_limit"), "timeout=SECONDS"),
@@ -620,7 +671,11 @@ _OUR_SPELLING = {
 def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict[str, Any]:
     """Validate a task's policy, and convert it to the form that magne-actors reads."""
     for name in given.keys() - set(_POLICY):
-        advice = f"write {_OUR_SPELLING[name]}" if name in _OUR_SPELLING else f"there are queue, timeout, {', '.join(_POLICY)}"
+        advice = (
+            f"write {_OUR_SPELLING[name]}"
+            if name in _OUR_SPELLING
+            else f"there are queue, timeout, {', '.join(_POLICY)}"
+        )
         raise TypeError(f"a task has no option {name}: {advice}")
     policy = {name: value for name, value in given.items() if value is not None and (name, value) != ("durable", False)}
     if not isinstance(policy.get("durable", True), bool):
@@ -631,8 +686,12 @@ def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict
         _check_count(name, policy[name])
     for name in policy.keys() & set(_KEYS):
         _check_key(name, policy[name], function)
-    if "rate_limit" in policy and not (isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])):
-        raise ValueError(f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"')
+    if "rate_limit" in policy and not (
+        isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])
+    ):
+        raise ValueError(
+            f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"'
+        )
     if "retry" in policy:
         policy["retry"] = _retry_json(policy["retry"])
     return policy
@@ -662,7 +721,9 @@ def _check_count(name: str, value: Any, want: str = "a whole number of at least 
 
 
 def _error_names(name: str, errors: Any) -> List[str]:
-    if not isinstance(errors, (list, tuple)) or not all(isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors):
+    if not isinstance(errors, (list, tuple)) or not all(
+        isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors
+    ):
         raise TypeError(f"{name} {errors!r}: want a list of exception classes")
     return [e if isinstance(e, str) else _class_name(e) for e in errors]
 
@@ -702,8 +763,12 @@ def _default_json(default: Any) -> Dict[str, Any]:
 
 def _guarded_policy(policy: Mapping[str, Any], parameters: Mapping[str, Mapping[str, Any]]) -> Dict[str, Any]:
     """Mark the keys that need their parameter, so that a supervisor that would ignore it refuses the worker."""
-    needed = {key for key, parameter in parameters.items() if "field" not in parameter}  # release 0.5.0 accepts a field as a key
-    return {**policy, **{option: f"needs-newer-magne-actors:{policy[option]}" for option in _KEYS if policy.get(option) in needed}}
+    # Release 0.5.0 accepts a field as a key.
+    needed = {key for key, parameter in parameters.items() if "field" not in parameter}
+    return {
+        **policy,
+        **{option: f"needs-newer-magne-actors:{policy[option]}" for option in _KEYS if policy.get(option) in needed},
+    }
 
 
 def _parameters_of(function: Callable[..., Any]) -> Optional[List[inspect.Parameter]]:
@@ -721,7 +786,13 @@ def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
     if parameters is None:
         return
     where, _, name = key.partition(":")
-    mistake = _named_key_mistake(name, parameters) if where == "kwarg" else _positional_key_mistake(int(name), parameters) if where == "arg" else ""
+    mistake = (
+        _named_key_mistake(name, parameters)
+        if where == "kwarg"
+        else _positional_key_mistake(int(name), parameters)
+        if where == "arg"
+        else ""
+    )
     if mistake:
         raise ValueError(f"{option} {key!r}: {mistake}")
 
@@ -731,10 +802,18 @@ def _named_key_mistake(name: str, parameters: List[inspect.Parameter]) -> str:
     if p is not None and p.kind is p.POSITIONAL_ONLY:
         return f'{name} is positional-only; write "arg:{parameters.index(p)}"'
     if p is not None:
-        return f"{name} collects several arguments; name one of them" if p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD) else ""
+        return (
+            f"{name} collects several arguments; name one of them"
+            if p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD)
+            else ""
+        )
     if any(p.kind is p.VAR_KEYWORD for p in parameters):
         return ""
-    if len(parameters) == 1 and parameters[0].kind is not inspect.Parameter.KEYWORD_ONLY and parameters[0].annotation not in (int, str, "int", "str"):
+    if (
+        len(parameters) == 1
+        and parameters[0].kind is not inspect.Parameter.KEYWORD_ONLY
+        and parameters[0].annotation not in (int, str, "int", "str")
+    ):
         return ""  # the key may be a field of the only argument
     return f"the task has no parameter {name}"
 
@@ -782,7 +861,8 @@ class _Channel:
         self.after_write: Optional[Callable[[], None]] = None
         self._requests = itertools.count(1)
         self.running: Dict[int, Any] = {}  # the tasks of an event loop
-        self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None  # by request, if an event loop reads the frames
+        # The pending responses by request, if an event loop reads the frames.
+        self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None
         self.reading = threading.Lock()  # without that loop, it is held by a task that reads frames
         self.signalled = False  # SIGUSR1 has arrived, and its handler has not read the frames yet
         os.register_at_fork(after_in_child=self._after_fork)
@@ -804,7 +884,9 @@ class _Channel:
         if self.responses is None:
             return self._exchange(ctx, n, request)
         if blocking and threading.get_ident() == self._main:
-            raise StepError(f"{head['kind']} {head['name']!r} would block the event loop: in an async task, use astep, asleep, await_for and agather")
+            raise StepError(
+                f"{head['kind']} {head['name']!r} would block the event loop: in an async task, use astep, asleep, await_for and agather"
+            )
         if ctx._replied or self._ended:
             return _TASK_ENDED
         response = self.responses[n] = concurrent.futures.Future()
@@ -813,7 +895,10 @@ class _Channel:
         return response.result() if blocking else await asyncio.wrap_future(response)
 
     def _exchange(self, ctx: Context, n: int, request: bytes) -> Frame:
-        """Write a request, and read frames until its response. Tasks that were queued in the pipe go to other workers."""
+        """Write a request, and read frames until its response.
+
+        Tasks that were queued in the pipe go to other workers.
+        """
         try:
             with self.reading:
                 if ctx._replied:
@@ -893,7 +978,10 @@ class _Channel:
         return frame
 
     def take(self) -> Optional[Frame]:
-        """Return the next frame that has been read, if any. It answers pings, and applies the limits in the welcome frame."""
+        """Return the next frame that has been read, if any.
+
+        It answers pings, and applies the limits in the welcome frame.
+        """
         while self._frames:
             frame = head, _ = self._frames.popleft()
             if head["t"] == "welcome":
@@ -948,7 +1036,10 @@ _ours: Optional[_Channel] = None  # this process's channel, shared by all Worker
 
 
 def _connect() -> Optional[_Channel]:
-    """Open the pipes to the supervisor, if it started this process. Remove MAGNE_PROTO so that children do not act as workers."""
+    """Open the pipes to the supervisor, if it started this process.
+
+    Remove MAGNE_PROTO so that children do not act as workers.
+    """
     global _ours
     if os.environ.pop("MAGNE_PROTO", None):
         _ours = _Channel(*_descriptors())
@@ -974,19 +1065,32 @@ def _descriptors() -> Tuple[int, int]:
 
 
 def _hello(
-    channel: _Channel, tasks: List[str], concurrency: int, caps: List[str], schedules: Optional[List[str]] = None, policies: Optional[Dict[str, Any]] = None,
+    channel: _Channel,
+    tasks: List[str],
+    concurrency: int,
+    caps: List[str],
+    schedules: Optional[List[str]] = None,
+    policies: Optional[Dict[str, Any]] = None,
     parameters: Optional[Dict[str, Any]] = None,
-) -> None:  # fmt: skip
+) -> None:
     body = b""
     if policies:  # a supervisor that would ignore them cannot decode this body, and refuses the worker
         caps = [*caps, "schedules", "policies"]
         body = f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)},"parameters":{json.dumps(parameters or {})}}}'.encode()
     elif schedules:
         caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
-    channel.send({
-        "t": "hello", "proto": _PROTO, "tasks": tasks, "concurrency": concurrency,
-        "caps": caps, "sdk": f"py/{__version__}", "pid": os.getpid(),
-    }, body)  # fmt: skip
+    channel.send(
+        {
+            "t": "hello",
+            "proto": _PROTO,
+            "tasks": tasks,
+            "concurrency": concurrency,
+            "caps": caps,
+            "sdk": f"py/{__version__}",
+            "pid": os.getpid(),
+        },
+        body,
+    )
     channel.hello_sent = True
 
 
@@ -1010,8 +1114,10 @@ def _beat(channel: _Channel, welcome: Dict[str, Any], busy: Callable[[], bool]) 
 # steps.py: Durable steps: the requests behind Context.step, sleep, wait_for and gather.
 
 _numbering = threading.Lock()
-_step: contextvars.ContextVar[Optional[str]] = contextvars.ContextVar("magne_step", default=None)  # the step whose function is running
-_STEP_ERRORS = {"suspended": Suspended, "timeout": WaitTimeout, "refused": StepError, "retry": Retry}  # by the kind of a response
+# The step whose function is running.
+_step: contextvars.ContextVar[Optional[str]] = contextvars.ContextVar("magne_step", default=None)
+# The exception for each kind of response.
+_STEP_ERRORS = {"suspended": Suspended, "timeout": WaitTimeout, "refused": StepError, "retry": Retry}
 
 
 class _Member(Protocol[T_co]):
@@ -1077,9 +1183,14 @@ def _not_durable(what: str) -> StepError:
 
 
 class _Steps:
-    """Passes a task's durable steps on to magne-actors, which decides about each. With blocking, the coroutines never suspend."""
+    """Passes a task's durable steps on to magne-actors, which decides about each.
 
-    def __init__(self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]) -> None:
+    With blocking, the coroutines never suspend.
+    """
+
+    def __init__(
+        self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]
+    ) -> None:
         self.ctx, self.task, self.ask = ctx, task, ask
         self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
@@ -1089,7 +1200,9 @@ class _Steps:
         self.hashes[name] = self.hashes.get(name, zlib.crc32(ascii(name).encode())) + 1
         return self.hashes[name]
 
-    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = "") -> bytes:
+    async def request(
+        self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = ""
+    ) -> bytes:
         _check_outside_step(f"{kind} {name!r}")
         if self.ctx._mistake is not None and kind not in ("record", "fail", "suspend"):
             raise self.ctx._mistake
@@ -1098,8 +1211,17 @@ class _Steps:
         elif isinstance(timeout, datetime.datetime) and timeout.utcoffset() is not None:
             timeout = timeout.timestamp() - time.time()
         if not isinstance(name, str) or not isinstance(timeout, (int, float)) or not math.isfinite(timeout):
-            raise StepError(f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone")
-        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": message}
+            raise StepError(
+                f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone"
+            )
+        head = {
+            "t": "request",
+            "id": self.ctx.id,
+            "kind": kind,
+            "name": name[:_TEXT],
+            "timeout_ms": _milliseconds(timeout),
+            "msg": message,
+        }
         response, value = await self.ask(self.ctx, head, body, blocking)
         if response["kind"] == "ok":
             return value
@@ -1107,7 +1229,15 @@ class _Steps:
             raise Cancelled(self.ctx.cancelled)
         raise _STEP_ERRORS.get(response["kind"], RuntimeError)(response.get("msg", ""))
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
+    async def step(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        args: Any,
+        kwargs: Dict[str, Any],
+        blocking: bool,
+        retry: Any = None,
+    ) -> Any:
         _check_function(name, function)
         if retry is not None:
             raise _not_durable("with_retry")
@@ -1129,7 +1259,9 @@ class _Steps:
     async def record(self, name: str, value: bytes, problem: str, blocking: bool, checksum: str = "") -> bytes:
         value = await self.request("record", name, blocking, body=value, message=checksum)
         if problem:
-            raise StepError(f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job")
+            raise StepError(
+                f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job"
+            )
         return value
 
     async def call(self, name: str, function: Callable[[], Any], hint: Any, blocking: bool) -> Tuple[bytes, str]:
@@ -1139,7 +1271,9 @@ class _Steps:
             result = function()
             if inspect.isawaitable(result) and blocking:
                 getattr(result, "close", lambda: None)()
-                raise StepError(f"the function of the step {name!r} is async: use `await current().astep(...)` in an async task")
+                raise StepError(
+                    f"the function of the step {name!r} is async: use `await current().astep(...)` in an async task"
+                )
             while inspect.isawaitable(result):
                 result = await result
         finally:
@@ -1182,7 +1316,9 @@ class _Steps:
         return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
 
     async def gather(self, name: str, members: List[_Member[T]], timeout: Seconds, blocking: bool) -> List[T]:
-        return self.statuses(members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members)))
+        return self.statuses(
+            members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members))
+        )
 
     def encode_members(self, name: str, members: List[_Member[T]]) -> bytes:
         if not all(hasattr(member, "_member") for member in members):
@@ -1205,7 +1341,9 @@ class _Steps:
                     self.loop.call_soon_threadsafe(self.idle.set)
 
     async def finish(self) -> None:
-        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends the job."""
+        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends
+        the job.
+        """
         with _numbering:
             if not self.unfinished:
                 return
@@ -1225,7 +1363,13 @@ def _block(coroutine: Coroutine[Any, Any, T]) -> T:
 
 # replies.py: Tells the supervisor how a task has ended.
 
-def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], encode: Optional[Callable[[Any], bytes]] = None) -> None:
+def _reply(
+    channel: _Channel,
+    ctx: Context,
+    result: Any,
+    error: Optional[BaseException],
+    encode: Optional[Callable[[Any], bytes]] = None,
+) -> None:
     """Send the one reply to a task."""
     ctx._replied, error = True, ctx._mistake if error is None else error
     if ctx._progress is not None:
@@ -1244,7 +1388,9 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
             channel.send({"t": "ok", "id": ctx.id, "msg": _text(e)})
         return
     if isinstance(error, (Retry, Suspended)):
-        channel.send({"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)})
+        channel.send(
+            {"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)}
+        )
         return
     message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}
@@ -1274,9 +1420,13 @@ class _Task:
     decodes = False
 
     def __init__(
-        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Union[Seconds, str, None] = None,
+        self,
+        function: Callable[..., Any],
+        name: str,
+        queue: Optional[str],
+        timeout: Union[Seconds, str, None] = None,
         policy: Optional[Dict[str, Any]] = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.function, self.name, self.queue = function, name, _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
         self.timeout = None if timeout is None else _period("timeout", timeout)
@@ -1289,9 +1439,14 @@ class _Task:
     def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
         """Return a JSON copy of a job's arguments. placeholder is the position or name of one that a chain replaces."""
         copies = _copies(args, kwargs, self)
-        for name, sent, copy in [*zip(range(1, len(args) + 1), args, copies[0]), *zip(kwargs, kwargs.values(), copies[1].values())]:
+        for name, sent, copy in [
+            *zip(range(1, len(args) + 1), args, copies[0]),
+            *zip(kwargs, kwargs.values(), copies[1].values()),
+        ]:
             if sent is not copy and not _has_string_keys(sent):
-                raise TypeError(f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)")
+                raise TypeError(
+                    f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)"
+                )
         return copies
 
     def encode_result(self, result: Any) -> bytes:
@@ -1337,12 +1492,16 @@ def _find(function: Any) -> _Task:
     """Return the task of a registered function, or of a decorator's wrapper around one."""
     task = _registry.get(_key(inspect.unwrap(function, stop=lambda f: _key(f) in _registry)))
     if task is None:
-        raise ValueError(f"{getattr(function, '__qualname__', 'the function')} is not a task: add @worker.task to it, or send the job by name")
+        raise ValueError(
+            f"{getattr(function, '__qualname__', 'the function')} is not a task: add @worker.task to it, or send the job by name"
+        )
     return task
 
 
 def _copies(args: Any, kwargs: Dict[str, Any], task: Optional[_Task]) -> Tuple[List[Any], Dict[str, Any]]:
-    return [_copy(i, value, task) for i, value in enumerate(args, 1)], {key: _copy(key, value, task) for key, value in kwargs.items()}
+    return [_copy(i, value, task) for i, value in enumerate(args, 1)], {
+        key: _copy(key, value, task) for key, value in kwargs.items()
+    }
 
 
 def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Dict[str, Any]:
@@ -1388,7 +1547,8 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
 # A future that it does not recognize counts as busy, which only delays the suspension of the job.
 # It also lets a durable run delay the failure of asyncio.gather.
 
-_branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)  # set in a durable task
+# Set only in a durable task.
+_branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)
 _COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")  # modules
 
 
@@ -1412,8 +1572,10 @@ class _Branches:
         self.tasks: Set[Any] = set()
         self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
         self.races: Dict[Any, _Race] = {}  # by branch
-        self.shuffled: Set[Any] = set()  # the branches that start in another order in each run, until their first outcome
-        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
+        # The branches that start in another order in each run, until their first outcome.
+        self.shuffled: Set[Any] = set()
+        # The branches that have begun a step or a wait, and the futures that wait for them.
+        self.with_steps: Set[Any] = set()
         self.failing: Dict[Any, None] = {}  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
 
@@ -1488,12 +1650,18 @@ class _Branches:
         for timer in sorted(self.timers(), reverse=True):
             if getattr(timer._callback, "__module__", "") in _COMBINATORS:
                 scope = getattr(timer._callback, "__self__", None)
-                times[timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))] = timer.when()
-        paths = ([*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks))
+                times[
+                    timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
+                ] = timer.when()
+        paths = (
+            [*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks)
+        )
         return [min(times.get(future, math.inf) for future in path) for path in paths]
 
     def all_wait_for(self, futures: Collection[Any], locks: Collection[Any]) -> bool:
-        """Whether no branch can continue before one of the futures. locks has the methods at which only this run can unblock a task."""
+        """Whether no branch can continue before one of the futures. locks has the methods at which only this run can
+        unblock a task.
+        """
         self.tasks = {task for task in self.tasks if not task.done()}
         if all(_only_waits(task, futures, ()) for task in self.tasks):
             return True
@@ -1509,7 +1677,8 @@ class _Branches:
         if self.ended or _step.get() is not None:
             return False
         cancelled = isinstance(error, asyncio.CancelledError)
-        if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
+        # The branches inside a stopped branch have to end too.
+        if cancelled and not (self.held and gather._cancel_requested):
             return False
         if not self.uses_steps(gather):
             return False
@@ -1597,7 +1766,10 @@ def _awaited(future: Any) -> Tuple[Collection[Any], Optional[_Race]]:
 
 
 def _shuffled(future: Any, branches: List[Any]) -> List[Any]:
-    """Return the branches that asyncio may have made from a set of coroutines. The caller has made those that it keeps in a variable."""
+    """Return the branches that asyncio may have made from a set of coroutines.
+
+    The caller has made those that it keeps in a variable.
+    """
     frames = _frames(future) if len(branches) > 1 and isinstance(future, asyncio.Task) else []
     takes_coroutines = ("_wait_for_one", "_wait") if sys.version_info < (3, 11) else ("_wait_for_one",)
     if not any(frame.f_code.co_name in takes_coroutines for frame in frames[:2]):
@@ -1606,7 +1778,11 @@ def _shuffled(future: Any, branches: List[Any]) -> List[Any]:
     containers: List[Any] = [value.values() for value in variables if type(value) is dict]
     containers += [value for value in variables if type(value) in (list, tuple, set, dict)]
     kept = {id(item) for items in [variables, *containers] for item in items}
-    return [task for task in branches if isinstance(task, asyncio.Task) and id(task) not in kept and not isinstance(task.get_coro(), _Unstarted)]
+    return [
+        task
+        for task in branches
+        if isinstance(task, asyncio.Task) and id(task) not in kept and not isinstance(task.get_coro(), _Unstarted)
+    ]
 
 
 def _reports_to(task: Any, queue: Any) -> bool:
@@ -1703,7 +1879,11 @@ class _History:
             counter, _, n = key.rpartition("#")
             is_next = int(n) == self.uses[counter] + 1
             is_own = counter == wait.key.rpartition("#")[0]
-            if is_next and not is_own and _accepts_outcome(wait.signals, counter[len("wait:") :].split("|"), self.values.get(key)):
+            if (
+                is_next
+                and not is_own
+                and _accepts_outcome(wait.signals, counter[len("wait:") :].split("|"), self.values.get(key))
+            ):
                 return key
         return ""
 
@@ -1724,8 +1904,9 @@ class _History:
         elif step.key not in self.positions and (step.title, checksum) in self.displaced:
             logging.getLogger("magne_worker").warning(
                 "%s runs again with the arguments of an earlier use, because its calls have changed their order, as in a loop over a set: "
-                "put the item into the step's name, or sort the items", step.title,
-            )  # fmt: skip
+                "put the item into the step's name, or sort the items",
+                step.title,
+            )
 
 
 def _accepts_outcome(signals: Sequence[str], earlier: List[str], outcome: Optional[Dict[str, Any]]) -> bool:
@@ -1773,7 +1954,9 @@ class _Run:
         ctx, timeout = self.ctx, self.task.timeout
         if timeout is not None and ctx._channel is not None:
             if "timeout" not in ctx._channel.caps:
-                raise RuntimeError("this release of magne-actors does not support timeouts for single tasks: upgrade it")
+                raise RuntimeError(
+                    "this release of magne-actors does not support timeouts for single tasks: upgrade it"
+                )
             ctx._ends = time.monotonic() + timeout
             ctx._channel.send({"t": "begin", "id": ctx.id, "timeout_ms": max(1, _milliseconds(timeout))})
 
@@ -1794,7 +1977,10 @@ class _Run:
         return result
 
     def start(self) -> Awaitable[Any]:
-        """Like on_loop(0), but without its coroutine if there is no hook. That saves 8 % of the memory of a waiting async task."""
+        """Like on_loop(0), but without its coroutine if there is no hook.
+
+        That saves 8 % of the memory of a waiting async task.
+        """
         if self.hooks or not self.task.is_async:
             return self.on_loop(0)
         return self._with_django(self._finish(self._call()))
@@ -1819,7 +2005,9 @@ class _Run:
         while inspect.isawaitable(result):
             result = await result
         if any(inspect.getcoroutinestate(coroutine) != inspect.CORO_CLOSED for coroutine in runs):
-            raise RuntimeError("an async around hook has returned before the task has finished: write `return await run()`")
+            raise RuntimeError(
+                "an async around hook has returned before the task has finished: write `return await run()`"
+            )
         return result
 
     def _call(self) -> Any:
@@ -1894,10 +2082,15 @@ class _Run:
         """Wrap a coroutine in _as_request if the application uses Django."""
         db = None if self._in_django else self.executor.django()
         asgiref: Any = db and sys.modules.get("asgiref.sync")  # async code needs it for queries
-        return self._as_request(coroutine, db, asgiref) if db and hasattr(asgiref, "ThreadSensitiveContext") else coroutine
+        return (
+            self._as_request(coroutine, db, asgiref) if db and hasattr(asgiref, "ThreadSensitiveContext") else coroutine
+        )
 
     async def _as_request(self, coroutine: Coroutine[Any, Any, Any], db: Any, asgiref: Any) -> Any:
-        """Await a coroutine. As under ASGI, its Django queries get their own thread, whose connections are closed afterwards."""
+        """Await a coroutine.
+
+        As under ASGI, its Django queries get their own thread, whose connections are closed afterwards.
+        """
         self._in_django = True
         async with asgiref.ThreadSensitiveContext():
             try:
@@ -1907,7 +2100,9 @@ class _Run:
                 await asgiref.sync_to_async(_close_connections)(db.connections.close_all)
 
     def failure(self, error: BaseException) -> BaseException:
-        """Turn a TypeError into Discard if the arguments do not match the function's signature, since a retry would fail too."""
+        """Turn a TypeError into Discard if the arguments do not match the function's signature, since a retry would
+        fail too.
+        """
         if isinstance(error, TypeError) and self._given is not None:
             try:
                 inspect.signature(self.task.function).bind(*self._given[0], **self._given[1])
@@ -1945,8 +2140,15 @@ class _Interrupt:
 
 def _check_not_generator(ctx: Context, result: Any) -> None:
     """Calling a function with yield runs none of its code, so the task must not count as done."""
-    if inspect.isasyncgen(result) and result.ag_code.co_name != "<genexpr>" or inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>":
-        raise Discard(f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task")
+    if (
+        inspect.isasyncgen(result)
+        and result.ag_code.co_name != "<genexpr>"
+        or inspect.isgenerator(result)
+        and result.gi_code.co_name != "<genexpr>"
+    ):
+        raise Discard(
+            f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task"
+        )
 
 
 # stopped.py: Records the steps and waits that a task has cancelled, so that later runs stop at them too.
@@ -1969,7 +2171,9 @@ class _StoppedOperations:
         while (key := f"step:{_STOPPED_STEP}#{self.steps + 1}") in values:
             self.steps += 1
             self.recorded.update(dict.fromkeys(values[key], key))
-        self.longest_timeout = max((int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0)
+        self.longest_timeout = max(
+            (int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0
+        )
 
     def add(self, entry: str) -> None:
         if entry not in self.recorded:
@@ -2011,7 +2215,10 @@ def _hook_mistakes(tasks: Mapping[str, _Task]) -> Iterator[str]:
 
 def _accepts(signature: inspect.Signature, given: List[inspect.Parameter]) -> bool:
     """Report whether a function can be called with values for these parameters, either by position or by name."""
-    for positional in ([p for p in given if p.kind is not p.KEYWORD_ONLY], [p for p in given if p.kind is p.POSITIONAL_ONLY]):
+    for positional in (
+        [p for p in given if p.kind is not p.KEYWORD_ONLY],
+        [p for p in given if p.kind is p.POSITIONAL_ONLY],
+    ):
         try:
             signature.bind(*positional, **{p.name: None for p in given[len(positional) :]})
             return True
@@ -2025,7 +2232,9 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
 
     def explain(*_: Any, **__: Any) -> NoReturn:
         name = function.__name__
-        raise AttributeError(f"a task is a plain function: send a job with jobs.send({name}, ...), or with jobs.options(delay=SECONDS).send({name}, ...)")
+        raise AttributeError(
+            f"a task is a plain function: send a job with jobs.send({name}, ...), or with jobs.options(delay=SECONDS).send({name}, ...)"
+        )
 
     if inspect.isfunction(function):
         for method in ("delay", "apply_async"):
@@ -2070,15 +2279,20 @@ class _Threads:
         """Whether the caller is the thread that has called the task."""
         return threading.get_ident() == self.own
 
-    async def carry_out(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]], may_wait: bool) -> Any:
+    async def carry_out(
+        self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]], may_wait: bool
+    ) -> Any:
         history = self.steps.history
         with _numbering:
             if operation.title in self.in_use:
-                raise StepError(f"{operation.title} is used by two threads at the same time: give each thread its own names")
+                raise StepError(
+                    f"{operation.title} is used by two threads at the same time: give each thread its own names"
+                )
             self.in_use.add(operation.title)
         try:
             if self.is_own() and history.earlier_key(operation):
-                time.sleep(max(0, self.began + 5 * _RECHECK - time.monotonic()))  # that wait may be one of another thread
+                # That wait may belong to another thread.
+                time.sleep(max(0, self.began + 5 * _RECHECK - time.monotonic()))
                 history.adopt(operation)
             history.passed.add(operation.key)
             self.expect_others()
@@ -2137,7 +2351,9 @@ class _Scheduler:
         self.stopped = steps.stopped
         self.branches = _Branches(self.notify, self.on_race)
         self.loop = asyncio.get_running_loop()
-        self.states: Dict[str, Dict[_Operation, None]] = {state: {} for state in (_HELD, _RUNNING, _OPEN, _READY, _STOPPED)}
+        self.states: Dict[str, Dict[_Operation, None]] = {
+            state: {} for state in (_HELD, _RUNNING, _OPEN, _READY, _STOPPED)
+        }
         self.latest: Dict[str, _Operation] = {}  # by title
         self.recorded: List[Tuple[int, int, _Operation]] = []  # a heap of the ready operations that have a position
         self.numbers = itertools.count()
@@ -2186,7 +2402,11 @@ class _Scheduler:
 
     def is_only_repeated(self, operation: _Operation) -> bool:
         """Whether a task without other branches has reached its next recorded result, which then needs no turn."""
-        if operation.key != self.history.expected() or self.history.values.get(operation.key, {}) == {} or self.stopped.recorded:
+        if (
+            operation.key != self.history.expected()
+            or self.history.values.get(operation.key, {}) == {}
+            or self.stopped.recorded
+        ):
             return False
         operation.task = asyncio.current_task()
         return operation.task is self.branches.root and not any(self.states.values()) and self.branches.is_settled()
@@ -2205,18 +2425,28 @@ class _Scheduler:
         if other.wakeup is not None and other.wakeup.cancelled():
             return
         if not self.history.has_order:
-            raise Retry(f"{other.title} is used by two branches, which this release of magne-actors does not support: upgrade it")
+            raise Retry(
+                f"{other.title} is used by two branches, which this release of magne-actors does not support: upgrade it"
+            )
         if not self.in_order and other.turn != self.turn:
-            raise StepError(f"{other.title} is used by two branches, in an order that depends on work outside steps: give each branch its own names")
-        if self.branches.shuffled.intersection(self.branches.path(operation.task)).difference(self.branches.path(other.task)):
+            raise StepError(
+                f"{other.title} is used by two branches, in an order that depends on work outside steps: give each branch its own names"
+            )
+        if self.branches.shuffled.intersection(self.branches.path(operation.task)).difference(
+            self.branches.path(other.task)
+        ):
             raise StepError(
                 f"{other.title} is used by two coroutines that asyncio starts in a random order: give each its own names, "
                 "or pass a variable with a list of tasks from asyncio.create_task"
             )
         if other.signals and any(race.waiter.done() for race in self.branches.races_of(other.task)):
-            raise StepError(f"an earlier wait for the {other.title} has lost a race, and would take the next value: cancel it, or use await_any")
+            raise StepError(
+                f"an earlier wait for the {other.title} has lost a race, and would take the next value: cancel it, or use await_any"
+            )
 
-    async def until_ended(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]) -> Tuple[Any, Optional[BaseException]]:
+    async def until_ended(
+        self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]
+    ) -> Tuple[Any, Optional[BaseException]]:
         while True:
             try:
                 return await attempt(operation), None
@@ -2320,18 +2550,28 @@ class _Scheduler:
     def reason_to_stop(self) -> Optional[BaseException]:
         root = self.branches.root
         if root.done():
-            forgotten = any(operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED))
+            forgotten = any(
+                operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED)
+            )
             if forgotten and root.result()[1] is None and not self.has_failed:
-                return StepError("the task has returned while one of its branches still waits: await that branch, or cancel it")
+                return StepError(
+                    "the task has returned while one of its branches still waits: await that branch, or cancel it"
+                )
             return None
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
-            return StepError(f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`")
+            return StepError(
+                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`"
+            )
         log = logging.getLogger("magne_worker")
         if not self.all_wait():
-            log.warning("the job is suspended although one of its branches is not at a step or a wait: put slow work into a step")
+            log.warning(
+                "the job is suspended although one of its branches is not at a step or a wait: put slow work into a step"
+            )
         if self.time_left(self.operations(_OPEN)) < math.inf:
-            log.warning("an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep")
+            log.warning(
+                "an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep"
+            )
         return Suspended("the job is suspended until its wait is over")
 
     async def take_turn(self) -> bool:
@@ -2415,7 +2655,9 @@ class _Scheduler:
         return self.history.has_order and self.loop.time() >= self.next_poll
 
     def may_poll(self) -> bool:
-        """The task gets all other outcomes first, because it may then cancel a wait, which must not have taken a signal."""
+        """The task gets all other outcomes first, because it may then cancel a wait, which must not have taken a
+        signal.
+        """
         return self.history.has_order and not self.queue and not self.is_ending() and self.has_caught_up()
 
     async def start_next(self) -> bool:
@@ -2426,10 +2668,12 @@ class _Scheduler:
         if polls and self.queue:  # new steps could keep the queue from ever being empty
             return False
         held = self.startable()
-        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):  # a task that is about to fail may cancel nothing in its retry
+        # A task that is about to fail may cancel nothing in its retry.
+        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):
             await self.stopped.save(self.steps, False)
             return True
-        polls = polls and all(operation.kind == "step" for operation in held)  # a new wait may have ended before the others
+        # A new wait may have ended before the others.
+        polls = polls and all(operation.kind == "step" for operation in held)
         if polls:
             await self.poll()
             held = [] if self.stopped.unsaved else self.startable()
@@ -2471,7 +2715,9 @@ class _Scheduler:
 
     def time_left(self, operations: List[_Operation]) -> float:
         """Return the seconds from the last change until a timeout cancels one of the operations."""
-        return min(self.branches.deadlines([operation.task for operation in operations]), default=math.inf) - self.active
+        return (
+            min(self.branches.deadlines([operation.task for operation in operations]), default=math.inf) - self.active
+        )
 
     def hand_over_urgent(self) -> bool:
         """A recorded outcome was in time, so it must not time out while it waits for its turn."""
@@ -2506,7 +2752,8 @@ class _Scheduler:
                 self.leave_order()
             return recheck
         backoffs = [wait for wait in self.states[_OPEN] if wait.kind == "step"]
-        may_retry = backoffs and self.time_left(backoffs) == math.inf  # a timeout around a step begins again in the next run
+        # A timeout around a step begins again in the next run.
+        may_retry = backoffs and self.time_left(backoffs) == math.inf
         seconds = await self.steps.until_retry(False) if may_retry else None
         if seconds is not None:
             self.next_poll = min(self.next_poll, self.loop.time() + seconds)
@@ -2519,11 +2766,15 @@ class _Scheduler:
     def stop_branches(self) -> bool:
         """Cancel the branches of the innermost gather that has failed, and return whether there was one."""
         for gather in sorted(self.branches.failing, key=lambda gather: -len(self.branches.path(gather))):
-            operations = [operation for operation in self.operations(*self.states) if gather in self.branches.path(operation.task)]
+            operations = [
+                operation for operation in self.operations(*self.states) if gather in self.branches.path(operation.task)
+            ]
             if self.has_caught_up():  # members must not run after the task has handled the failure
                 may_stop = all(operation.kind != "gather" or operation.state == _STOPPED for operation in operations)
             else:
-                may_stop = all(self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations)
+                may_stop = all(
+                    self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations
+                )
             if may_stop:
                 self.in_order = True
                 self.branches.stop(gather)
@@ -2532,10 +2783,20 @@ class _Scheduler:
         return False
 
     def leave_order(self) -> None:
-        """The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there."""
+        """The task has not reached the next recorded outcome.
+
+        Steps that were added to its code come first, and may lead there.
+        """
         recorded = self.first_recorded()
         renamed = next((held for held in self.states[_HELD] if self.history.adopt(held)), None)
-        added = next((ready for ready in self.states[_READY] if ready in self.queue or f"added {ready.label}" in self.stopped.recorded), None)
+        added = next(
+            (
+                ready
+                for ready in self.states[_READY]
+                if ready in self.queue or f"added {ready.label}" in self.stopped.recorded
+            ),
+            None,
+        )
         steps = [held for held in self.startable() if held.kind == "step"]
         if renamed is not None:
             self.wake(renamed)
@@ -2566,7 +2827,8 @@ class _DurableSteps(_Steps):
         self.round: int = start.get("round", 0)
         self.has_children: bool = start.get("children", False)
         self.last_wait = ""
-        self.stop: Optional[BaseException] = None  # Suspended or a misuse. The task may catch it, so nothing starts afterwards
+        # Suspended, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
+        self.stop: Optional[BaseException] = None
         self.stopped = _StoppedOperations(self.history.values)
         self.threads = _Threads(self)
         self.scheduler: Optional[_Scheduler] = None  # only an async task has one
@@ -2605,7 +2867,14 @@ class _DurableSteps(_Steps):
             return self.threads.is_own()
         return self.is_on_loop() and asyncio.current_task() is self.scheduler.branches.root
 
-    async def perform(self, kind: str, name: str, blocking: bool, attempt: Callable[[_Operation], Awaitable[Any]], signals: Sequence[str] = ()) -> Any:
+    async def perform(
+        self,
+        kind: str,
+        name: str,
+        blocking: bool,
+        attempt: Callable[[_Operation], Awaitable[Any]],
+        signals: Sequence[str] = (),
+    ) -> Any:
         """Carry out the next use of a name. attempt raises Suspended while it has to wait, and is then called again."""
         _check_outside_step(f"{'signal' if signals else kind} {name!r}")
         if self.stop is not None:
@@ -2630,12 +2899,22 @@ class _DurableSteps(_Steps):
                 self.scheduler.loop.call_soon_threadsafe(self.scheduler.notify)
 
     async def begin(self, operation: _Operation, blocking: bool, timeout: Any = 0, body: bytes = b"") -> bytes:
-        return await self.request(operation.kind, operation.name, blocking, timeout, body, "" if operation.task is None else "ordered")
+        return await self.request(
+            operation.kind, operation.name, blocking, timeout, body, "" if operation.task is None else "ordered"
+        )
 
     def is_recorded(self, name: str) -> bool:
         return f"step:{_occurrence(name, self.history.uses[f'step:{name}'] + 1)}" in self.history.positions
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
+    async def step(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        args: Any,
+        kwargs: Dict[str, Any],
+        blocking: bool,
+        retry: Any = None,
+    ) -> Any:
         async def attempt(operation: _Operation) -> Any:
             _check_function(name, function)
             hint = self.task.result_type(function)
@@ -2647,13 +2926,17 @@ class _DurableSteps(_Steps):
                 return self.convert(operation.name, hint, self.history.values[operation.key])
             value = await self.begin(operation, blocking)
             if not value:
-                value, problem = await self.call_step(operation, functools.partial(function, *args, **kwargs), hint, blocking, retry)
+                value, problem = await self.call_step(
+                    operation, functools.partial(function, *args, **kwargs), hint, blocking, retry
+                )
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
             return self.decode(operation.name, hint, value)
 
         return await self.perform("step", name, blocking, attempt)
 
-    async def call_step(self, operation: _Operation, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any) -> Tuple[bytes, str]:
+    async def call_step(
+        self, operation: _Operation, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any
+    ) -> Tuple[bytes, str]:
         """Like call, and report a failure of the function."""
         try:
             result = await self.call(operation.name, function, hint, blocking)
@@ -2661,12 +2944,18 @@ class _DurableSteps(_Steps):
             raise
         except Exception as e:
             attempt = {
-                "kind": type(e).__name__[:256], "class": _class_name(type(e))[:256], "bases": _bases(e), "permanent": isinstance(e, Discard),
-                "snooze": isinstance(e, Retry), "retry": retry,
-            }  # fmt: skip
+                "kind": type(e).__name__[:256],
+                "class": _class_name(type(e))[:256],
+                "bases": _bases(e),
+                "permanent": isinstance(e, Discard),
+                "snooze": isinstance(e, Retry),
+                "retry": retry,
+            }
             after = _milliseconds(e.after) / 1000 if isinstance(e, Retry) else 0
             self.join_queue(operation, failed=True)
-            failure = await self.request("failed", operation.name, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2])
+            failure = await self.request(
+                "failed", operation.name, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2]
+            )
             raise _step_failed(operation.name, json.loads(failure)) from e
         self.join_queue(operation, failed=False)
         return result
@@ -2708,14 +2997,18 @@ class _DurableSteps(_Steps):
 
     async def gather(self, name: str, members: List[Any], timeout: Seconds, blocking: bool) -> Any:
         async def attempt(operation: _Operation) -> Any:
-            return self.statuses(members, await self.begin(operation, blocking, timeout, self.encode_members(name, members)))
+            return self.statuses(
+                members, await self.begin(operation, blocking, timeout, self.encode_members(name, members))
+            )
 
         return await self.perform("gather", name, blocking, attempt)
 
     async def restart(self, args: Any, kwargs: Dict[str, Any], blocking: bool) -> NoReturn:
         async def attempt(_: _Operation) -> NoReturn:
             encoded = self.task.encode(args, kwargs)
-            await self.request("restart", "", blocking, body=_encode_job({"args": encoded[0], "kwargs": encoded[1]}).encode())
+            await self.request(
+                "restart", "", blocking, body=_encode_job({"args": encoded[0], "kwargs": encoded[1]}).encode()
+            )
             self.stop = Suspended("the job starts again")
             raise self.stop
 
@@ -2723,7 +3016,9 @@ class _DurableSteps(_Steps):
         raise AssertionError("a restart has returned")
 
     def child_id(self, job: Dict[str, Any]) -> str:
-        """The id depends on the job and not on its position, because branches may send in another order in the next run."""
+        """The id depends on the job and not on its position, because branches may send in another order in the next
+        run.
+        """
         import hashlib  # imported late, because it loads OpenSSL
 
         if self.stop is not None:
@@ -2736,7 +3031,10 @@ class _DurableSteps(_Steps):
 
 
 def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
-    """Return the error of a step that has failed for good. It is the same in every run, so that the task takes the same path."""
+    """Return the error of a step that has failed for good.
+
+    It is the same in every run, so that the task takes the same path.
+    """
     original, error = _find_class(Exception, failure.get("class", "")), None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
@@ -2750,7 +3048,9 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
 
 def _missing_attribute(error: StepFailed, name: str) -> NoReturn:
     """Replaces the __getattr__ of the original class, which may need attributes that the recorded error lacks."""
-    raise AttributeError(f"the recorded error of a step keeps only its kind and its message: read {name!r} inside the step's function")
+    raise AttributeError(
+        f"the recorded error of a step keeps only its kind and its message: read {name!r} inside the step's function"
+    )
 
 
 def _find_class(base: type, name: str) -> Optional[type]:
@@ -2763,7 +3063,9 @@ def _find_class(base: type, name: str) -> Optional[type]:
 # context.py: The running task, as its function sees it.
 
 class FailedJob(NamedTuple):
-    """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last error."""
+    """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last
+    error.
+    """
 
     job_id: str
     reason: str
@@ -2782,9 +3084,12 @@ class Context:
     _sent = 0  # the number of child jobs sent
     _progress: Optional[_Progress] = None  # created by the first report
     _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
-    _described: Tuple[Optional[BaseException], str] = None, ""  # an exception, and the message to report in place of its own
+    # An exception, and the message to report in place of its own.
+    _described: Tuple[Optional[BaseException], str] = None, ""
 
-    def __init__(self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None) -> None:
+    def __init__(
+        self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None
+    ) -> None:
         head = head or {}
         self.id: int = head.get("id") or 0
         self.name: str = head.get("name") or ""
@@ -2801,7 +3106,10 @@ class Context:
 
     @property
     def job_id(self) -> str:
-        """The id of the job, the same in every attempt; empty if it has none. `id` is only a counter of this process."""
+        """The id of the job, the same in every attempt; empty if it has none.
+
+        `id` is only a counter of this process.
+        """
         return self.headers.get("magne-id", "")
 
     @property
@@ -2812,7 +3120,9 @@ class Context:
     @property
     def failure(self) -> FailedJob:
         """In a failure hook, the job that has failed. Elsewhere its fields are empty."""
-        id, reason, kind, message, attempt = (self.headers.get(f"magne-failed-{name}", "") for name in ("id", "reason", "kind", "message", "attempt"))
+        id, reason, kind, message, attempt = (
+            self.headers.get(f"magne-failed-{name}", "") for name in ("id", "reason", "kind", "message", "attempt")
+        )
         return FailedJob(id, reason, kind, message, int(attempt or 0))
 
     def remaining(self) -> Optional[float]:
@@ -2843,10 +3153,16 @@ class Context:
         return Sender(self, {}).send(task, *args, **kwargs)
 
     def options(
-        self, *, queue: Optional[str] = None, delay: Optional[Seconds] = None, id: Optional[str] = None,
-        priority: Optional[int] = None, expires: Optional[Seconds] = None,
-        at: Optional[datetime.datetime] = None, headers: Optional[Mapping[str, str]] = None,
-    ) -> Sender:  # fmt: skip
+        self,
+        *,
+        queue: Optional[str] = None,
+        delay: Optional[Seconds] = None,
+        id: Optional[str] = None,
+        priority: Optional[int] = None,
+        expires: Optional[Seconds] = None,
+        at: Optional[datetime.datetime] = None,
+        headers: Optional[Mapping[str, str]] = None,
+    ) -> Sender:
         """Return a sender with these options.
 
         delay: how long the job waits. at: the earliest time at which it runs. expires: drop the job
@@ -2866,7 +3182,9 @@ class Context:
         return cast(T, _block(self._durable().step(name, function, args, kwargs, blocking=True)))
 
     @overload
-    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
 
     @overload
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -2877,15 +3195,22 @@ class Context:
         return await self._durable().step(name, function, args, kwargs, blocking=False)
 
     def is_recorded(self, name: str) -> bool:
-        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name."""
+        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this
+        name.
+        """
         return self._durable().is_recorded(name)
 
     def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
-        """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the task's."""
+        """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the
+        task's.
+        """
         return _Retrying(self, _retry_json(retry))
 
     def sleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
-        """Pause the job for a duration or until a time, at most 366 days, without occupying a worker. Raises Suspended until then."""
+        """Pause the job for a duration or until a time, at most 366 days, without occupying a worker.
+
+        Raises Suspended until then.
+        """
         _block(self._durable().sleep(name, duration, blocking=True))
 
     @_must_await
@@ -2900,7 +3225,10 @@ class Context:
     def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any: ...
 
     def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any:
-        """Return the value of the job's next signal of this name, as the given type. Raises Suspended until it arrives, and WaitTimeout after the timeout."""
+        """Return the value of the job's next signal of this name, as the given type.
+
+        Raises Suspended until it arrives, and WaitTimeout after the timeout.
+        """
         return _block(self._durable().wait_for(name, timeout, type, blocking=True))
 
     @overload
@@ -2924,7 +3252,8 @@ class Context:
         return await self._durable().wait_any(names, timeout, type, blocking=False)
 
     def gather(self, name: str, jobs: Iterable[_Member[T]], timeout: Seconds) -> List[T]:
-        """Send up to 1,000 jobs that magne_actors.job has made, and return the Status of each. Raises Suspended until all have ended.
+        """Send up to 1,000 jobs that magne_actors.job has made, and return the Status of each. Raises Suspended until
+        all have ended.
 
         A job that has failed raises nothing. One that has not ended within the timeout has the state unknown.
         """
@@ -2957,7 +3286,10 @@ class Context:
         return dict(json.loads(await self._durable("durable").request("results", "", False)))
 
     async def _start(self, blocking: bool) -> Optional[_DurableSteps]:
-        """Get what the earlier runs of a durable task have recorded. Return None if the job began before its task became durable."""
+        """Get what the earlier runs of a durable task have recorded.
+
+        Return None if the job began before its task became durable.
+        """
         plain = self._durable("durable")
         start = json.loads(await plain.request("start", "", blocking, message="ordered"))
         if not start["durable"]:
@@ -2969,7 +3301,9 @@ class Context:
 
     def _durable(self, capability: str = "steps") -> _Steps:
         if self._channel is None or self._channel.forked or self._task is None:
-            raise RuntimeError("not inside a task: pass current() to threads that a task starts, and use Jobs.fake() in a unit test")
+            raise RuntimeError(
+                "not inside a task: pass current() to threads that a task starts, and use Jobs.fake() in a unit test"
+            )
         if capability not in self._channel.caps:
             raise Retry("this release of magne-actors does not support these steps: upgrade it")
         with _numbering:
@@ -3024,14 +3358,23 @@ class _Retrying:
         return cast(T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry)))
 
     @overload
-    def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]: ...
+    def astep(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, T]: ...
 
     @overload
-    def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]: ...
+    def astep(
+        self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, T]: ...
 
     def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """See Context.astep."""
-        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry), name)
+        return _Unstarted(
+            self._context,
+            "astep",
+            self._context._durable().step(name, function, args, kwargs, False, self._retry),
+            name,
+        )
 
 
 class Sender:
@@ -3082,7 +3425,8 @@ class LogHandler(logging.Handler):
                 sys.stderr.write(message + "\n")
                 return
             fields = {k: v for k, v in record.__dict__.items() if k not in self._standard}
-            if self.formatter is not None and type(self.formatter) is not logging.Formatter and message.startswith("{"):  # it may write JSON
+            # A custom formatter may write JSON.
+            if self.formatter is not None and type(self.formatter) is not logging.Formatter and message.startswith("{"):
                 with contextlib.suppress(ValueError):
                     fields = json.loads(message)
                     message = str(next((fields.pop(key) for key in ("message", "msg", "event") if key in fields), ""))
@@ -3099,14 +3443,21 @@ class LogHandler(logging.Handler):
 
 
 def _capture_logging(channel: _Channel) -> None:
-    """Replace the handlers that write to the console with LogHandlers, which keep a record's level and add the job's id."""
+    """Replace the handlers that write to the console with LogHandlers, which keep a record's level and add the job's
+    id.
+    """
     root = logging.root
     for logger in [root, *root.manager.loggerDict.values()]:
         for old in list(logger.handlers) if isinstance(logger, logging.Logger) else []:
-            if type(old) is logging.StreamHandler and old.stream in (sys.stdout, sys.stderr) and isinstance(logger, logging.Logger):
+            if (
+                type(old) is logging.StreamHandler
+                and old.stream in (sys.stdout, sys.stderr)
+                and isinstance(logger, logging.Logger)
+            ):
                 new = LogHandler(channel)
                 new.level, new.filters = old.level, old.filters
-                if type(old.formatter) is not logging.Formatter:  # the log already has the time, the level and the logger
+                # The log already has the time, the level and the logger.
+                if type(old.formatter) is not logging.Formatter:
                     new.formatter = old.formatter
                 logger.handlers[logger.handlers.index(old)] = new
     if not root.handlers:
@@ -3276,12 +3627,23 @@ class Worker:
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None,
-        retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
-        max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
-    ) -> Callable[[F], F]: ...  # fmt: skip
+        self,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        timeout: Union[Seconds, str, None] = None,
+        retry: Union[int, RetryPolicy, None] = None,
+        unique: Optional[str] = None,
+        rate_limit: Optional[str] = None,
+        burst: Optional[int] = None,
+        max_running: Optional[int] = None,
+        per: Optional[str] = None,
+        durable: bool = False,
+    ) -> Callable[[F], F]: ...
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any) -> Any:
+    def task(
+        self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any
+    ) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
@@ -3299,8 +3661,14 @@ class Worker:
         return lambda function: self.add(function, name, queue=queue, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any,
-    ) -> F:  # fmt: skip
+        self,
+        function: F,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        timeout: Union[Seconds, str, None] = None,
+        **policy: Any,
+    ) -> F:
         """Register a function as a task, like `task` but without a decorator."""
         self._register(_Task(function, name or function.__name__, queue, timeout, policy))
         return function
@@ -3320,7 +3688,8 @@ class Worker:
         self._tasks[task.name] = task
         _explain_celery_calls(task.function)
         first = _registry.get(_key(task.function))
-        if first is None or self._tasks.get(first.name) is not first:  # a function with two names is sent under the first
+        # A function with two names is sent under the first.
+        if first is None or self._tasks.get(first.name) is not first:
             _registry[_key(task.function)] = task
 
     def around(self, hook: Hook) -> Hook:
@@ -3411,12 +3780,24 @@ class Worker:
         if not isinstance(enabled, bool):
             raise TypeError(f"enabled {enabled!r}: want True or False")
         schedule = {
-            "task": task, "name": name, "queue": queue, "args": args, "kwargs": kwargs, "cron": cron, "timezone": timezone and str(timezone),
-            "every": _period("every", every or 0), "jitter": _period("jitter", jitter), "missed": missed,
-            "expires": _period("expires", expires or 0), "priority": priority, "headers": headers,
-        }  # fmt: skip
+            "task": task,
+            "name": name,
+            "queue": queue,
+            "args": args,
+            "kwargs": kwargs,
+            "cron": cron,
+            "timezone": timezone and str(timezone),
+            "every": _period("every", every or 0),
+            "jitter": _period("jitter", jitter),
+            "missed": missed,
+            "expires": _period("expires", expires or 0),
+            "priority": priority,
+            "headers": headers,
+        }
         given = {key: value for key, value in schedule.items() if value}
-        self._schedules.append(_json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False}))
+        self._schedules.append(
+            _json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False})
+        )
 
     def step(self, message: str) -> None:
         """Report the current startup stage, for `magne-actors tree` and crash reports."""
@@ -3433,7 +3814,9 @@ class Worker:
         channel = self._channel
         if channel is None:
             self._describe_if_asked()
-            sys.exit("This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.")
+            sys.exit(
+                "This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool."
+            )
         _console()
         _capture_logging(channel)
         with _flushing_spans(), self._started():
@@ -3448,7 +3831,9 @@ class Worker:
         gc.freeze()  # skips the garbage collection at exit, which takes longer than the rest of the shutdown
 
     def _describe_if_asked(self) -> None:
-        """Tell `magne-actors run FILE` which queues the tasks need, and exit without waiting for the application's threads."""
+        """Tell `magne-actors run FILE` which queues the tasks need, and exit without waiting for the application's
+        threads.
+        """
         path = os.environ.get("MAGNE_DESCRIBE")
         if path:
             with open(path, "w", encoding="utf-8") as file:
@@ -3467,9 +3852,19 @@ class Worker:
 
     def _ready(self, channel: _Channel, caps: List[str]) -> None:
         self._has_started = True
-        policies = {name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy}
+        policies = {
+            name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy
+        }
         parameters = {name: task.key_parameters for name, task in self._tasks.items() if task.key_parameters}
-        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies, parameters)
+        _hello(
+            channel,
+            sorted(self._tasks),
+            self.concurrency,
+            caps + (["beat"] if self.heartbeat else []),
+            self._schedules,
+            policies,
+            parameters,
+        )
         for mistake in _hook_mistakes(self._tasks):
             channel.send({"t": "log", "level": "warning", "msg": mistake[:_TEXT]})
 

@@ -162,7 +162,10 @@ class Failures(Case):
 
     def test_a_nested_gather_stops_only_its_own_branches(self):
         async def order():
-            await gather(self.later("other", 2 * DAY), self.refund_on_failure(fail(), gather(self.later("ship", DAY), self.later("bill", DAY))))
+            await gather(
+                self.later("other", 2 * DAY),
+                self.refund_on_failure(fail(), gather(self.later("ship", DAY), self.later("bill", DAY))),
+            )
 
         self.jobs.wait(self.start(order))
         self.assertEqual(self.calls, ["refund", "other"])

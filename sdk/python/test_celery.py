@@ -127,13 +127,33 @@ def send(s, name, *args, hdr=None, properties=None, embed=None, **headers):
     """Publish a task as Celery does, protocol 2; returns its id."""
     task = str(uuid.uuid4())
     body = json.dumps([args, {}, {"callbacks": None, "errbacks": None, "chain": None, "chord": None, **(embed or {})}])
-    raw(s, body.encode(), {"content_type": "application/json", "content_encoding": "utf-8", "correlation_id": task, **(properties or {})},
-        {"lang": "py", "task": "proj." + name, "id": task, "root_id": task, "retries": 0, "timelimit": [None, None], **headers}, hdr)  # fmt: skip
+    raw(
+        s,
+        body.encode(),
+        {"content_type": "application/json", "content_encoding": "utf-8", "correlation_id": task, **(properties or {})},
+        {
+            "lang": "py",
+            "task": "proj." + name,
+            "id": task,
+            "root_id": task,
+            "retries": 0,
+            "timelimit": [None, None],
+            **headers,
+        },
+        hdr,
+    )
     return task
 
 
 def raw(s, body, properties, headers, hdr=None, **route):
-    message = {"properties": properties, "headers": headers, "exchange": "", "routing_key": "celery", "redelivered": False, **route}
+    message = {
+        "properties": properties,
+        "headers": headers,
+        "exchange": "",
+        "routing_key": "celery",
+        "redelivered": False,
+        **route,
+    }
     s.ids += 1
     head = {"t": "task", "id": s.ids, "name": "celery", "attempt": 1, "ct": "application/vnd.magne.raw"}
     s.send({**head, "hdr": {"magne-queue": "celery", **(hdr or {})}}, json.dumps(message).encode() + b"\n" + body)
@@ -161,10 +181,17 @@ class Tasks(CeleryCase):
             @app.task
             async def stored(): note("ran")
         """)
-        for name, said in ("coroutine", "a coroutine"), ("generator", "a generator"), ("async_generator", "a generator"), ("stored", "coroutine"):
+        for name, said in (
+            ("coroutine", "a coroutine"),
+            ("generator", "a generator"),
+            ("async_generator", "a generator"),
+            ("stored", "coroutine"),
+        ):
             send(s, name)
             head = answer(s)[1]
-            self.assertEqual((head["t"], head.get("permanent"), said in head.get("msg", "")), ("error", True, True), head)
+            self.assertEqual(
+                (head["t"], head.get("permanent"), said in head.get("msg", "")), ("error", True, True), head
+            )
         self.assertEqual(self.notes(), [])
 
     def test_delay(self):
@@ -179,7 +206,9 @@ class Tasks(CeleryCase):
         s = self.worker()
         task = send(s, "raises", "ValueError('no width')")
         _, head, body = answer(s)
-        self.assertEqual((head["t"], head["permanent"], head["kind"], head["msg"]), ("error", True, "ValueError", "no width"))
+        self.assertEqual(
+            (head["t"], head["permanent"], head["kind"], head["msg"]), ("error", True, "ValueError", "no width")
+        )
         self.assertIn(b"proj.py", body)
         self.assertEqual(self.result(task), ("FAILURE", "ValueError"))
         for name, what, want in (
@@ -201,14 +230,21 @@ class Tasks(CeleryCase):
         task = send(s, "raises", "self.retry(countdown=5)")
         head = answer(s)[1]
         self.assertEqual((head["t"], head["kind"], head["after_ms"]), ("ok", "Retry", 5000))
-        again, = self.published()
+        (again,) = self.published()
         self.assertEqual((again["id"], again["retries"], again["task"]), (task, 1, "proj.raises"))
         self.assertIsNotNone(again["eta"])
         self.assertEqual(self.result(task)[0], "RETRY")
-        following = {"task": "proj.add", "args": [4], "kwargs": {}, "options": {"task_id": "next"}, "subtask_type": None, "immutable": False}
+        following = {
+            "task": "proj.add",
+            "args": [4],
+            "kwargs": {},
+            "options": {"task_id": "next"},
+            "subtask_type": None,
+            "immutable": False,
+        }
         task = send(s, "add", 1, 2, embed={"chain": [following]})
         self.assertEqual(answer(s)[1]["t"], "ok")
-        then, = self.published()
+        (then,) = self.published()
         self.assertEqual((then["id"], then["parent_id"], then["argsrepr"]), ("next", task, "(3, 4)"))
 
     def test_unknown_task(self):
@@ -224,14 +260,27 @@ class Tasks(CeleryCase):
         headers = {"task": "proj.add", "id": "x"}
         for properties, more, body in (
             ({"content_type": "application/x-yaml"}, {}, b"[[2, 3], {}, {}]"),
-            ({"content_type": "application/json"}, {"compression": "application/x-gzip"}, zlib.compress(b"[[2, 3], {}, {}]")),
+            (
+                {"content_type": "application/json"},
+                {"compression": "application/x-gzip"},
+                zlib.compress(b"[[2, 3], {}, {}]"),
+            ),
             ({"content_type": "application/json"}, {}, b'{"args": [2, 3], "kwargs": {}}'),  # protocol 1 and 2
         ):
             raw(s, body, properties, {**headers, **more})
             self.assertEqual(answer(s)[1]["t"], "ok", body)
             self.assertEqual(self.result("x"), ("SUCCESS", 5))
             os.remove(os.path.join(self.folder, "results", "celery-task-meta-x"))
-        first = {"task": "proj.add", "id": "y", "args": [2], "kwargs": {"y": 4}, "retries": 0, "eta": None, "expires": None, "utc": True}
+        first = {
+            "task": "proj.add",
+            "id": "y",
+            "args": [2],
+            "kwargs": {"y": 4},
+            "retries": 0,
+            "eta": None,
+            "expires": None,
+            "utc": True,
+        }
         raw(s, json.dumps(first).encode(), {"content_type": "application/json"}, {})
         self.assertEqual(answer(s)[1]["t"], "ok")
         self.assertEqual(self.result("y"), ("SUCCESS", 6))
@@ -251,7 +300,12 @@ class Tasks(CeleryCase):
     def test_eta_that_only_celery_can_read(self):
         s = self.worker("    app.conf.accept_content = ['json', 'yaml']")
         for year, want in (2999, "retry"), (2020, "ok"):
-            raw(s, b"{task: proj.add, id: x, args: [2, 3], eta: '%d-01-01T00:00:00+00:00'}" % year, {"content_type": "application/x-yaml"}, {})
+            raw(
+                s,
+                b"{task: proj.add, id: x, args: [2, 3], eta: '%d-01-01T00:00:00+00:00'}" % year,
+                {"content_type": "application/x-yaml"},
+                {},
+            )
             settled, head, _ = answer(s)
             self.assertEqual((settled, head["t"], head.get("after_ms", 0) > 1e9), (want == "ok", want, want == "retry"))
 
@@ -262,14 +316,34 @@ class Tasks(CeleryCase):
                 info = self.request.delivery_info
                 return info["exchange"], info["routing_key"], [name for name in vars(self.request) if name.startswith("x-")]
         """)
-        headers = {"task": "proj.looks", "id": "x", "x-mine": 1, "x-magne-copies": 1, "x-magne-lost": 1, "x-death": [], "x-attempt": 2}
-        raw(s, b"[[], {}, {}]", {"content_type": "application/json"}, headers, exchange="magne.v1.deliver", routing_key="0.0.1.celery")
+        headers = {
+            "task": "proj.looks",
+            "id": "x",
+            "x-mine": 1,
+            "x-magne-copies": 1,
+            "x-magne-lost": 1,
+            "x-death": [],
+            "x-attempt": 2,
+        }
+        raw(
+            s,
+            b"[[], {}, {}]",
+            {"content_type": "application/json"},
+            headers,
+            exchange="magne.v1.deliver",
+            routing_key="0.0.1.celery",
+        )
         self.assertEqual((answer(s)[1]["t"], self.result("x")), ("ok", ("SUCCESS", ["", "celery", ["x-mine"]])))
 
     def test_pickle_where_the_application_allows_it(self):
         s = self.worker("    app.conf.accept_content = ['pickle']", C_FORCE_ROOT="1")
         body = pickle.dumps([(2, 3), {}, None])
-        raw(s, body, {"content_type": "application/x-python-serialize", "content_encoding": "binary"}, {"task": "proj.add", "id": "x"})
+        raw(
+            s,
+            body,
+            {"content_type": "application/x-python-serialize", "content_encoding": "binary"},
+            {"task": "proj.add", "id": "x"},
+        )
         self.assertEqual(answer(s)[1]["t"], "ok")
         self.assertEqual(self.result("x"), ("SUCCESS", 5))
 
@@ -350,10 +424,13 @@ class Limits(CeleryCase):
             self.assertEqual(answer(s)[1]["t"], want)
 
     def test_expired_and_revoked(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             @signals.task_revoked.connect
             def revoked(request, terminated, expired, **_): note(f"{request.id} {terminated} {expired}")
-        """, "--events")
+        """,
+            "--events",
+        )
         ran = send(s, "late", "1", expires="2999-01-01T00:00:00+00:00")
         self.assertEqual(answer(s)[1]["t"], "ok")
         self.assertEqual((self.notes(), self.result(ran)[0]), (["ran 1"], "SUCCESS"))
@@ -393,7 +470,9 @@ class Limits(CeleryCase):
         send(s, "late", "time.sleep(20)")
         self.notes(1)  # it has begun
         cancel(4, "shutdown")
-        self.assertEqual(answer(s)[1], {"t": "error", "id": 4, "kind": "Cancelled", "msg": "shutdown", "permanent": False})
+        self.assertEqual(
+            answer(s)[1], {"t": "error", "id": 4, "kind": "Cancelled", "msg": "shutdown", "permanent": False}
+        )
 
 
 class Process(CeleryCase):
@@ -427,14 +506,21 @@ class Process(CeleryCase):
             self.assertEqual((s.end()[0], early + self.notes()), (0, ["worker_shutting_down", "worker_shutdown"]))
 
     def test_flags_of_the_application_and_the_size_of_the_pool(self):
-        self.worker("""
+        self.worker(
+            """
             from click import Option
             app.user_options["worker"].update({Option(["--region"]), Option(["--shards"], type=int), Option(["--fast"], is_flag=True)})
             app.user_options["preload"].add(Option(["-Z", "--ini"]))
             signals.user_preload_options.connect(lambda options, **_: note(options["ini"]), weak=False)
             signals.celeryd_init.connect(lambda options, **_: note("{region} {shards} {fast}".format(**options)), weak=False)
             signals.worker_init.connect(lambda sender, **_: note(str(sender.concurrency)), weak=False)
-        """, "--user-arg=--region", "--user-arg=eu", "--user-arg=-Za.ini", CELERY_WORKER_SHARDS="3", MAGNE_CELERY_CONCURRENCY="77")
+        """,
+            "--user-arg=--region",
+            "--user-arg=eu",
+            "--user-arg=-Za.ini",
+            CELERY_WORKER_SHARDS="3",
+            MAGNE_CELERY_CONCURRENCY="77",
+        )
         self.assertEqual(self.notes(3), ["a.ini", "eu 3 False", "77"])
 
     def test_a_method_of_a_bootstep_as_a_signal_handler(self):
@@ -448,13 +534,20 @@ class Process(CeleryCase):
         self.assertEqual(self.notes(), ["handled"])
 
     def test_calls_of_the_companion(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             from celery.worker.control import inspect_command
             app.conf.update(task_serializer="yaml", accept_content=["yaml"])
             signals.heartbeat_sent.connect(lambda sender, **_: note(f"beat {sender.controller.concurrency}"), weak=False)
             @inspect_command()
             def twice(state, n): return {state.hostname: {2 * n}}
-        """, "-n", "w1@here", "-c", "7", MAGNE_SLOT="companion:mail")
+        """,
+            "-n",
+            "w1@here",
+            "-c",
+            "7",
+            MAGNE_SLOT="companion:mail",
+        )
         self.assertEqual(self.notes(1)[0], "beat 7")
 
         def call(name, *args):
@@ -469,14 +562,18 @@ class Process(CeleryCase):
         self.assertEqual(call("loads", {**packed, "type": "application/x-python-serialize"}), "ContentDisallowed")
 
     def test_beat_does_not_repeat_what_another_instance_has_sent(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             from datetime import timedelta
             from celery.schedules import crontab
             long_ago = app.now() - timedelta(days=3, hours=1)
             app.conf.beat_schedule = {name: {"task": name, "schedule": when, "last_run_at": long_ago}
                                       for name, when in (("cron", crontab(0, (app.now().hour + 12) % 24)), ("daily", 86400), ("often", 0.2))}
             signals.after_task_publish.connect(lambda sender, **_: note(sender), weak=False)
-        """, "-B", MAGNE_SLOT="companion:mail")
+        """,
+            "-B",
+            MAGNE_SLOT="companion:mail",
+        )
         for where in "elsewhere", "here":
             s.task("beat", where)
             self.assertEqual(answer(s)[2], b'""')
@@ -484,7 +581,8 @@ class Process(CeleryCase):
         self.assertEqual(s.end()[0], 0)
 
     def test_delays_of_quorum_queues(self):
-        self.worker("""
+        self.worker(
+            """
             from types import ModuleType, SimpleNamespace
             class DelayedDelivery:  # what Celery has from 5.5 on
                 def __init__(self, parent): pass
@@ -493,19 +591,27 @@ class Process(CeleryCase):
                                   ("worker.consumer.delayed_delivery", {"DelayedDelivery": DelayedDelivery})):
                 sys.modules["celery." + name] = ModuleType(name)
                 vars(sys.modules["celery." + name]).update(content)
-        """, MAGNE_SLOT="companion:mail")
+        """,
+            MAGNE_SLOT="companion:mail",
+        )
         self.assertEqual(self.notes(1), ["declared for proj"])
 
     def test_django_gets_a_new_connection_for_each_task(self):
         python_with("celery, django")
-        self.write("SECRET_KEY = 'x'\nDATABASES = {'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'db'}}", "settings.py")
-        s = self.worker("""
+        self.write(
+            "SECRET_KEY = 'x'\nDATABASES = {'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'db'}}",
+            "settings.py",
+        )
+        s = self.worker(
+            """
             @app.task
             def query():
                 from django.db import connection
                 note(f"open: {connection.connection is not None}")
                 connection.cursor()
-        """, DJANGO_SETTINGS_MODULE="settings")
+        """,
+            DJANGO_SETTINGS_MODULE="settings",
+        )
         for _ in range(2):
             send(s, "query")
             self.assertEqual(answer(s)[1]["t"], "ok")
@@ -535,7 +641,10 @@ class Process(CeleryCase):
         """)
         send(s, "prints")
         frames = [s.read()[0] for _ in range(7)]
-        self.assertEqual([head.get("msg", head["t"]) for head in frames], ["begin", "a line", "x" * 3000, "y" * 4096, "y" * 904, "no end", "ok"])
+        self.assertEqual(
+            [head.get("msg", head["t"]) for head in frames],
+            ["begin", "a line", "x" * 3000, "y" * 4096, "y" * 904, "no end", "ok"],
+        )
         self.assertEqual({head["id"] for head in frames}, {1})
         self.assertIn("from a child", s.end()[1])
 
@@ -581,7 +690,9 @@ class Process(CeleryCase):
 class Inspect(CeleryCase):
     def inspect(self, *options, python=None):
         command = [python or self.python, "-m", "magne_actors.celery", "inspect", *options]
-        run = subprocess.run(command, cwd=self.folder, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE)
+        run = subprocess.run(
+            command, cwd=self.folder, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE
+        )
         return run.returncode, json.loads(run.stdout), run.stderr.decode()
 
     def test_application(self):
@@ -595,22 +706,43 @@ class Inspect(CeleryCase):
             app.conf.task_default_queue = "a"
             app.conf.task_time_limit = 9
         """)
-        self.write("""
+        self.write(
+            """
             from proj import app
             @app.task(rate_limit="9/m")
             def another(): pass
-        """, "more.py")
+        """,
+            "more.py",
+        )
         code, found, stderr = self.inspect("-A", "proj")
-        self.assertEqual((code, found["framework"], found["app"], found["broker_url"], found["time_limit"]), (0, "celery", "proj", "amqp://u:p@host//", 9))
+        self.assertEqual(
+            (code, found["framework"], found["app"], found["broker_url"], found["time_limit"]),
+            (0, "celery", "proj", "amqp://u:p@host//", 9),
+        )
         self.assertIn("more.another", found["tasks"])
         self.assertIn("from a program", stderr)
-        self.assertEqual((found["remote"]["rate_limits"], found["refusals"], found["changed"]), ({"more.another": 0.15}, [], []))
+        self.assertEqual(
+            (found["remote"]["rate_limits"], found["refusals"], found["changed"]), ({"more.another": 0.15}, [], [])
+        )
         self.assertEqual([q["name"] for q in found["queues"]], ["a", "b"])
-        self.assertEqual(found["queues"][1]["topology"], {
-            "Exchanges": [{"Name": "x", "Kind": "topic", "Durable": True, "AutoDelete": False, "Internal": False, "Args": {}}],
-            "Queues": [{"Name": "b", "Durable": True, "Exclusive": False, "AutoDelete": False, "Args": {"x-queue-type": "quorum", "x-max-priority": 5}}],
-            "Bindings": [{"Queue": "b", "Exchange": "x", "Key": "b.#", "Args": {}}],
-        })  # fmt: skip
+        self.assertEqual(
+            found["queues"][1]["topology"],
+            {
+                "Exchanges": [
+                    {"Name": "x", "Kind": "topic", "Durable": True, "AutoDelete": False, "Internal": False, "Args": {}}
+                ],
+                "Queues": [
+                    {
+                        "Name": "b",
+                        "Durable": True,
+                        "Exclusive": False,
+                        "AutoDelete": False,
+                        "Args": {"x-queue-type": "quorum", "x-max-priority": 5},
+                    }
+                ],
+                "Bindings": [{"Queue": "b", "Exchange": "x", "Key": "b.#", "Args": {}}],
+            },
+        )
         self.env["MAGNE_QUEUES"] = '["c"]'
         self.assertEqual([q["name"] for q in self.inspect("-A", "proj", "-Q", "a")[1]["queues"]], ["a", "c"])
         self.assertEqual(self.inspect("-A", "proj", "-b", "redis://other")[1]["broker_url"], "redis://other")
@@ -628,7 +760,10 @@ class Inspect(CeleryCase):
             self.write(textwrap.dedent(source) + more)
             found = self.inspect("-A", "proj", "-Q", "a,b,c", "-X", "c", "-n", "w@h")[1]
             queues = sorted(q["name"] for q in found["queues"])
-            self.assertEqual((found["prefetch_multiplier"], queues, found["remote"]["companion"]), (3, ["a", "b", "w@h.dq"], companion))
+            self.assertEqual(
+                (found["prefetch_multiplier"], queues, found["remote"]["companion"]),
+                (3, ["a", "b", "w@h.dq"], companion),
+            )
 
     def test_refusals(self):
         self.write("""
@@ -654,15 +789,24 @@ class Inspect(CeleryCase):
             app.steps["worker"].update({Loop, Probe})
         """)
         found = self.inspect("-A", "proj", "-B", "--scheduler=no.such", "-f", "no/log", "--user-arg=--typo=1")[1]
-        want = ["--typo is not", "the task proj.clicks", "the bootstep Loop", "the bootstep Own", "the rate_limit '1/d'",
-                "the scheduler no.such", "the log file"]
+        want = [
+            "--typo is not",
+            "the task proj.clicks",
+            "the bootstep Loop",
+            "the bootstep Own",
+            "the rate_limit '1/d'",
+            "the scheduler no.such",
+            "the log file",
+        ]
         self.assertEqual([" ".join(each["what"].split()[:3]) for each in found["refusals"]], want)
         self.assertEqual(found["changed"], ["worker_state_db"])
 
     def test_a_statedb_that_cannot_be_written_is_refused(self):
         self.write("import celery\napp = celery.Celery()")
         found = self.inspect("-A", "proj", "-n", "w@h", "--statedb", "no/%n")[1]
-        self.assertEqual([each["what"].split()[2] for each in found["refusals"]], [os.path.realpath(self.folder) + "/no/w.magne"])
+        self.assertEqual(
+            [each["what"].split()[2] for each in found["refusals"]], [os.path.realpath(self.folder) + "/no/w.magne"]
+        )
 
     def test_errors(self):
         self.write("import celery\napp = celery.Celery(backend='nosuch://u:hunter2@h')", "backend.py")

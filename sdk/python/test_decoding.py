@@ -49,6 +49,7 @@ class Row(TypedDict):
 
 def echo(hint):
     """Return a fake, and a task that takes and returns the given type."""
+
     def task(value):
         return value
 
@@ -129,8 +130,17 @@ class Decoding(unittest.TestCase):
     def test_pydantic(self):
         import pydantic
 
-        model = pydantic.create_model("Export", __config__={"strict": True}, since=(dt.datetime, pydantic.Field(alias="from")), ids=(list[UUID], []))
-        self.round_trip(list[model], [model(**{"from": dt.datetime(2030, 1, 1)}, ids=[ID])], [{"from": "2030-01-01T00:00:00", "ids": [str(ID)]}])
+        model = pydantic.create_model(
+            "Export",
+            __config__={"strict": True},
+            since=(dt.datetime, pydantic.Field(alias="from")),
+            ids=(list[UUID], []),
+        )
+        self.round_trip(
+            list[model],
+            [model(**{"from": dt.datetime(2030, 1, 1)}, ids=[ID])],
+            [{"from": "2030-01-01T00:00:00", "ids": [str(ID)]}],
+        )
         self.round_trip(pydantic.HttpUrl, pydantic.HttpUrl("http://a.example/"), "http://a.example/")
         self.rejected(model, {"from": "2030-01-01T00:00:00", "ids": [5]}, r"value.ids\[0\]: ")
         self.rejected(pydantic.PositiveInt, 0, "value: Input should be greater than 0")
@@ -148,13 +158,19 @@ class Decoding(unittest.TestCase):
         fake, p = Jobs.fake("q", worker=worker), Path("p")
         fake.send(task, p, p, None, p, d=p, a=p)
         fake.send(task, p, d=p, b=p)
-        self.assertEqual([done.result for done in fake.drain()], [(p, p, None, (p,), p, {"a": p}), (p, p, None, (), p, {})])
+        self.assertEqual(
+            [done.result for done in fake.drain()], [(p, p, None, (p,), p, {"a": p}), (p, p, None, (), p, {})]
+        )
 
     def test_existing_tasks_still_receive_json(self):
         def old(when: dt.datetime, n: int):
             return [when, n]
 
-        for worker, options in (Worker(), {}), (Worker(decode=True), {"decode": False}), (Worker(jobs=Jobs(), decode=False), {}):
+        for worker, options in (
+            (Worker(), {}),
+            (Worker(decode=True), {"decode": False}),
+            (Worker(jobs=Jobs(), decode=False), {}),
+        ):
             fake = Jobs.fake("q", worker=worker)
             worker.add(old, **options)
             self.assertEqual(fake.call("old", "2030-01-31", "5"), ["2030-01-31", "5"])
@@ -189,7 +205,10 @@ class Fake(unittest.TestCase):
         self.fake.send(functools.wraps(self.mail)(lambda account: None), ID)
         self.fake.options(queue="urgent").send(self.mail, ID)
         self.fake.chain(job(self.mail, ID), job(self.export, ID)).send()
-        self.assertEqual([(sent.task, sent.queue) for sent in self.fake.sent], [("mail.send", "mail"), ("mail.send", "urgent"), ("mail.send", "mail")])
+        self.assertEqual(
+            [(sent.task, sent.queue) for sent in self.fake.sent],
+            [("mail.send", "mail"), ("mail.send", "urgent"), ("mail.send", "mail")],
+        )
         self.assertEqual(self.fake.sent[2].then[0]["queue"], "exports")
 
     def test_rejects(self):
@@ -209,7 +228,10 @@ class Fake(unittest.TestCase):
         self.fake.results["elsewhere"] = 1
         self.fake.options(id="e").send(self.export, ID)
         self.fake.send("elsewhere")
-        self.assertEqual([done.result for done in self.fake.drain()], [Line(Decimal(5)), 1, "e/2 mail MainThread", "later mail MainThread"])
+        self.assertEqual(
+            [done.result for done in self.fake.drain()],
+            [Line(Decimal(5)), 1, "e/2 mail MainThread", "later mail MainThread"],
+        )
         self.assertEqual((self.fake.drain(), len(self.fake.sent)), ([], 4))
         self.fake.send(self.total, Line(Decimal(0)))
         with self.assertRaisesRegex(Discard, "free"):

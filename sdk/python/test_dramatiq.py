@@ -69,7 +69,15 @@ class DramatiqCase(unittest.TestCase):
         return notes(self.path, least)
 
     def send(self, s, actor, *args, queue="default", **options):
-        message = {"queue_name": queue, "actor_name": actor, "args": args, "kwargs": {}, "options": options, "message_id": "x", "message_timestamp": 1}
+        message = {
+            "queue_name": queue,
+            "actor_name": actor,
+            "args": args,
+            "kwargs": {},
+            "options": options,
+            "message_id": "x",
+            "message_timestamp": 1,
+        }
         s.task(actor, body=b"{}\n" + json.dumps(message).encode(), ct="application/vnd.magne.raw", hdr={})
 
 
@@ -88,7 +96,9 @@ class Dramatiq(DramatiqCase):
         self.assertEqual(self.notes(), ["ran", "enqueue fails 1 True"])
         self.send(s, "fails", "ValueError('no width')", retries=1)
         _, head, body = answer(s)
-        self.assertEqual((head["t"], head["permanent"], head["kind"], head["msg"]), ("error", True, "ValueError", "no width"))
+        self.assertEqual(
+            (head["t"], head["permanent"], head["kind"], head["msg"]), ("error", True, "ValueError", "no width")
+        )
         self.assertIn(b"proj.py", body)
         self.send(s, "nobody")
         head = answer(s)[1]
@@ -125,7 +135,9 @@ class Dramatiq(DramatiqCase):
         for name in "coroutine", "generator":
             self.send(s, name)
             head = answer(s)[1]
-            self.assertEqual((head["t"], head.get("permanent"), f"returned a {name}" in head.get("msg", "")), ("error", True, True))
+            self.assertEqual(
+                (head["t"], head.get("permanent"), f"returned a {name}" in head.get("msg", "")), ("error", True, True)
+            )
         self.assertEqual(self.notes(), [])
 
     def test_another_encoder(self):
@@ -148,7 +160,13 @@ class Dramatiq(DramatiqCase):
 
     def test_pipeline(self):
         s = self.worker()
-        self.send(s, "add", 1, 2, pipe_target={"queue_name": "default", "actor_name": "fails", "args": [], "kwargs": {}, "options": {}})
+        self.send(
+            s,
+            "add",
+            1,
+            2,
+            pipe_target={"queue_name": "default", "actor_name": "fails", "args": [], "kwargs": {}, "options": {}},
+        )
         self.assertEqual((answer(s)[1]["t"], self.notes()), ("ok", ["add 3", "enqueue fails None False"]))
 
     def test_actors_that_ask_for_it_hear_of_a_stop(self):
@@ -166,19 +184,24 @@ class Dramatiq(DramatiqCase):
             self.send(s, "polite")
             self.assertEqual(self.notes(1), ["began"])
             s.process.send_signal(number)
-            want = {"ok", "bye"} if number == signal.SIGTERM else {"ok"}  # that is not from magne-actors, which has to be told
+            # SIGTERM does not come from magne-actors, so the worker has to announce that it stops.
+            want = {"ok", "bye"} if number == signal.SIGTERM else {"ok"}
             while want:
                 want.discard(s.read()[0]["t"])
             self.assertEqual((self.notes(), s.end()[0]), (["heard"], 0))
 
     def test_a_process_that_is_scaled_down_interrupts_no_actor(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             @dramatiq.actor(notify_shutdown=True)
             def polite():
                 note("began")
                 for _ in range(50): time.sleep(0.01)
                 note("finished")
-        """, "--threads", "2")
+        """,
+            "--threads",
+            "2",
+        )
         self.send(s, "polite")
         self.assertEqual(self.notes(1), ["began"])
         s.send({"t": "drain", "deadline_ms": 60000})
@@ -218,7 +241,9 @@ class Dramatiq(DramatiqCase):
         """)
         self.send(s, "logs")
         head = s.wait("log")[0]
-        self.assertEqual((head["id"], head["msg"], answer(s)[1]["t"], self.notes()[-1:]), (1, "a line", "ok", ["a line"]))
+        self.assertEqual(
+            (head["id"], head["msg"], answer(s)[1]["t"], self.notes()[-1:]), (1, "a line", "ok", ["a line"])
+        )
         self.assertIn("INFO while it is imported", s.end()[1])
 
     def test_middleware(self):
@@ -236,32 +261,54 @@ class Dramatiq(DramatiqCase):
             self.assertEqual(answer(s)[1]["t"], "ok")
             self.assertEqual(s.end()[0], 0)
             found = self.notes()
-            self.assertEqual(sorted(set(found)), sorted({
-                "after_process_boot", "before_worker_boot", "after_worker_thread_boot", "after_worker_boot",
-                "before_process_message", "add 2", "after_process_message", "before_ack", "after_ack",
-                "before_worker_thread_shutdown", "before_worker_shutdown", "after_worker_shutdown",
-            }))  # fmt: skip
+            self.assertEqual(
+                sorted(set(found)),
+                sorted(
+                    {
+                        "after_process_boot",
+                        "before_worker_boot",
+                        "after_worker_thread_boot",
+                        "after_worker_boot",
+                        "before_process_message",
+                        "add 2",
+                        "after_process_message",
+                        "before_ack",
+                        "after_ack",
+                        "before_worker_thread_shutdown",
+                        "before_worker_shutdown",
+                        "after_worker_shutdown",
+                    }
+                ),
+            )
             self.assertEqual(found.count("after_worker_thread_boot"), int(threads))
 
     def test_threads(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             import threading
             both = threading.Barrier(2, timeout=20)
             @dramatiq.actor
             def meet(): both.wait()
-        """, "--threads", "2")
+        """,
+            "--threads",
+            "2",
+        )
         self.send(s, "meet")
         self.send(s, "meet")
         self.assertEqual({answer(s)[1]["id"], answer(s)[1]["id"]}, {1, 2})
 
     def test_spare_threads_come_back_after_short_actors(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             import threading
             everybody = threading.Barrier(4, timeout=20)
             @dramatiq.actor(max_retries=0)
             def meet(wanted):
                 if wanted: everybody.wait()
-        """, "--threads", "4")
+        """,
+            "--threads",
+            "4",
+        )
         for i in range(104):
             self.send(s, "meet", i >= 100)
         self.assertEqual({answer(s)[1]["t"] for _ in range(104)}, {"ok"})
@@ -281,7 +328,11 @@ class Dramatiq(DramatiqCase):
             import logging
             logging.disable()
         """)
-        for call, want in (["install"], "after b,after a"), (["add", 1, 1], "before a,before b,add 2,after b,after a"), (["add", 0, 1], "before a"):
+        for call, want in (
+            (["install"], "after b,after a"),
+            (["add", 1, 1], "before a,before b,add 2,after b,after a"),
+            (["add", 0, 1], "before a"),
+        ):
             self.send(s, *call)
             self.assertEqual(answer(s)[1]["t"], "ok")
             self.assertEqual(",".join(self.notes()), want)
@@ -312,12 +363,16 @@ class Dramatiq(DramatiqCase):
             self.assertEqual(self.notes(), ["enqueue long 1 True"] if want == "ok" else [])
 
     def test_a_cancellation_stops_only_its_own_thread(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             @dramatiq.actor
             def wait():
                 note("started")
                 while not os.path.exists("go"): time.sleep(0.01)
-        """, "--threads", "3")
+        """,
+            "--threads",
+            "3",
+        )
         for _ in range(3):
             self.send(s, "wait")
         self.notes(3)
@@ -331,7 +386,10 @@ class Dramatiq(DramatiqCase):
         self.assertEqual(self.notes(), [])  # no retry was sent
 
     def test_threads_keep_the_applications_handler_of_sigusr1(self):
-        for install in "signal.signal(signal.SIGUSR1, lambda *_: note('called'))", "faulthandler.register(signal.SIGUSR1, open('notes', 'a'))":
+        for install in (
+            "signal.signal(signal.SIGUSR1, lambda *_: note('called'))",
+            "faulthandler.register(signal.SIGUSR1, open('notes', 'a'))",
+        ):
             s = self.worker("import faulthandler, signal; " + install, "--threads", "2")
             s.process.send_signal(signal.SIGUSR1)
             self.assertTrue(self.notes(1), install)
@@ -368,12 +426,12 @@ class Dramatiq(DramatiqCase):
         os.mkdir(os.path.join(self.folder, "shop"))
         files = {
             "manage.py": "import os, sys\nfrom django.core.management import execute_from_command_line\n"
-                         "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'proj')\nsys.exit(execute_from_command_line(sys.argv))",
+            "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'proj')\nsys.exit(execute_from_command_line(sys.argv))",
             "shop/__init__.py": "",
             "shop/tasks.py": "import dramatiq\n@dramatiq.actor(queue_name='orders')\ndef ship(): pass",
             "proj.py": "INSTALLED_APPS = ['django_dramatiq', 'shop']\n"
-                       "DRAMATIQ_BROKER = {'BROKER': 'dramatiq.brokers.rabbitmq.RabbitmqBroker', 'OPTIONS': {}, 'MIDDLEWARE': []}",
-        }  # fmt: skip
+            "DRAMATIQ_BROKER = {'BROKER': 'dramatiq.brokers.rabbitmq.RabbitmqBroker', 'OPTIONS': {}, 'MIDDLEWARE': []}",
+        }
         for name, text in files.items():
             with open(os.path.join(self.folder, name), "w") as f:
                 f.write(text)
@@ -382,7 +440,8 @@ class Dramatiq(DramatiqCase):
         self.assertEqual([q["name"] for q in found["queues"]], ["default", "orders"])
 
     def test_inspect(self):
-        self.write(textwrap.dedent("""
+        self.write(
+            textwrap.dedent("""
             import dramatiq
             from dramatiq.brokers.rabbitmq import RabbitmqBroker
             from dramatiq.brokers.stub import StubBroker
@@ -392,15 +451,25 @@ class Dramatiq(DramatiqCase):
             @dramatiq.actor(queue_name="q")
             def add(): pass
             other = StubBroker()
-        """))
-        for module, code in ("proj", 0), ("proj:mine", 0), ("proj:other", 2), ("proj:nothing", 2), ("proj:__name__", 2), ("nothing", 2):
+        """)
+        )
+        for module, code in (
+            ("proj", 0),
+            ("proj:mine", 0),
+            ("proj:other", 2),
+            ("proj:nothing", 2),
+            ("proj:__name__", 2),
+            ("nothing", 2),
+        ):
             status, found, _ = self.inspect(module)
             self.assertEqual((status, "error" in found), (code, code == 2), module)
             if code == 0:
                 arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q.XQ", "x-max-priority": 5}
                 self.assertEqual((found["broker_url"], found["tasks"]), ("amqps://u:p%2F@host:5673/v", ["add"]))
                 queues = [(q["Name"], q["Args"]) for q in found["queues"][0]["topology"]["Queues"]]
-                self.assertEqual(queues, [("q", arguments), ("q.DQ", arguments), ("q.XQ", {"x-message-ttl": 604800000})])
+                self.assertEqual(
+                    queues, [("q", arguments), ("q.DQ", arguments), ("q.XQ", {"x-message-ttl": 604800000})]
+                )
 
 
 if __name__ == "__main__":

@@ -13,7 +13,11 @@ from unittest import mock
 
 from magne_actors import Discard, JobFailed, Jobs, RetryPolicy, StepFailed, Wait, WaitTimeout, Worker, current, job
 
-PROGRAMS = runpy.run_path(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "test", "combination", "testdata", "programs.py"))
+PROGRAMS = runpy.run_path(
+    os.path.join(
+        os.path.dirname(os.path.abspath(__file__)), "..", "..", "test", "combination", "testdata", "programs.py"
+    )
+)
 DAY = 86400
 
 
@@ -60,7 +64,9 @@ class Programs(Case):
         id = self.jobs.send("agent", 4)
         for turn, person in (1, "ada"), (3, "bob"):
             self.jobs.advance(60)
-            self.assertEqual((self.calls[-1], self.jobs.status(id).waits_for), (f"notify-{turn}", (Wait("signal", "approved"),)))
+            self.assertEqual(
+                (self.calls[-1], self.jobs.status(id).waits_for), (f"notify-{turn}", (Wait("signal", "approved"),))
+            )
             self.jobs.signal(id, "approved", person)
         self.assertEqual(self.jobs.wait(id), ["ada", "bob"])
         self.assertEqual([sent.task for sent in self.jobs.sent], ["agent", "notify", "notify"])
@@ -107,7 +113,9 @@ class Rules(Case):
         @self.durable
         def pay():
             try:
-                current().with_retry(RetryPolicy(discard_on=[OSError])).step("charge", self.call, "charge", 1, Declined("no funds"))
+                current().with_retry(RetryPolicy(discard_on=[OSError])).step(
+                    "charge", self.call, "charge", 1, Declined("no funds")
+                )
             except Declined as e:
                 self.calls.append((isinstance(e, StepFailed), e.kind, e.step, str(e)))
             current().sleep("pause", 1)
@@ -119,7 +127,9 @@ class Rules(Case):
         @self.durable
         def fetch():
             try:
-                current().with_retry(1).step("get", self.call, "get", 1, urllib.error.HTTPError("/", 404, "Not Found", {}, io.BytesIO()))
+                current().with_retry(1).step(
+                    "get", self.call, "get", 1, urllib.error.HTTPError("/", 404, "Not Found", {}, io.BytesIO())
+                )
             except urllib.error.HTTPError as e:
                 self.assertRaisesRegex(AttributeError, "read 'code' inside the step", getattr, e, "code")
                 return traceback.format_exc()
@@ -197,7 +207,9 @@ class Branches(Case):
 
     def test_asyncio_wait_runs_all_branches(self):
         async def both():
-            await asyncio.wait([asyncio.ensure_future(self.branch("a", 0)), asyncio.ensure_future(self.branch("b", 0.05))])
+            await asyncio.wait(
+                [asyncio.ensure_future(self.branch("a", 0)), asyncio.ensure_future(self.branch("b", 0.05))]
+            )
 
         self.check_parallel(both)
 
@@ -214,7 +226,9 @@ class Branches(Case):
         async def order():
             t = current()
             try:
-                await asyncio.gather(t.await_for("ok", DAY), t.with_retry(1).astep("ship", self.call, "ship", 1, ValueError()))
+                await asyncio.gather(
+                    t.await_for("ok", DAY), t.with_retry(1).astep("ship", self.call, "ship", 1, ValueError())
+                )
             except ValueError:
                 return await t.astep("refund", self.call, "refund")
 

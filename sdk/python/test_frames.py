@@ -15,14 +15,25 @@ class Frames(unittest.TestCase):
     def test_same_bytes_as_pika(self):
         frame_max, part = 4096, 4088
         for headers, priority, reply_to, size in itertools.product(
-            [{}, {"traceparent": "00-ä", "x-magne-queue": "q"}], [None, 0, 255], ["", "amq.rabbitmq.reply-to"], [1, part, part + 1, 3 * part]
+            [{}, {"traceparent": "00-ä", "x-magne-queue": "q"}],
+            [None, 0, 255],
+            ["", "amq.rabbitmq.reply-to"],
+            [1, part, part + 1, 3 * part],
         ):
             with self.subTest(headers=headers, priority=priority, reply_to=reply_to, size=size):
                 body, id, correlation = bytes(i % 251 for i in range(size)), "ü" * 127, reply_to and "c1"
                 theirs = spec.BasicProperties(
-                    content_type="application/json", headers=headers, delivery_mode=2, priority=priority, correlation_id=correlation or None,
-                    reply_to=reply_to or None, message_id=id, timestamp=1 << 33, type="resize", app_id="magne-actors",
-                )  # fmt: skip
+                    content_type="application/json",
+                    headers=headers,
+                    delivery_mode=2,
+                    priority=priority,
+                    correlation_id=correlation or None,
+                    reply_to=reply_to or None,
+                    message_id=id,
+                    timestamp=1 << 33,
+                    type="resize",
+                    app_id="magne-actors",
+                )
                 want = [
                     frame.Method(300, spec.Basic.Publish(exchange="é", routing_key="größe", mandatory=True)),
                     frame.Header(300, size, theirs),

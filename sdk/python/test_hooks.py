@@ -63,7 +63,10 @@ def reply(supervisor):
 class Hooks(unittest.TestCase):
     def test_around(self):
         for hooks, trail in ("plain", "p"), ("plain, on_loop, plain", "pap"):
-            with self.subTest(hooks), Supervisor(HOOKS + f"    for hook in [{hooks}]: worker.around(hook)\n    worker.run()") as s:
+            with (
+                self.subTest(hooks),
+                Supervisor(HOOKS + f"    for hook in [{hooks}]: worker.around(hook)\n    worker.run()") as s,
+            ):
                 caps = s.hello()["caps"]
                 self.assertEqual(result(s, "blocking"), [trail, True])
                 self.assertEqual(result(s, "decorated", 0), trail)
@@ -169,7 +172,9 @@ class Hooks(unittest.TestCase):
         """)
         with Supervisor(source) as s:
             s.hello()
-            self.assertEqual([result(s, task)["t"] for task in ("later", "on_loop", "plain")], ["retry", "error", "error"])
+            self.assertEqual(
+                [result(s, task)["t"] for task in ("later", "on_loop", "plain")], ["retry", "error", "error"]
+            )
             self.assertEqual(result(s, "events"), [["on_loop", "KeyError"], ["plain", "ZeroDivisionError"]])
 
 
@@ -196,12 +201,16 @@ class Command(unittest.TestCase):
             s.hello()
             self.assertEqual([result(s, "tomorrow", "2030-01-31"), result(s, "binary")], ["2030-02-01", "MTIz"])
             head = result(s, "tomorrow", "soon")
-            self.assertEqual((head["permanent"], head["msg"]), (True, "task tomorrow: argument day: want a date such as 2030-01-31"))
+            self.assertEqual(
+                (head["permanent"], head["msg"]), (True, "task tomorrow: argument day: want a date such as 2030-01-31")
+            )
 
     def test_errors(self):
         tasks = "from magne_actors import Worker\nworker, empty = Worker(decode=True), Worker()\n@worker.task\ndef f(x: 'Missing'): pass"
         for target, error in {
-            "tasks:wroker": "no Worker named wroker", "tasks:empty": "has no tasks", "tasks": "the annotation of x",
+            "tasks:wroker": "no Worker named wroker",
+            "tasks:empty": "has no tasks",
+            "tasks": "the annotation of x",
             "broken": "broken.py, line 2)",
         }.items():
             with self.subTest(target), self.start({"tasks.py": tasks, "broken.py": "\ndef ("}, target) as s:

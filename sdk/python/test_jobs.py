@@ -28,7 +28,9 @@ class Sending(unittest.TestCase):
         self.assertEqual(sent.kwargs, {"width": 640, "task": "name", "self": None})
 
     def test_options(self):
-        mail = self.jobs.options(queue="mail", delay=datetime.timedelta(minutes=10), id="welcome-17", priority=5, expires=900)
+        mail = self.jobs.options(
+            queue="mail", delay=datetime.timedelta(minutes=10), id="welcome-17", priority=5, expires=900
+        )
         self.assertEqual(mail.send("welcome"), "welcome-17")
         self.jobs.send("resize")
         sent, other = self.jobs.sent
@@ -112,7 +114,10 @@ class Sending(unittest.TestCase):
         self.jobs.run(lambda: current().options(at=now + datetime.timedelta(days=1), headers={"k": "v"}).send("a"))
         later, past, child = self.jobs.sent
         self.assertEqual((round(later.delay / 3600), past.delay, round(child.delay / 3600)), (24, 0, 24))
-        self.assertEqual([later.headers, later.then[0]["headers"], child.headers], [{"tenant": "acme", "trace": "b"}] * 2 + [{"k": "v"}])
+        self.assertEqual(
+            [later.headers, later.then[0]["headers"], child.headers],
+            [{"tenant": "acme", "trace": "b"}] * 2 + [{"k": "v"}],
+        )
         for options, error in (
             ({"at": datetime.datetime(2001, 1, 1)}, "with a time zone"),
             ({"at": now + datetime.timedelta(days=400)}, "366 days"),
@@ -135,10 +140,18 @@ class Sending(unittest.TestCase):
             Jobs.fake("images", max_body=1 << 20).send("resize", "a" * (2 << 20))
 
     def test_send_many(self):
-        ids = self.jobs.send_many("mail", [("a",), ["b", 2]]) + self.jobs.send_many(job("mail", to=n).options(id=n, queue=n) for n in "cd")
-        self.assertEqual([(sent.id, sent.queue, sent.args) for sent in self.jobs.sent], [
-            (ids[0], "images", ["a"]), (ids[1], "images", ["b", 2]), ("c", "c", []), ("d", "d", []),
-        ])
+        ids = self.jobs.send_many("mail", [("a",), ["b", 2]]) + self.jobs.send_many(
+            job("mail", to=n).options(id=n, queue=n) for n in "cd"
+        )
+        self.assertEqual(
+            [(sent.id, sent.queue, sent.args) for sent in self.jobs.sent],
+            [
+                (ids[0], "images", ["a"]),
+                (ids[1], "images", ["b", 2]),
+                ("c", "c", []),
+                ("d", "d", []),
+            ],
+        )
         self.assertEqual(self.jobs.send_many([]), [])
         for error, send in {
             "index 1 is invalid: argument 1 is no JSON": lambda: self.jobs.send_many("mail", [("a",), (object(),)]),
@@ -160,7 +173,9 @@ class Sending(unittest.TestCase):
 
     def test_on_commit(self):
         committed = []
-        db = types.SimpleNamespace(transaction=types.SimpleNamespace(on_commit=lambda send, using: committed.append(send)))
+        db = types.SimpleNamespace(
+            transaction=types.SimpleNamespace(on_commit=lambda send, using: committed.append(send))
+        )
         pages = [1]
         with mock.patch.dict(sys.modules, {"django": types.ModuleType("django"), "django.db": db}):
             id = self.jobs.options(delay=5).on_commit("resize", pages)
@@ -177,14 +192,21 @@ class Following(unittest.TestCase):
 
     def test_chain(self):
         self.jobs.results["c"] = 3
-        steps = job("a", 1).options(queue="first"), job("b", 0, RESULT).options(delay=5), job("c", x=RESULT).options(queue="mail")
+        steps = (
+            job("a", 1).options(queue="first"),
+            job("b", 0, RESULT).options(delay=5),
+            job("c", x=RESULT).options(queue="mail"),
+        )
         self.assertEqual(self.jobs.options(id="v").chain(*steps).call(), 3)
         (sent,) = self.jobs.sent
         self.assertEqual((sent.queue, sent.task, sent.id, sent.args), ("first", "a", "v", [1]))
-        self.assertEqual(sent.then, [
-            {"queue": "images", "task": "b", "args": [0, None], "kwargs": {}, "into": "1", "delay": 5},
-            {"queue": "mail", "task": "c", "args": [], "kwargs": {"x": None}, "into": "x"},
-        ])
+        self.assertEqual(
+            sent.then,
+            [
+                {"queue": "images", "task": "b", "args": [0, None], "kwargs": {}, "into": "1", "delay": 5},
+                {"queue": "mail", "task": "c", "args": [], "kwargs": {"x": None}, "into": "x"},
+            ],
+        )
 
     def test_bad_chains(self):
         for error, steps in {
@@ -211,7 +233,9 @@ class Following(unittest.TestCase):
             self.jobs.run(task, object())
         id = self.jobs.run(task, 2)
         a, b, d = self.jobs.sent
-        self.assertEqual((a.queue, a.delay, b.then[0]["task"], d.queue, d.kwargs, d.id), ("mail", 5, "c", "images", {"x": 2}, id))
+        self.assertEqual(
+            (a.queue, a.delay, b.then[0]["task"], d.queue, d.kwargs, d.id), ("mail", 5, "c", "images", {"x": 2}, id)
+        )
 
     def test_nobody_would_send_it(self):
         with self.assertRaisesRegex(RuntimeError, r"not inside a task.*Jobs.fake\(\).run"):
@@ -231,7 +255,14 @@ class URLs(unittest.TestCase):
                     self.assertTrue(case.get("error"))
                     self.assertNotIn(table["secret"], traceback.format_exc())
                     continue
-                got = {"host": a.host, "port": a.port, "user": a.user, "password": a.password, "vhost": a.vhost, "options": a.options}
+                got = {
+                    "host": a.host,
+                    "port": a.port,
+                    "user": a.user,
+                    "password": a.password,
+                    "vhost": a.vhost,
+                    "options": a.options,
+                }
                 self.assertEqual({**got, "tls": a.tls is not None, "url": case["url"], "why": case["why"]}, case)
                 self.assertNotIn(table["secret"], repr(a))
 
@@ -255,7 +286,12 @@ class Imports(unittest.TestCase):
         with tempfile.TemporaryDirectory() as app:
             pathlib.Path(app, "magne_worker.py").write_text(old)
             for imports in "import magne_worker, magne_actors", "import magne_actors, magne_worker":
-                subprocess.run([sys.executable, "-B", "-c", imports + check], cwd=app, env={**os.environ, "PYTHONPATH": HERE}, check=True)
+                subprocess.run(
+                    [sys.executable, "-B", "-c", imports + check],
+                    cwd=app,
+                    env={**os.environ, "PYTHONPATH": HERE},
+                    check=True,
+                )
 
     def test_workers_need_no_pika(self):
         """A program that shares its module with the application works until it sends."""

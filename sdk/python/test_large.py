@@ -25,7 +25,13 @@ def outcome(function, data):
 
 class LongStrings(unittest.TestCase):
     def test_the_parser_does_not_see_them(self):
-        for value in LONG, [1, LONG, "a", {"b": LONG[::-1]}, LONG + "x"], {"a": "ä" * 20000}, ["\n" * 20000, LONG], [list(range(9000)), LONG]:
+        for value in (
+            LONG,
+            [1, LONG, "a", {"b": LONG[::-1]}, LONG + "x"],
+            {"a": "ä" * 20000},
+            ["\n" * 20000, LONG],
+            [list(range(9000)), LONG],
+        ):
             loads = mock.Mock(wraps=json.loads)
             self.assertEqual(magne_worker._load_json(json.dumps(value, ensure_ascii=False).encode(), loads), value)
             loads.assert_called_once()
@@ -53,7 +59,10 @@ class LongStrings(unittest.TestCase):
         for name, text in cases.items():
             with self.subTest(name):
                 data = text.replace("LONG", LONG).replace("NUMBERS", NUMBERS).encode(errors="surrogateescape")
-                got, want = outcome(magne_worker._load_json, data), outcome(lambda data: json.loads(data.decode()), data)
+                got, want = (
+                    outcome(magne_worker._load_json, data),
+                    outcome(lambda data: json.loads(data.decode()), data),
+                )
                 self.assertTrue(got == want, f"got {got:.80}, want {want:.80}")
 
 

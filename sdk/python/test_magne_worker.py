@@ -34,9 +34,14 @@ class Supervisor:
             self.of, theirs_out = os.pipe()
             environ.update(MAGNE_FD_IN=str(theirs_in), MAGNE_FD_OUT=str(theirs_out))
             self.process = subprocess.Popen(
-                command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                env=environ, pass_fds=(theirs_in, theirs_out),
-            )  # fmt: skip
+                command,
+                cwd=cwd,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                env=environ,
+                pass_fds=(theirs_in, theirs_out),
+            )
             os.close(theirs_in)
             os.close(theirs_out)
         self.stdio, self.buffer, self.ids = stdio, b"", 0
@@ -225,7 +230,9 @@ class Outcomes(unittest.TestCase):
         self.assertIn(b"Traceback", body)
 
     def test_error_whose_attributes_cannot_be_read(self):
-        head, body = self.reply("def f(): raise type('Odd', (Exception,), {'__getattr__': lambda self, name: {}[name]})('no')")
+        head, body = self.reply(
+            "def f(): raise type('Odd', (Exception,), {'__getattr__': lambda self, name: {}[name]})('no')"
+        )
         self.assertEqual((head["t"], head["kind"], head["msg"]), ("error", "Odd", "no"))
         self.assertIn(b"Odd: no", body)
 
@@ -323,7 +330,13 @@ class Running(unittest.TestCase):
             self.assertEqual(s.read()[0], {"t": "progress", "id": 1, "pct": 40, "msg": "page 4/10"})
             self.assertEqual(
                 s.read()[0],
-                {"t": "log", "id": 1, "level": "info", "msg": "hello you", "f": {"user": 7, "odd": "{1}", "logger": "app"}},
+                {
+                    "t": "log",
+                    "id": 1,
+                    "level": "info",
+                    "msg": "hello you",
+                    "f": {"user": 7, "odd": "{1}", "logger": "app"},
+                },
             )
             head, _ = s.read()
             self.assertEqual((head["level"], head["f"]), ("error", {"logger": "root"}))
@@ -351,14 +364,22 @@ class Running(unittest.TestCase):
         """) as s:
             s.hello()
             s.task("f", hdr={"magne-last-attempt": "true"})
-            self.assertEqual(s.read()[0], {"t": "log", "id": 1, "level": "error", "msg": "refused", "f": {"logger": "root"}})
+            self.assertEqual(
+                s.read()[0], {"t": "log", "id": 1, "level": "error", "msg": "refused", "f": {"logger": "root"}}
+            )
             head, trace = s.read()
             self.assertEqual((head["msg"], trace.count(b'File "')), ("True", 1))
             s.task("long")
             self.assertEqual([s.read()[0]["pct"], s.read()[0]["pct"]], [0, 10])
 
     def test_progress_that_is_no_number(self):
-        for percent, want in (("Decimal('50')", 50), ("'.5'", 0.5), ("'50%'", None), ("float('nan')", None), ("None", None)):
+        for percent, want in (
+            ("Decimal('50')", 50),
+            ("'.5'", 0.5),
+            ("'50%'", None),
+            ("float('nan')", None),
+            ("None", None),
+        ):
             with Supervisor(f"""
                 from decimal import Decimal
                 worker = Worker()
@@ -473,7 +494,8 @@ class Running(unittest.TestCase):
     def test_a_program_that_imports_the_tasks(self):
         with tempfile.TemporaryDirectory() as directory:
             with open(os.path.join(directory, "tasks.py"), "w") as f:
-                f.write(textwrap.dedent("""
+                f.write(
+                    textwrap.dedent("""
                     import multiprocessing, subprocess, sys
                     from magne_worker import Worker
                     worker = Worker()
@@ -484,9 +506,12 @@ class Running(unittest.TestCase):
                         done = subprocess.run([sys.executable, "-c", "import tasks; print(tasks.double(1))"], stdout=subprocess.PIPE)
                         with multiprocessing.get_context("spawn").Pool(2) as pool:
                             return [done.returncode, int(done.stdout), *pool.map(double, [2, 3])]
-                """))
+                """)
+                )
             path = os.pathsep.join((HERE, directory))
-            with Supervisor("import tasks\nif __name__ == '__main__': tasks.worker.run()", env={"PYTHONPATH": path}) as s:
+            with Supervisor(
+                "import tasks\nif __name__ == '__main__': tasks.worker.run()", env={"PYTHONPATH": path}
+            ) as s:
                 s.hello()
                 s.task("f")
                 self.assertEqual(s.read()[1], b"[0,2,4,6]")
@@ -520,8 +545,9 @@ class Running(unittest.TestCase):
     def test_by_hand(self):
         out = subprocess.run(
             [sys.executable, "-c", "from magne_worker import *; Worker().run()"],
-            env={**os.environ, "PYTHONPATH": HERE, "MAGNE_PROTO": ""}, stderr=subprocess.PIPE,
-        )  # fmt: skip
+            env={**os.environ, "PYTHONPATH": HERE, "MAGNE_PROTO": ""},
+            stderr=subprocess.PIPE,
+        )
         self.assertEqual(out.returncode, 1)
         self.assertIn(b"magne-actors run", out.stderr)
 
@@ -610,7 +636,10 @@ class Concurrent(unittest.TestCase):
             worker.run()
         """) as s:
             s.hello()
-            tasks = [{"t": "task", "id": i, "name": name, "ct": "application/json"} for i, name in ((1, "first"), (2, "second"))]
+            tasks = [
+                {"t": "task", "id": i, "name": name, "ct": "application/json"}
+                for i, name in ((1, "first"), (2, "second"))
+            ]
             os.write(s.to, "".join(json.dumps(t) + "\n" for t in tasks).encode())
             s.wait("progress")
             s.send({"t": "cancel", "id": 2, "reason": "revoked"})
@@ -719,7 +748,9 @@ class Deferred(unittest.TestCase):
                 for name in "generator", "async_generator":
                     s.task(name)
                     head, _ = s.read()
-                    self.assertEqual((head["t"], head.get("permanent"), "yield" in head["msg"]), ("error", True, True), name)
+                    self.assertEqual(
+                        (head["t"], head.get("permanent"), "yield" in head["msg"]), ("error", True, True), name
+                    )
                 s.task("expression")  # its function has run
                 self.assertEqual([s.read()[0]["t"] for _ in range(2)], ["log", "ok"])
 

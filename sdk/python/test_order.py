@@ -50,7 +50,9 @@ class Order(Case):
             return n
 
         async def order(t):
-            return sorted([await step for step in asyncio.as_completed([t.astep("fetch", fetch, n) for n in range(20)])])
+            return sorted(
+                [await step for step in asyncio.as_completed([t.astep("fetch", fetch, n) for n in range(20)])]
+            )
 
         self.assertEqual((self.finish(order), len(self.calls)), (list(range(20)), 30))
 
@@ -209,7 +211,9 @@ class Order(Case):
             await asyncio.sleep(delay)
             await current().asleep("z", 1)
 
-        self.assertRaisesRegex(JobFailed, "StepError.*its own names", self.finish, lambda t: asyncio.gather(branch(0), branch(0.3)))
+        self.assertRaisesRegex(
+            JobFailed, "StepError.*its own names", self.finish, lambda t: asyncio.gather(branch(0), branch(0.3))
+        )
 
     def test_a_step_that_is_added_to_the_winner_of_a_race_does_not_change_the_winner(self):
         async def winner():

@@ -32,10 +32,26 @@ class Policies(unittest.TestCase):
             head, body = s.wait("hello")
             self.assertLessEqual({"schedules", "policies"}, set(head["caps"]))
             declared = json.loads(body)
-            self.assertEqual(declared["policies"], {
-                "charge": {"retry": {"max_attempts": 4, "initial": 60, "jitter": 0, "discard_on": ["__main__.Declined", "timeout"]}, "unique": "kwarg:user"},
-                "mail": {"retry": {"max_attempts": 1}, "rate_limit": "10/s", "max_running": 2, "per": "header:tenant"},
-            })  # fmt: skip
+            self.assertEqual(
+                declared["policies"],
+                {
+                    "charge": {
+                        "retry": {
+                            "max_attempts": 4,
+                            "initial": 60,
+                            "jitter": 0,
+                            "discard_on": ["__main__.Declined", "timeout"],
+                        },
+                        "unique": "kwarg:user",
+                    },
+                    "mail": {
+                        "retry": {"max_attempts": 1},
+                        "rate_limit": "10/s",
+                        "max_running": 2,
+                        "per": "header:tenant",
+                    },
+                },
+            )
             self.assertEqual([schedule["queue"] for schedule in declared["schedules"]], ["pay"])
             self.assertIn("the failure hook of the task mail has the parameters (to, error)", s.wait("log")[0]["msg"])
             s.task("charge", kwargs={"user": 1})
@@ -45,11 +61,18 @@ class Policies(unittest.TestCase):
         def task(user: int, /, *, tenant): ...
 
         for options, want in [
-            ({"retries": 3}, "write retry=N"), ({"colour": 3}, "there are queue, timeout, retry"), ({"retry": 0}, "1 for no retry"),
-            ({"retry": True}, "the number of attempts"), ({"rate_limit": 10}, '"10/s"'), ({"unique": "user"}, "kwarg:NAME"),
-            ({"unique": "kwarg:user"}, 'write "arg:0"'), ({"per": "arg:1"}, "no positional parameter 1"), ({"unique": "kwarg:usr"}, "no parameter usr"),
-            ({"retry": RetryPolicy(discard_on=KeyError)}, "a list of exception classes"), ({"timeout": 86_400_000}, "not milliseconds"),
-        ]:  # fmt: skip
+            ({"retries": 3}, "write retry=N"),
+            ({"colour": 3}, "there are queue, timeout, retry"),
+            ({"retry": 0}, "1 for no retry"),
+            ({"retry": True}, "the number of attempts"),
+            ({"rate_limit": 10}, '"10/s"'),
+            ({"unique": "user"}, "kwarg:NAME"),
+            ({"unique": "kwarg:user"}, 'write "arg:0"'),
+            ({"per": "arg:1"}, "no positional parameter 1"),
+            ({"unique": "kwarg:usr"}, "no parameter usr"),
+            ({"retry": RetryPolicy(discard_on=KeyError)}, "a list of exception classes"),
+            ({"timeout": 86_400_000}, "not milliseconds"),
+        ]:
             with self.subTest(options), self.assertRaises((TypeError, ValueError)) as caught:
                 Worker().add(task, **options)
             self.assertIn(want, str(caught.exception))
@@ -62,25 +85,40 @@ class Policies(unittest.TestCase):
             worker.add(lambda: 0, "u", timeout="5 minutes")
 
     def test_keys_that_every_job_has_are_accepted(self):
-        for function, key in [(lambda order: 0, "kwarg:id"), (lambda **rest: 0, "kwarg:id"), (lambda a, /: 0, "arg:0"), (lambda *all: 0, "arg:3")]:
+        for function, key in [
+            (lambda order: 0, "kwarg:id"),
+            (lambda **rest: 0, "kwarg:id"),
+            (lambda a, /: 0, "arg:0"),
+            (lambda *all: 0, "arg:3"),
+        ]:
             Worker().add(function, "t", unique=key)
 
     def test_the_parameter_of_a_key_is_described_if_it_can_be_passed_in_two_ways(self):
         for function, key, want in [
-            (lambda a, b: 0, "kwarg:b", {"name": "b", "position": 1}), (lambda a, /, b=None: 0, "arg:1", {"name": "b", "position": 1}),
-            (lambda a=socket.AF_UNSPEC: 0, "arg:0", {"name": "a", "position": 0, "default": 0}), (lambda a=object(): 0, "arg:0", {"name": "a", "position": 0}),
+            (lambda a, b: 0, "kwarg:b", {"name": "b", "position": 1}),
+            (lambda a, /, b=None: 0, "arg:1", {"name": "b", "position": 1}),
+            (lambda a=socket.AF_UNSPEC: 0, "arg:0", {"name": "a", "position": 0, "default": 0}),
+            (lambda a=object(): 0, "arg:0", {"name": "a", "position": 0}),
             (lambda order: 0, "kwarg:id", {"name": "order", "position": 0, "field": "id"}),
-            (lambda *, a=1: 0, "kwarg:a", None), (lambda a, /: 0, "arg:0", None), (lambda a: 0, "header:a", None), (lambda a, **rest: 0, "kwarg:b", None),
-        ]:  # fmt: skip
+            (lambda *, a=1: 0, "kwarg:a", None),
+            (lambda a, /: 0, "arg:0", None),
+            (lambda a: 0, "header:a", None),
+            (lambda a, **rest: 0, "kwarg:b", None),
+        ]:
             worker = Worker()
             worker.add(function, "t", max_running=1, per=key)
             self.assertEqual(worker._tasks["t"].key_parameters.get(key), want)
 
     def test_only_a_hook_that_cannot_take_the_arguments_is_reported(self):
         for hook, wrong in [
-            (lambda a, b=1: 0, False), (lambda x, y=1: 0, False), (lambda *a, **k: 0, False), (lambda *, a, b=1: 0, False),
-            (lambda: 0, True), (lambda a: 0, True), (lambda a, b, error: 0, True),
-        ]:  # fmt: skip
+            (lambda a, b=1: 0, False),
+            (lambda x, y=1: 0, False),
+            (lambda *a, **k: 0, False),
+            (lambda *, a, b=1: 0, False),
+            (lambda: 0, True),
+            (lambda a: 0, True),
+            (lambda a, b, error: 0, True),
+        ]:
             worker = Worker()
             worker.add(lambda a, b=1: 0, "t")
             worker.on_failure("t")(hook)
@@ -108,7 +146,12 @@ class Policies(unittest.TestCase):
         self.assertEqual(len(jobs.sent), 1)
 
     def test_the_default_url_follows_the_environment(self):
-        for url, listen, want in [("", "", "127.0.0.1:5672"), ("", "0.0.0.0:7", "127.0.0.1:7"), ("", "[::1]:7", "[::1]:7"), ("amqp://mq:8/", ":7", "mq:8")]:
+        for url, listen, want in [
+            ("", "", "127.0.0.1:5672"),
+            ("", "0.0.0.0:7", "127.0.0.1:7"),
+            ("", "[::1]:7", "[::1]:7"),
+            ("amqp://mq:8/", ":7", "mq:8"),
+        ]:
             with mock.patch.dict(os.environ, MAGNE_BROKER_URL=url, MAGNE_BROKER_EMBEDDED_LISTEN=listen):
                 self.assertEqual(str(_url.parse(_url.default_url())), want)
 

@@ -45,7 +45,10 @@ def python_with_gevent(framework):
     """The Python of the conda environment python-new, which has gevent and a recent Celery."""
     cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
     for python in os.path.join(cache, "magne-actors", "python-new", "bin", "python3"), "/usr/bin/python3":
-        if os.path.exists(python) and subprocess.run([python, "-c", f"import {framework}, gevent"], stderr=subprocess.DEVNULL).returncode == 0:
+        if (
+            os.path.exists(python)
+            and subprocess.run([python, "-c", f"import {framework}, gevent"], stderr=subprocess.DEVNULL).returncode == 0
+        ):
             return python
     raise unittest.SkipTest(f"needs {framework} and gevent")
 
@@ -71,8 +74,11 @@ class Concurrent:
             reaches_soft_limit(self, s, how)
         for how in "sleeps", "spins", "blocked":
             task = send(s, "stuck", how, timelimit=[0.05, None])
-            self.assertEqual(s.wait("begin")[0], {"t": "begin", "id": s.ids, "settle": True, "after_ms": 50})  # limit_ms would end the process
-            self.assertEqual((answer(s)[1]["kind"], self.result(task)), ("TimeLimitExceeded", ("FAILURE", "TimeLimitExceeded")), how)
+            # The frame has no limit_ms, which would end the process.
+            self.assertEqual(s.wait("begin")[0], {"t": "begin", "id": s.ids, "settle": True, "after_ms": 50})
+            self.assertEqual(
+                (answer(s)[1]["kind"], self.result(task)), ("TimeLimitExceeded", ("FAILURE", "TimeLimitExceeded")), how
+            )
         self.notes()
         for how, name, want in (
             ("sleeps", "SIGTERM", ("REVOKED", "TaskRevokedError")),
@@ -96,7 +102,9 @@ class Concurrent:
         self.assertEqual(s.end()[0], 0)
 
     def test_logs_and_events_belong_to_their_task(self):
-        s = self.worker(TASKS + """
+        s = self.worker(
+            TASKS
+            + """
     import logging
     from magne_actors._events import Events
     Events._send = lambda self, kind, uuid, **_: note(f"{kind} {uuid}")
@@ -106,7 +114,10 @@ class Concurrent:
     def logs(n):
         gate.wait()
         logging.getLogger("proj").warning("task %d", n)
-        """, "-P", self.pool)
+        """,
+            "-P",
+            self.pool,
+        )
         first = send(s, "logs", 1, hdr={"magne-events": "w@h", "magne-received": "true"})
         second = send(s, "logs", 2, hdr={"magne-events": "w@h"})
         self.assertEqual(set(self.notes(3)), {f"started {first}", f"received {second}", f"started {second}"})
@@ -134,7 +145,9 @@ class Gevent(Concurrent, CeleryCase):
 
 class Prefork(CeleryCase):
     def test_terminate_with_a_signal(self):
-        s = self.worker(TASKS + """
+        s = self.worker(
+            TASKS
+            + """
     @app.task
     def handles():
         told = []
@@ -144,7 +157,8 @@ class Prefork(CeleryCase):
             time.sleep(0.01)
         return told
     signals.task_revoked.connect(lambda terminated, signum, **_: note(f"revoked {terminated} {int(signum)}"), weak=False)
-        """)
+        """
+        )
         for name, args, number, want in (
             ("stuck", ["sleeps"], signal.SIGTERM, ("REVOKED", "TaskRevokedError")),
             ("stuck", ["sleeps"], signal.SIGUSR1, ("SUCCESS", "cleaned up")),
@@ -157,7 +171,9 @@ class Prefork(CeleryCase):
             s.process.send_signal(signal.SIGUSR1)
             if want[0] == "SUCCESS":
                 self.assertEqual(s.read()[0], {"t": "begin", "id": s.ids, "keep": True})
-            self.assertEqual((answer(s)[1]["t"], self.result(task), self.notes()), ("ok", want, [f"revoked True {int(number)}"]))
+            self.assertEqual(
+                (answer(s)[1]["t"], self.result(task), self.notes()), ("ok", want, [f"revoked True {int(number)}"])
+            )
 
     def test_pool_names(self):
         self.write("import os, celery\napp = celery.Celery()\napp.conf.worker_pool = os.environ['POOL']")
@@ -167,7 +183,9 @@ class Prefork(CeleryCase):
             ("eventlet", [], "use -P gevent, which runs tasks in greenlets too"),
         ):
             command = [self.python, "-m", "magne_actors.celery", "inspect", "-A", "proj", *options]
-            found = json.loads(subprocess.run(command, cwd=self.folder, env={**self.env, "POOL": setting}, capture_output=True).stdout)
+            found = json.loads(
+                subprocess.run(command, cwd=self.folder, env={**self.env, "POOL": setting}, capture_output=True).stdout
+            )
             self.assertEqual(found.get("pool") or found["do"], want)
 
 
@@ -177,7 +195,8 @@ class DramatiqGevent(test_dramatiq.DramatiqCase):
         cls.python = python_with_gevent("dramatiq")
 
     def test_actors_are_independent(self):
-        s = self.worker("""
+        s = self.worker(
+            """
             class Threads(Middleware):
                 def before_worker_thread_shutdown(self, broker, thread): note("thread ends")
             broker.add_middleware(Threads())
@@ -189,7 +208,9 @@ class DramatiqGevent(test_dramatiq.DramatiqCase):
                     time.sleep(600)
                 except dramatiq.middleware.Shutdown:
                     pass
-        """, "--gevent")
+        """,
+            "--gevent",
+        )
         for _ in range(20):
             self.send(s, "waits")
         self.notes(20)

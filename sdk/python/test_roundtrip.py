@@ -18,9 +18,16 @@ PYDANTIC = pydantic is not None and pydantic.VERSION.startswith("2")
 SEED = os.environ.get("MAGNE_TEST_SEED", "1")
 DAY = datetime.date(2030, 1, 31)
 TYPES = [
-    (int, [0, 7, 2**60]), (bool, [False, True]), (str, ["", "ü"]), (Optional[float], [None, 0.1]), (uuid.UUID, [uuid.UUID(int=1), uuid.UUID(int=2)]),
-    (Dict[int, str], [{}, {1: "a"}]), (List[datetime.date], [[], [DAY]]), (Union[str, datetime.date], ["a", DAY]), (Any, [1, DAY]),
-]  # fmt: skip
+    (int, [0, 7, 2**60]),
+    (bool, [False, True]),
+    (str, ["", "ü"]),
+    (Optional[float], [None, 0.1]),
+    (uuid.UUID, [uuid.UUID(int=1), uuid.UUID(int=2)]),
+    (Dict[int, str], [{}, {1: "a"}]),
+    (List[datetime.date], [[], [DAY]]),
+    (Union[str, datetime.date], ["a", DAY]),
+    (Any, [1, DAY]),
+]
 
 
 def deliver(hint, value):
@@ -49,7 +56,15 @@ def generate(rng, as_model):
             hint, instance = generate(rng, as_model)
             samples = [instance]
         if as_model:
-            option = rng.choice([{}, {"alias": name * 2}, {"serialization_alias": name * 2}, {"validation_alias": name * 2}, {"exclude": True}])
+            option = rng.choice(
+                [
+                    {},
+                    {"alias": name * 2},
+                    {"serialization_alias": name * 2},
+                    {"validation_alias": name * 2},
+                    {"exclude": True},
+                ]
+            )
             if hint is int and rng.random() < 0.3:
                 hint = Annotated[int, pydantic.AfterValidator(lambda n: n * 100)]
             fields[name] = hint, pydantic.Field(samples[0], **option)
@@ -58,7 +73,11 @@ def generate(rng, as_model):
             fields[name] = hint, dataclasses.field(default_factory=lambda first=samples[0]: first)
         if rng.random() < 0.7:
             values[name] = rng.choice(samples)
-    kind = pydantic.create_model("M", **fields) if as_model else dataclasses.make_dataclass("D", [(name, *rest) for name, rest in fields.items()])
+    kind = (
+        pydantic.create_model("M", **fields)
+        if as_model
+        else dataclasses.make_dataclass("D", [(name, *rest) for name, rest in fields.items()])
+    )
     return kind, kind(**values)
 
 
@@ -91,7 +110,12 @@ class RoundTrip(unittest.TestCase):
 
         def test_aliases_unions_and_unset_fields(self):
             mail = pydantic.create_model("Mail", to=(str, ...))
-            sms = pydantic.create_model("Sms", to=(str, ...), dry_run=(bool, pydantic.Field(False, serialization_alias="dryRun")), sender=(str, ""))
+            sms = pydantic.create_model(
+                "Sms",
+                to=(str, ...),
+                dry_run=(bool, pydantic.Field(False, serialization_alias="dryRun")),
+                sender=(str, ""),
+            )
             got = deliver(Union[mail, sms], sms(to="1", dry_run=True))
             self.assertEqual((type(got), got.model_dump(exclude_unset=True)), (sms, {"to": "1", "dry_run": True}))
 

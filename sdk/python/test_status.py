@@ -6,7 +6,19 @@ import unittest
 from datetime import date
 from unittest import mock
 
-from magne_actors import RESULT, Failure, JobFailed, Jobs, JobTimeout, Progress, StoreUnavailable, Unknown, Worker, current, job
+from magne_actors import (
+    RESULT,
+    Failure,
+    JobFailed,
+    Jobs,
+    JobTimeout,
+    Progress,
+    StoreUnavailable,
+    Unknown,
+    Worker,
+    current,
+    job,
+)
 
 DAY = date(2030, 1, 2)
 worker = Worker(decode=True)
@@ -24,7 +36,11 @@ def fail() -> None:
 
 
 def replying(*replies):
-    return mock.patch.object(Jobs, "_publish", mock.AsyncMock(side_effect=[[json.dumps(r).encode() if isinstance(r, dict) else r] for r in replies]))
+    return mock.patch.object(
+        Jobs,
+        "_publish",
+        mock.AsyncMock(side_effect=[[json.dumps(r).encode() if isinstance(r, dict) else r] for r in replies]),
+    )
 
 
 def record(state, **more):
@@ -37,7 +53,12 @@ class Requests(unittest.TestCase):
 
     def test_bad_ids_are_not_sent(self):
         for id in "a\0b", "x" * 10240, "\ud800", 17:
-            for use in self.jobs.status, self.jobs.wait, self.jobs.cancel, lambda id: self.jobs.options(id=id).send("a"):
+            for use in (
+                self.jobs.status,
+                self.jobs.wait,
+                self.jobs.cancel,
+                lambda id: self.jobs.options(id=id).send("a"),
+            ):
                 with replying(), self.assertRaises(ValueError) as caught:
                     use(id)
                 self.assertLess(len(str(caught.exception)), 200)
@@ -45,12 +66,24 @@ class Requests(unittest.TestCase):
             self.assertRaisesRegex(ValueError, "empty", self.jobs.status, "")
 
     def test_wait_outlasts_an_outage(self):
-        with mock.patch("time.sleep"), replying(self.down, None, Unknown("lost"), {"state": "expired"}, record("running"), record("done", result="2030-01-02")):
+        with (
+            mock.patch("time.sleep"),
+            replying(
+                self.down,
+                None,
+                Unknown("lost"),
+                {"state": "expired"},
+                record("running"),
+                record("done", result="2030-01-02"),
+            ),
+        ):
             self.assertEqual(self.jobs.wait("a", same, timeout=600), DAY)
 
     def test_errors(self):
         dropped = record("dropped", error={"kind": "dropped", "message": "superseded"})
-        with replying(self.down, None, self.down, dropped, record("done", error={"kind": "result", "message": "too large"})):
+        with replying(
+            self.down, None, self.down, dropped, record("done", error={"kind": "result", "message": "too large"})
+        ):
             self.assertRaisesRegex(StoreUnavailable, "disk full", self.jobs.status, "a")
             self.assertRaisesRegex(StoreUnavailable, "check that one is running", self.jobs.cancel, "a")
             self.assertRaisesRegex(JobTimeout, "disk full", self.jobs.wait, "a", timeout=0)

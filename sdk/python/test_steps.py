@@ -58,7 +58,9 @@ class Fake(unittest.TestCase):
         self.fake.signal("o", "approved", Payment(DAY))
         self.fake.signal("o", "approved", "the second signal")
         self.assertEqual(self.fake.options(id="o").call(order), [True, "failed", "o/parcels/2"])
-        self.assertEqual(self.fake.steps, ["sleep pause", "signal approved", "step charge", "gather parcels", "step charge"])
+        self.assertEqual(
+            self.fake.steps, ["sleep pause", "signal approved", "step charge", "gather parcels", "step charge"]
+        )
         self.assertEqual(self.fake.call(order), "timeout")
 
     def test_an_async_job(self):

@@ -49,7 +49,9 @@ class UseFake(unittest.TestCase):
 class Deployment(unittest.TestCase):
     def test_a_request_whose_reply_is_lost_is_repeated_with_its_id(self):
         jobs = Jobs()
-        broker = Scripted(jobs, Unknown("lost"), b'{"state": "done", "result": {"id": "a", "state": "waiting"}}', Unsent("down"))
+        broker = Scripted(
+            jobs, Unknown("lost"), b'{"state": "done", "result": {"id": "a", "state": "waiting"}}', Unsent("down")
+        )
         self.assertEqual(jobs.signal("a", "approved").state, "waiting")
         self.assertEqual(broker.ids[0], broker.ids[1])
         self.assertRaises(StoreUnavailable, jobs.status, "a")

@@ -12,7 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parent
-NOTICE = "Generated from sdk/source/{} in the repository of magne-actors. To change it, edit that source and run `make sdk`."
+NOTICE = (
+    "Generated from sdk/source/{} in the repository of magne-actors. To change it, edit that source and run `make sdk`."
+)
 
 
 @dataclass
@@ -34,11 +36,15 @@ def ordered(modules: list[Module], last: str) -> list[Module]:
     for module in modules:
         for name in sorted(module.names):
             if owners.setdefault(name, module) is not module:
-                sys.exit(f"{owners[name].path} and {module.path} both define {name}: rename one, because they become one file")
+                sys.exit(
+                    f"{owners[name].path} and {module.path} both define {name}: rename one, because they become one file"
+                )
     by_name = {module.path.stem: module for module in modules}
     by_name[last].needs = set(by_name) - {last}
     try:
-        order = list(graphlib.TopologicalSorter({name: sorted(module.needs) for name, module in by_name.items()}).static_order())
+        order = list(
+            graphlib.TopologicalSorter({name: sorted(module.needs) for name, module in by_name.items()}).static_order()
+        )
     except graphlib.CycleError as e:
         sys.exit(f"{modules[0].path.parent} has an import cycle: {' <- '.join(e.args[1])}")
     return [by_name[name] for name in order]
@@ -57,14 +63,18 @@ def read_python(path: Path) -> Module:
             prefix = f"from {node.module} import" if isinstance(node, ast.ImportFrom) else "import"
             module.imports.update(f"{prefix} {ast.unparse(alias)}" for alias in node.names)
         elif isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-            module.type_checking += ["\n".join(lines[inner.lineno - 1 : inner.end_lineno]) for inner in node.body if not is_relative(inner)]
+            module.type_checking += [
+                "\n".join(lines[inner.lineno - 1 : inner.end_lineno]) for inner in node.body if not is_relative(inner)
+            ]
         else:
             break
         end = node.end_lineno
     for other in ast.walk(tree):
         if isinstance(other, ast.ImportFrom) and other.level:
             if other.lineno > (end or 0) or not other.module or any(alias.asname for alias in other.names):
-                sys.exit(f"{path}:{other.lineno}: write `from .module import name` at the top of the file, without `as`")
+                sys.exit(
+                    f"{path}:{other.lineno}: write `from .module import name` at the top of the file, without `as`"
+                )
     module.body = "\n".join(lines[end:]).strip("\n")
     module.names = {name for node in tree.body for name in defined(node)}
     return module
@@ -78,7 +88,12 @@ def defined(node: ast.stmt) -> list[str]:
     if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
         return [node.name]
     targets = node.targets if isinstance(node, ast.Assign) else [node.target] if isinstance(node, ast.AnnAssign) else []
-    return [name.id for target in targets for name in ast.walk(target) if isinstance(name, ast.Name) and isinstance(name.ctx, ast.Store)]
+    return [
+        name.id
+        for target in targets
+        for name in ast.walk(target)
+        if isinstance(name, ast.Name) and isinstance(name.ctx, ast.Store)
+    ]
 
 
 def python_imports(statements: set[str]) -> str:
@@ -91,8 +106,10 @@ def python_imports(statements: set[str]) -> str:
     names.pop("from __future__", None)
     for prefix, group in names.items():
         line = f"{prefix} import {', '.join(group)}"
-        if len(line) > 160:
-            line = f"{prefix} import (\n{textwrap.indent(textwrap.fill(', '.join(group), 150), '    ')},\n)  # fmt: skip"
+        if len(line) > 120:
+            line = (
+                f"{prefix} import (\n{textwrap.indent(textwrap.fill(', '.join(group), 115), '    ')},\n)  # fmt: skip"
+            )
         lines.append(line)
     return "\n".join(lines)
 
@@ -104,12 +121,21 @@ def python() -> str:
         f'# {NOTICE.format("python")}\n"""{package.header}"""',
         "from __future__ import annotations",
         python_imports({statement for module in modules for statement in module.imports}),
-        "\n".join(["if TYPE_CHECKING:", *sorted(type_checking, key=lambda statement: ("import " not in statement, "from " in statement, statement))]),
+        "\n".join(
+            [
+                "if TYPE_CHECKING:",
+                *sorted(
+                    type_checking, key=lambda statement: ("import " not in statement, "from " in statement, statement)
+                ),
+            ]
+        ),
         package.body,
     ]
     sections = []
     for module in modules:
-        title = textwrap.indent(f"{module.path.name}: {module.header.strip()}", "# ", lambda line: True).replace("# \n", "#\n")
+        title = textwrap.indent(f"{module.path.name}: {module.header.strip()}", "# ", lambda line: True).replace(
+            "# \n", "#\n"
+        )
         sections.append(f"{title}\n\n{module.body}")
     return "\n\n\n".join(["\n\n".join(top), *sections]) + "\n"
 
@@ -141,7 +167,10 @@ def read_node(path: Path) -> Module:
 
 def node() -> str:
     *modules, index = ordered([read_node(path) for path in sorted(SOURCE.glob("node/*.js"))], "index")
-    imports = sorted({statement for module in modules for statement in module.imports}, key=lambda statement: (statement.split("'")[1], statement))
+    imports = sorted(
+        {statement for module in modules for statement in module.imports},
+        key=lambda statement: (statement.split("'")[1], statement),
+    )
     top = f"'use strict'\n// {NOTICE.format('node')}\n{index.header}\n{''.join(imports)}".rstrip()
     sections = [f"// {module.path.name}: {module.header.removeprefix('// ')}\n\n{module.body}" for module in modules]
     return "\n\n".join([top, *sections, index.body]) + "\n"
@@ -156,7 +185,9 @@ def main() -> None:
         if path.exists() and path.read_text("utf-8") == text:
             continue
         if sys.argv[1:]:
-            outdated.append(f"sdk/{name} differs from its source in sdk/source: make the change there, and run `make sdk`")
+            outdated.append(
+                f"sdk/{name} differs from its source in sdk/source: make the change there, and run `make sdk`"
+            )
         else:
             path.write_text(text, "utf-8")
     if outdated:

@@ -1,9 +1,15 @@
 """What Python programs use of pika, against the broker at the URL."""
+
 import sys
 
 import pika
-from pika.exceptions import (ChannelClosedByBroker, NackError, ProbableAccessDeniedError,
-                             ProbableAuthenticationError, UnroutableError)
+from pika.exceptions import (
+    ChannelClosedByBroker,
+    NackError,
+    ProbableAccessDeniedError,
+    ProbableAuthenticationError,
+    UnroutableError,
+)
 
 params = pika.URLParameters(sys.argv[1])
 params.heartbeat = 5
@@ -14,13 +20,28 @@ channel = connection.channel()
 channel.exchange_declare("dead", "topic", durable=True)
 channel.queue_declare("dead", durable=True)
 channel.queue_bind("dead", "dead", "#")
-channel.queue_declare("work", durable=True, arguments={
-    "x-dead-letter-exchange": "dead", "x-max-length": 100, "x-overflow": "reject-publish", "x-max-priority": 3})
+channel.queue_declare(
+    "work",
+    durable=True,
+    arguments={
+        "x-dead-letter-exchange": "dead",
+        "x-max-length": 100,
+        "x-overflow": "reject-publish",
+        "x-max-priority": 3,
+    },
+)
 
 channel.confirm_delivery()
 for i in range(50):
-    channel.basic_publish("", "work", b"%d" % i, pika.BasicProperties(
-        delivery_mode=2, headers={"n": i, "nested": {"a": [1, 1 << 40, "x", None, True]}}, priority=1), mandatory=True)
+    channel.basic_publish(
+        "",
+        "work",
+        b"%d" % i,
+        pika.BasicProperties(
+            delivery_mode=2, headers={"n": i, "nested": {"a": [1, 1 << 40, "x", None, True]}}, priority=1
+        ),
+        mandatory=True,
+    )
 try:
     channel.basic_publish("", "nowhere", b"x", mandatory=True)
     raise SystemExit("an unroutable message was taken")
@@ -71,12 +92,17 @@ try:
     raise SystemExit("a queue was declared differently")
 except ChannelClosedByBroker as e:
     assert e.reply_code == 406 and e.reply_text.startswith(
-        "PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'work' in vhost '/'"), e
+        "PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'work' in vhost '/'"
+    ), e
 channel = connection.channel()
 
 # A request and its answer by direct reply-to.
 answers = []
-channel.basic_consume("amq.rabbitmq.reply-to", lambda c, method, properties, body: answers.append((properties.correlation_id, body)), auto_ack=True)
+channel.basic_consume(
+    "amq.rabbitmq.reply-to",
+    lambda c, method, properties, body: answers.append((properties.correlation_id, body)),
+    auto_ack=True,
+)
 channel.basic_publish("", "work", b"2 + 2", pika.BasicProperties(reply_to="amq.rabbitmq.reply-to", correlation_id="a"))
 server = connection.channel()
 _, request, _ = server.basic_get("work", auto_ack=True)

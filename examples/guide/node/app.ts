@@ -9,7 +9,10 @@ await jobs.options({ delay: 600 }).send(mail, 'ada', path)
 console.log(path)
 
 const users = ['ada', 'grace']
-await jobs.sendMany(mail, users.map((user) => [user, path]))
+await jobs.sendMany(
+  mail,
+  users.map((user) => [user, path]),
+)
 const ids = await jobs.sendMany(users.map((user) => job(mail, user, path).options({ id: `mail-${user}` })))
 console.log(ids.join(' '))
 await jobs.close()

@@ -9,5 +9,8 @@ const jobs = new Jobs({ queue: 'work' })
 test('an export sends a mail', async () => {
   await using fake = jobs.useFake({ worker })
   await jobs.send(exportCsv, { account: 'ada', since: '2030-01-01' }) // or call the code that sends it
-  assert.deepEqual((await fake.drain()).map((done) => done.task), ['export', 'mail'])
+  assert.deepEqual(
+    (await fake.drain()).map((done) => done.task),
+    ['export', 'mail'],
+  )
 })

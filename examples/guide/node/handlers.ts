@@ -4,11 +4,15 @@ import { exportCsv, mail } from './tasks.js'
 
 export const worker = new Worker({ concurrency: 20 })
 
-worker.task(exportCsv, async ({ account, since }) => { // since is a Date
-  const path = `/files/${account}-${since.getUTCFullYear()}.csv`
-  current().send(mail, account, path) // sent if this task succeeds
-  return path
-}, { retry: 5, timeout: 60 })
+worker.task(
+  exportCsv,
+  async ({ account, since }) => {
+    const path = `/files/${account}-${since.getUTCFullYear()}.csv` // since is a Date
+    current().send(mail, account, path) // sent if this task succeeds
+    return path
+  },
+  { retry: 5, timeout: 60 },
+)
 
 worker.task(mail, (to, path) => console.log('mail to %s: %s is ready', to, path))
 

@@ -1,4 +1,5 @@
 """Creates the sample's database. As a program, it also inserts its arguments into the outbox."""
+
 import sqlite3
 import subprocess
 import sys

@@ -4,8 +4,8 @@ from magne_actors import job
 from tasks import Export, export, jobs, mail
 
 request = Export("ada", since=date(2030, 1, 1))
-id = jobs.send(export, request)    # returns when the broker has the job
-path = jobs.wait(id, export)       # waits for the result
+id = jobs.send(export, request)  # returns when the broker has the job
+path = jobs.wait(id, export)  # waits for the result
 jobs.options(delay=600).send(mail, "ada", path)
 print(path)
 

@@ -8,35 +8,51 @@ const charge = (orderId: number) => `payment-${orderId}`
 const ship = (orderId: number) => console.log('shipped', orderId)
 const refund = (payment: string) => console.log('refunded', payment)
 
-worker.task('order', async (orderId: number) => {
-  const t = current()
-  const payment = await t.step('charge', () => charge(orderId))
-  try {
-    const name = await t.waitFor('approved', 7 * 86400, z.string())
-    await t.step('ship', () => ship(orderId))
-    return `approved by ${name}`
-  } catch (error) {
-    if (error instanceof WaitTimeout || error instanceof StepFailed) await t.step('refund', () => refund(payment))
-    throw error
-  }
-}, { durable: true })
+worker.task(
+  'order',
+  async (orderId: number) => {
+    const t = current()
+    const payment = await t.step('charge', () => charge(orderId))
+    try {
+      const name = await t.waitFor('approved', 7 * 86400, z.string())
+      await t.step('ship', () => ship(orderId))
+      return `approved by ${name}`
+    } catch (error) {
+      if (error instanceof WaitTimeout || error instanceof StepFailed) await t.step('refund', () => refund(payment))
+      throw error
+    }
+  },
+  { durable: true },
+)
 
 worker.task('resize', (width: number) => `${width}.png`)
 
-worker.task('thumbnails', async (widths: number[]) => {
-  const members = await current().gather('resize', widths.map((w) => job('resize', w)), 3600)
-  return members.filter((m) => m.state === 'done').map((m) => m.result)
-}, { durable: true })
+worker.task(
+  'thumbnails',
+  async (widths: number[]) => {
+    const members = await current().gather(
+      'resize',
+      widths.map((w) => job('resize', w)),
+      3600,
+    )
+    return members.filter((m) => m.state === 'done').map((m) => m.result)
+  },
+  { durable: true },
+)
 
-worker.task('report', async () => {
-  const t = current()
-  t.throwOnSuspend()
-  const file = await open('report.txt', 'a')
-  try {
-    await t.step('write', () => file.appendFile('done\n'))
-  } finally {
-    await file.close()
-  }
-}, { durable: true })
+worker.task(
+  'report',
+  async () => {
+    const t = current()
+    t.throwOnSuspend()
+    const file = await open('report.txt', 'a')
+    try {
+      await t.step('write', () => file.appendFile('done\n'))
+    } finally {
+      await file.close()
+    }
+  },
+  { durable: true },
+)
 
 await worker.run()

@@ -3,8 +3,12 @@ import { Worker, current } from 'magne-actors'
 
 const worker = new Worker()
 
-worker.task('slow', async () => {
-  await sleep(60_000, null, { signal: current().signal }) // rejects after a second
-}, { timeout: 1, retry: 1 })
+worker.task(
+  'slow',
+  async () => {
+    await sleep(60_000, null, { signal: current().signal }) // rejects after a second
+  },
+  { timeout: 1, retry: 1 },
+)
 
 await worker.run()

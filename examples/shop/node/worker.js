@@ -3,7 +3,10 @@
 const { Discard, Worker, current } = require('../../../sdk/node') // or 'magne-actors' if the package is installed
 
 const worker = new Worker()
-const CENTS = new Map([['tea', 450], ['cup', 700]])
+const CENTS = new Map([
+  ['tea', 450],
+  ['cup', 700],
+])
 
 worker.task('price', (items) => {
   let sum = 0

@@ -19,7 +19,20 @@ as they are; `magne-actors celery` and `magne-actors dramatiq` start them.
 
 from . import _copies  # noqa: F401  # isort: skip  # it must run before magne_worker is imported
 
-from magne_worker import Cancelled, Context, Discard, FailedJob, Retry, RetryPolicy, StepError, StepFailed, Suspended, WaitTimeout, __version__, current
+from magne_worker import (
+    Cancelled,
+    Context,
+    Discard,
+    FailedJob,
+    Retry,
+    RetryPolicy,
+    StepError,
+    StepFailed,
+    Suspended,
+    WaitTimeout,
+    __version__,
+    current,
+)
 
 from ._api import FakeJobs, Jobs
 from ._chain import RESULT, Chain, Step, job
@@ -31,7 +44,41 @@ from ._url import TLS
 from ._worker import Worker
 
 __all__ = [
-    "RESULT", "TLS", "Cancelled", "Chain", "Context", "Discard", "Done", "FailedAttempt", "Failure", "FakeJobs", "JobFailed", "JobTimeout", "Jobs",
-    "PartlySent", "Progress", "Retry", "SendError", "Sent", "Status", "Step", "StoreUnavailable", "Unknown", "Unroutable", "Unsent", "Worker",
-    "__version__", "current", "job", "FailedJob", "StepError", "Suspended", "WaitTimeout", "RetryPolicy", "StepFailed", "Wait", "Counts", "Page",
-]  # fmt: skip
+    "RESULT",
+    "TLS",
+    "Cancelled",
+    "Chain",
+    "Context",
+    "Discard",
+    "Done",
+    "FailedAttempt",
+    "Failure",
+    "FakeJobs",
+    "JobFailed",
+    "JobTimeout",
+    "Jobs",
+    "PartlySent",
+    "Progress",
+    "Retry",
+    "SendError",
+    "Sent",
+    "Status",
+    "Step",
+    "StoreUnavailable",
+    "Unknown",
+    "Unroutable",
+    "Unsent",
+    "Worker",
+    "__version__",
+    "current",
+    "job",
+    "FailedJob",
+    "StepError",
+    "Suspended",
+    "WaitTimeout",
+    "RetryPolicy",
+    "StepFailed",
+    "Wait",
+    "Counts",
+    "Page",
+]

@@ -17,12 +17,19 @@ _WHERE = "name the module and its Worker, as in tasks:worker, and run it in the 
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python3 -m magne_actors", description="Run a Worker. Use this as the process.command of a pool in magne.yaml.")
+    parser = argparse.ArgumentParser(
+        prog="python3 -m magne_actors",
+        description="Run a Worker. Use this as the process.command of a pool in magne.yaml.",
+    )
     parser.add_argument(
-        "worker", metavar="MODULE[:NAME]", nargs="?",
+        "worker",
+        metavar="MODULE[:NAME]",
+        nargs="?",
         help="the module and the name of the Worker in it; the default name is worker. Leave it out to run only django.tasks",
-    )  # fmt: skip
-    parser.add_argument("modules", metavar="MODULE", nargs="*", help="more modules to import, which add tasks to the worker")
+    )
+    parser.add_argument(
+        "modules", metavar="MODULE", nargs="*", help="more modules to import, which add tasks to the worker"
+    )
     parser.add_argument("--settings", help="Django's settings module; the default is DJANGO_SETTINGS_MODULE")
     args = parser.parse_intermixed_args()
     if args.settings:
@@ -33,7 +40,9 @@ def main() -> None:
     try:
         worker = _load(args.worker, args.modules)
     except Unusable as e:
-        if type(e.__cause__).__name__ in ("ImproperlyConfigured", "AppRegistryNotReady") and not os.environ.get("DJANGO_SETTINGS_MODULE"):
+        if type(e.__cause__).__name__ in ("ImproperlyConfigured", "AppRegistryNotReady") and not os.environ.get(
+            "DJANGO_SETTINGS_MODULE"
+        ):
             e.do = "add --settings with Django's settings module to the command, or set DJANGO_SETTINGS_MODULE"
         sys.exit(f"{e.error}: {e.do}")
     worker.run()
@@ -42,20 +51,31 @@ def main() -> None:
 def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
     settings = os.environ.get("DJANGO_SETTINGS_MODULE")
     if settings:
-        importing(settings, "check --settings or DJANGO_SETTINGS_MODULE, and process.cwd", lambda: importlib.import_module("django").setup())
+        importing(
+            settings,
+            "check --settings or DJANGO_SETTINGS_MODULE, and process.cwd",
+            lambda: importlib.import_module("django").setup(),
+        )
         importing("the module tasks of an installed app", "check its imports", _discover_tasks)
     worker = _find_worker(target) if target else magne_worker.Worker()
     for other in modules:
         importing(other, "check the module's name and process.cwd", functools.partial(importlib.import_module, other))
     if settings and "django.tasks" in sys.modules:
-        importing(settings, "check TASKS in the settings", lambda: importlib.import_module("magne_actors.django._run").add_tasks(worker))
+        importing(
+            settings,
+            "check TASKS in the settings",
+            lambda: importlib.import_module("magne_actors.django._run").add_tasks(worker),
+        )
     if settings and "MAGNE_DESCRIBE" in os.environ:
         worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes()
         if not target and worker._tasks:
             worker._described.update(importlib.import_module("magne_actors.django._run").description(worker))
     if not worker._tasks and not worker._schedules:
         if not target:
-            raise Unusable("no tasks of django.tasks were found", "use magne_actors.django.backend.Backend in TASKS, and define tasks in an app's tasks.py")
+            raise Unusable(
+                "no tasks of django.tasks were found",
+                "use magne_actors.django.backend.Backend in TASKS, and define tasks in an app's tasks.py",
+            )
         raise Unusable(f"the worker {target} has no tasks", "add the modules that define them to the command")
     return worker
 

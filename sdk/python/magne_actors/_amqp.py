@@ -105,7 +105,8 @@ class _Message:
         self.delay = job.options.due_in()
         self.properties = _properties(job, self.delay)
         self.span = SendSpan(job)
-        self.properties.headers.update(self.span.headers)  # not in the body, which must be the same if the job is sent again
+        # The trace headers stay out of the body, which must be the same if the job is sent again.
+        self.properties.headers.update(self.span.headers)
         self.finished = False
         self.error: Optional[SendError] = None
         self.maybe_sent = False  # it was published, and no confirm arrived
@@ -193,7 +194,10 @@ class _Batch:
             self._fail(message, error)
 
     async def _attempt(self, window: List[_Message]) -> None:
-        """Publish the messages and wait for their confirms. Those that are unfinished afterwards need another attempt."""
+        """Publish the messages and wait for their confirms.
+
+        Those that are unfinished afterwards need another attempt.
+        """
         if self.connection is None or self.connection.retired:
             self._release()
             self.connection = self.pool.take(self.wait)
@@ -234,7 +238,12 @@ class _Batch:
         if not confirm.returned:
             message.finished = True
         elif message.delay:
-            self._refused(message, Refused(f"the exchange {confirm.exchange} routes to no queue: `magne-actors topology apply` repairs it", 404))
+            self._refused(
+                message,
+                Refused(
+                    f"the exchange {confirm.exchange} routes to no queue: `magne-actors topology apply` repairs it", 404
+                ),
+            )
         else:
             self._fail(message, NoQueue(""))
 
@@ -248,7 +257,9 @@ class _Batch:
         job, where = message.job, self.publisher.address
         message.finished = True
         if message.maybe_sent:
-            text = f"job {job.id} may have arrived: no confirm within {self.publisher.timeout:g} s from {where}: {error}"
+            text = (
+                f"job {job.id} may have arrived: no confirm within {self.publisher.timeout:g} s from {where}: {error}"
+            )
             message.error = Unknown(text + ". If you send it again, use this id; it may run twice", job.id)
         elif isinstance(error, NoQueue):
             message.error = Unroutable(f'no queue "{job.options.queue}" at {where}: job {job.id} was not sent', job.id)
@@ -263,7 +274,9 @@ class _Batch:
             return _delay_queues.levels(message.delay), message.job.options.queue
 
         known = self.publisher
-        for (levels, queue), group in itertools.groupby(sorted((message for message in window if message.delay), key=need), need):
+        for (levels, queue), group in itertools.groupby(
+            sorted((message for message in window if message.delay), key=need), need
+        ):
             messages = list(group)
             unrouted_at = max((message.published_at for message in messages if message.unrouted), default=0.0)
             if queue in known.bound and levels <= known.levels and not unrouted_at:
@@ -280,8 +293,14 @@ class _Batch:
                     self._fail(message, e)
 
     async def _lacks(self, connection: Connection, levels: int) -> bool:
-        """Return whether the broker lacks one of the levels. Without permission to find out, assume that it does not."""
-        return levels > self.publisher.levels and await self._code_of(connection, "exchange_bind", **_delay_queues.due_binding(levels - 1)) == 404
+        """Return whether the broker lacks one of the levels.
+
+        Without permission to find out, assume that it does not.
+        """
+        return (
+            levels > self.publisher.levels
+            and await self._code_of(connection, "exchange_bind", **_delay_queues.due_binding(levels - 1)) == 404
+        )
 
     async def _declare(self, connection: Connection, levels: int) -> None:
         deadline = max(self.deadline, time.monotonic() + _DECLARE_TIMEOUT)
@@ -289,14 +308,22 @@ class _Batch:
         try:
             with contextlib.suppress(Refused):  # the declaration reports what matters
                 for name in _delay_queues.spare_queues(connection.server()):
-                    await _call(connection, deadline, "queue_declare", queue=name, exclusive=True, arguments={"x-queue-type": "classic"})
+                    await _call(
+                        connection,
+                        deadline,
+                        "queue_declare",
+                        queue=name,
+                        exclusive=True,
+                        arguments={"x-queue-type": "classic"},
+                    )
                     held.append(name)
             await connection.request(functools.partial(_delay_queues.declare, levels), deadline)
         finally:
             with contextlib.suppress(Lost, Refused, pika.exceptions.AMQPError):  # they also end with the connection
                 for name in held:
                     await _call(connection, deadline, "queue_delete", queue=name)
-        self.publisher.declared_at = {**self.publisher.declared_at, levels: time.monotonic()}  # other threads may be reading it
+        # Replace the dictionary, because other threads may be reading it.
+        self.publisher.declared_at = {**self.publisher.declared_at, levels: time.monotonic()}
         self.publisher.bound.clear()
 
     async def _bind(self, connection: Connection, queue: str, levels: int) -> None:
@@ -331,8 +358,17 @@ def _properties(job: Job, delay: float) -> Properties:
     if job.options.expires is not None:
         headers["x-magne-expires"] = rfc3339(_utc(now + job.options.expires))
     if delay:
-        headers.update({"x-magne-eta": rfc3339(job.options.at or _utc(now + delay)), "x-magne-queue": job.options.queue})
-    return Properties("application/vnd.magne.job" if job.chain else "application/json", headers, job.options.priority, job.id, int(now), job.task)
+        headers.update(
+            {"x-magne-eta": rfc3339(job.options.at or _utc(now + delay)), "x-magne-queue": job.options.queue}
+        )
+    return Properties(
+        "application/vnd.magne.job" if job.chain else "application/json",
+        headers,
+        job.options.priority,
+        job.id,
+        int(now),
+        job.task,
+    )
 
 
 def _utc(seconds: float) -> datetime.datetime:

@@ -27,7 +27,13 @@ class Jobs(BaseJobs):
     """
 
     @staticmethod
-    def fake(queue: str = "", *, priorities: int = 0, max_body: Optional[int] = None, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
+    def fake(
+        queue: str = "",
+        *,
+        priorities: int = 0,
+        max_body: Optional[int] = None,
+        worker: Union[Worker, Sequence[Worker], None] = None,
+    ) -> FakeJobs:
         """Return a fake for tests, which records jobs in `sent` instead of publishing them.
 
         With one or several workers, it rejects jobs that they could not run, and `drain` runs the jobs.
@@ -35,14 +41,20 @@ class Jobs(BaseJobs):
         return FakeJobs(queue=queue, priorities=priorities, max_body=max_body, worker=worker)
 
     def use_fake(self, *, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
-        """Send the jobs of this object and of its copies to a new fake, wherever it has been imported, and return that fake.
+        """Send the jobs of this object and of its copies to a new fake, wherever it has been imported, and return that
+        fake.
 
             with jobs.use_fake(worker=worker) as fake:
                 ...
 
         Without `with`, it lasts until fake.restore().
         """
-        fake = FakeJobs(queue=self._options.queue or self._queue, priorities=self._priorities, max_body=self._max_body, worker=worker)
+        fake = FakeJobs(
+            queue=self._options.queue or self._queue,
+            priorities=self._priorities,
+            max_body=self._max_body,
+            worker=worker,
+        )
         fake._replaced = self
         self._fakes.append(fake)
         return fake

@@ -96,4 +96,8 @@ def importing(what: str, option: str, load: Callable[[], Any]) -> Any:
 def _line(error: BaseException) -> str:
     """The last line of a traceback, and for a syntax error also its location."""
     line = traceback.format_exception_only(type(error), error)[-1].strip()
-    return f"{line} ({error.filename}, line {error.lineno})" if isinstance(error, SyntaxError) and error.filename and error.lineno else line
+    return (
+        f"{line} ({error.filename}, line {error.lineno})"
+        if isinstance(error, SyntaxError) and error.filename and error.lineno
+        else line
+    )

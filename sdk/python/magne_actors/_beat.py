@@ -32,7 +32,8 @@ def skip_sent(scheduler: Any, ago: timedelta) -> None:
         if behind <= timedelta():
             continue
         if type(entry.schedule) is schedules.schedule and entry.schedule.run_every:
-            until -= behind % entry.schedule.run_every  # keep the rhythm, or frequent takeovers would postpone the task for ever
+            # Stay on the original schedule, or frequent takeovers would postpone the task for ever.
+            until -= behind % entry.schedule.run_every
         entry.last_run_at = until
 
 

@@ -46,11 +46,19 @@ def classes(app: Any) -> List[Any]:
 def unsupported(app: Any) -> Iterator[Tuple[str, str]]:
     """Yield each step that needs more of Celery's main process than the companion has, with advice."""
     for step in classes(app):
-        missing = [other.__name__ for other in _required(step) if _is_celerys(other) and other.__name__ not in _PROVIDED]
+        missing = [
+            other.__name__ for other in _required(step) if _is_celerys(other) and other.__name__ not in _PROVIDED
+        ]
         if issubclass(step, ConsumerStep):
-            yield f"the bootstep {step.__name__} consumes messages itself", "run its consumer as a program of its own, with kombu's ConsumerMixin"
+            yield (
+                f"the bootstep {step.__name__} consumes messages itself",
+                "run its consumer as a program of its own, with kombu's ConsumerMixin",
+            )
         elif missing:
-            yield f"the bootstep {step.__name__} requires Celery's {missing[0]}, which does not run here", "remove it, or let it use worker.timer or a thread"
+            yield (
+                f"the bootstep {step.__name__} requires Celery's {missing[0]}, which does not run here",
+                "remove it, or let it use worker.timer or a thread",
+            )
 
 
 def create(instance: Any) -> None:

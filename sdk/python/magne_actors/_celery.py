@@ -43,7 +43,17 @@ _log = logging.getLogger("celery.worker.strategy")  # the logger that Celery use
 _request_log = logging.getLogger("celery.worker.request")
 _SOFT_LIMIT_ERROR: Type[BaseException] = SoftTimeLimitExceeded  # Celery has no type annotations
 _REQUEST = "celery.worker.request:Request"  # the default of Task.Request
-_OURS = "x-magne-", "x-death", "x-first-death-", "x-last-death-", "x-attempt", "x-error", "x-traceback", "x-first-seen", "x-autopsy"
+_OURS = (
+    "x-magne-",
+    "x-death",
+    "x-first-death-",
+    "x-last-death-",
+    "x-attempt",
+    "x-error",
+    "x-traceback",
+    "x-first-seen",
+    "x-autopsy",
+)
 
 
 class Refused(Exception):
@@ -62,7 +72,9 @@ class Terminated(BaseException):
 class Task:
     """A task of the application with its tracer, which Celery builds once."""
 
-    def __init__(self, task: Any, trace: Callable[..., Any], hard: Optional[float], soft: Optional[float], alone: bool) -> None:
+    def __init__(
+        self, task: Any, trace: Callable[..., Any], hard: Optional[float], soft: Optional[float], alone: bool
+    ) -> None:
         self.task, self.trace = task, trace
         self.alone = alone  # whether it has the process to itself, so that the hard time limit may end the process
         self.hard, self.soft = task.time_limit or hard, task.soft_time_limit or soft
@@ -128,7 +140,9 @@ class Attempt:
 
 
 def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) -> None:
-    """Remove the headers and routing that magne-actors added for delays and failures, or a Celery retry would copy them."""
+    """Remove the headers and routing that magne-actors added for delays and failures, or a Celery retry would copy
+    them.
+    """
     for name in [name for name in headers if name.startswith(_OURS)]:
         del headers[name]
     if message["exchange"].startswith("magne."):
@@ -136,7 +150,9 @@ def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) 
 
 
 def _watch_publishing(link: Link) -> None:
-    """Note the tasks that publish without getting a confirm, or for which Celery does so: retries, callbacks and results."""
+    """Note the tasks that publish without getting a confirm, or for which Celery does so: retries, callbacks and
+    results.
+    """
     publish = Producer.publish
 
     @functools.wraps(publish)
@@ -159,14 +175,17 @@ def _broker_unreachable(error: BaseException) -> bool:
 
 
 def _load_large(body: bytes) -> Any:
-    """Decode JSON like kombu's decoder, which restores dates and registered types, but skip its slow scan of long strings.
+    """Decode JSON like kombu's decoder, which restores dates and registered types, but skip its slow scan of long
+    strings.
 
     kombu calls a Python function for each object, to look for keys such as __type__. If no key can
     begin like that, even with escapes, the json module alone decodes nested data in a quarter less time.
     """
     if b'"__' not in body and b"\\u005" not in body:
         return magne_worker._load_json(body)
-    return magne_worker._load_json(body, lambda text, **options: kombu_json.loads(text, functools.partial(json.loads, **options)))
+    return magne_worker._load_json(
+        body, lambda text, **options: kombu_json.loads(text, functools.partial(json.loads, **options))
+    )
 
 
 def _seconds_until(when: Any) -> float:
@@ -183,9 +202,13 @@ class Worker:
         self._instance, app = instance, instance.app
         self._app, self._link, self._hostname = app, link, args.hostname
         self._records = False  # whether the pool keeps records, which need more in the replies
-        self._limits = args.time_limit or app.conf.task_time_limit, args.soft_time_limit or app.conf.task_soft_time_limit
+        self._limits = (
+            args.time_limit or app.conf.task_time_limit,
+            args.soft_time_limit or app.conf.task_soft_time_limit,
+        )
         self._accept: Set[str] = prepare_accept_content(app.conf.accept_content)
-        self._decoders: Dict[Any, Any] = {kind: registry._decoders.get(kind) for kind in self._accept}  # loads takes twice as long
+        # Calling the decoders directly is twice as fast as kombu's loads.
+        self._decoders: Dict[Any, Any] = {kind: registry._decoders.get(kind) for kind in self._accept}
         self._tasks: Dict[str, Task] = {}
         self._monitors = Events(app)
         self._pool = make_pool(instance.pool_cls, link)
@@ -196,7 +219,9 @@ class Worker:
         """Say hello, and run tasks until magne-actors stops the worker."""
         worker_signals = WorkerSignals(self._instance, in_companion=False)
         worker_signals.ready()
-        stopping = worker_signals.shutting_down if worker_signals.enabled and signals.worker_shutting_down.receivers else None
+        stopping = (
+            worker_signals.shutting_down if worker_signals.enabled and signals.worker_shutting_down.receivers else None
+        )
         self._link.hello(sorted(self._app.tasks), self._pool.concurrency, stopping, pull=self._alone)
         try:
             self._pool.serve(self._answer)
@@ -225,8 +250,12 @@ class Worker:
 
     def give_up(self, attempt: Attempt) -> bytes:
         """Record the outcome of an interrupted task that still runs, and return its reply."""
-        _log.warning("%s[%s] has not ended after it was interrupted (%s): recording its outcome without waiting for it",
-                     attempt.task.task.name, attempt.request["id"], attempt.reason)
+        _log.warning(
+            "%s[%s] has not ended after it was interrupted (%s): recording its outcome without waiting for it",
+            attempt.task.task.name,
+            attempt.request["id"],
+            attempt.reason,
+        )
         self._monitors.started_elsewhere()
         try:
             return self._terminated(attempt)
@@ -237,7 +266,9 @@ class Worker:
         """Run a message and return the reply frame."""
         self._records = "magne-record" in hdr
         if "magne-events" in hdr or self._monitors.node:
-            self._monitors.begin(hdr.get("magne-events"), "magne-received" in hdr or hdr.get("magne-lost-why") == "timeout")
+            self._monitors.begin(
+                hdr.get("magne-events"), "magne-received" in hdr or hdr.get("magne-lost-why") == "timeout"
+            )
         line, _, body = body.partition(b"\n")
         message = _decode(line.decode())[0]
         properties = message["properties"]
@@ -267,11 +298,14 @@ class Worker:
         )
         if embed:
             request.update(embed)
-        if request.get("eta"):  # magne-actors leaves it to us if the message is signed, or has it in a body that is not JSON
+        # magne-actors leaves the eta to the runner if the message is signed, or has it in a body that is not JSON.
+        if request.get("eta"):
             early = self._until(request["eta"])
             if early > 0 and "magne-revoked" not in hdr:
                 return later(self._link, id, early)
-        if (_log.isEnabledFor(logging.INFO) or signals.task_received.receivers) and (task.late or "magne-lost" not in hdr):
+        if (_log.isEnabledFor(logging.INFO) or signals.task_received.receivers) and (
+            task.late or "magne-lost" not in hdr
+        ):
             self._received(task, request)
         if request.get("expires") or "magne-lost" in hdr or "magne-revoked" in hdr:
             answer = self._unfit(id, hdr, task, request)
@@ -325,7 +359,8 @@ class Worker:
             error = cause if isinstance(cause, BaseException) else info.retval
             return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
         if info.state == "REJECTED" and isinstance(info.retval.reason, OperationalError) and not task.late:
-            return self._failed(id, info.retval.reason, result)  # its retry could not be published, so keep the job as a dead letter
+            # The retry could not be published, so keep the job as a dead letter.
+            return self._failed(id, info.retval.reason, result)
         if info.state == "RETRY":
             return self._ok(id)
         rejected_after_ack = info.state == "REJECTED" and not task.late
@@ -335,7 +370,9 @@ class Worker:
             return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
         acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
         rejected = info.state == "REJECTED" or not (task.task.acks_on_failure_or_timeout if acks is None else acks)
-        expected = info.state == "FAILURE" and isinstance(getattr(info.retval, "exc", None) or info.retval, tuple(task.task.throws or ()))
+        expected = info.state == "FAILURE" and isinstance(
+            getattr(info.retval, "exc", None) or info.retval, tuple(task.task.throws or ())
+        )
         return self._failed(id, info.retval, result, reject=task.late and rejected, expected=expected)
 
     def _dropped(self, id: int, info: Any, result: Any) -> bytes:
@@ -370,7 +407,15 @@ class Worker:
         error = getattr(error, "exc", None) or error  # billiard's ExceptionWithTraceback
         if _broker_unreachable(error):  # Celery may fail to connect before it publishes
             self._link.unconfirmed.add(id)
-        return failure(self._link, id, type(error).__name__, magne_worker._text(error), str(info.traceback), reject=reject, expected=expected)
+        return failure(
+            self._link,
+            id,
+            type(error).__name__,
+            magne_worker._text(error),
+            str(info.traceback),
+            reject=reject,
+            expected=expected,
+        )
 
     def _read(self, body: bytes, properties: Dict[str, Any], request: Dict[str, Any]) -> Any:
         """Decode the body into args, kwargs and the embedded workflow (callbacks, chain, chord)."""
@@ -385,7 +430,9 @@ class Worker:
             decode = self._decoders.get(kind)
             if len(body) > magne_worker._LONG_STRING and decode is kombu_json.loads:
                 decode = _load_large
-            payload = decode(body) if decode else loads(body, kind, properties.get("content_encoding"), accept=self._accept)
+            payload = (
+                decode(body) if decode else loads(body, kind, properties.get("content_encoding"), accept=self._accept)
+            )
             if "task" in request and isinstance(payload, (list, tuple)):
                 args, kwargs, embed = payload
                 return payload
@@ -393,7 +440,9 @@ class Worker:
         except ContentDisallowed as e:
             raise Refused(f"{e}: the accept_content of the application has {', '.join(sorted(self._accept))}") from e
         except Exception as e:
-            raise Refused(f"the message cannot be read: {e}") from (e if isinstance(e, (InvalidTaskError, DecodeError)) else DecodeError(e))
+            raise Refused(f"the message cannot be read: {e}") from (
+                e if isinstance(e, (InvalidTaskError, DecodeError)) else DecodeError(e)
+            )
 
     def _first_protocol(self, payload: Any, request: Dict[str, Any]) -> Any:
         """Convert a protocol 1 or hybrid message, whose body holds all fields, to protocol 2."""
@@ -413,7 +462,9 @@ class Worker:
 
             similar = ", ".join(difflib.get_close_matches(name, self._app.tasks, 3, 0.5))
             known = f" (it has {similar})" if similar else ""
-            e = Refused(f"the application has no task {name}{known}: does it import the module of that task, with include or autodiscover_tasks?")
+            e = Refused(
+                f"the application has no task {name}{known}: does it import the module of that task, with include or autodiscover_tasks?"
+            )
             raise e from NotRegistered(name)
         if self._records:
             _stored_state.watch(task.backend)
@@ -433,7 +484,13 @@ class Worker:
             signals.task_unknown.send(sender=None, message=None, exc=error, name=request["task"], id=request["id"])
         else:
             signals.task_rejected.send(sender=None, message=None, exc=error)
-        return failure(self._link, id, type(error).__name__, str(refused), reject=not isinstance(error, (ContentDisallowed, DecodeError)))
+        return failure(
+            self._link,
+            id,
+            type(error).__name__,
+            str(refused),
+            reject=not isinstance(error, (ContentDisallowed, DecodeError)),
+        )
 
     def _received(self, task: Task, request: Dict[str, Any]) -> None:
         what = {
@@ -453,8 +510,16 @@ class Worker:
 
         embed = {name: request.get(name) for name in ("callbacks", "errbacks", "chain", "chord")}
         body = request["args"], request["kwargs"], embed
-        message = SimpleNamespace(delivery_info=request["delivery_info"], properties=request["properties"], headers=request, body=body, payload=body)
-        return symbol_by_name(task.task.Request)(message, app=self._app, hostname=self._hostname, task=task.task, headers=request, body=body, decoded=True)
+        message = SimpleNamespace(
+            delivery_info=request["delivery_info"],
+            properties=request["properties"],
+            headers=request,
+            body=body,
+            payload=body,
+        )
+        return symbol_by_name(task.task.Request)(
+            message, app=self._app, hostname=self._hostname, task=task.task, headers=request, body=body, decoded=True
+        )
 
     def _unfit(self, id: int, hdr: Dict[str, str], task: Task, request: Dict[str, Any]) -> Optional[bytes]:
         """Return the reply for a task that must not run (revoked, expired, or started by a process that died), or None."""
@@ -475,20 +540,38 @@ class Worker:
         at: datetime = maybe_make_aware(maybe_iso8601(when), self._app.timezone)
         return (at - datetime.now(at.tzinfo)).total_seconds()
 
-    def _revoked(self, id: int, task: Task, request: Dict[str, Any], reason: str, signum: int = signal.SIGTERM, store: bool = True) -> bytes:
+    def _revoked(
+        self,
+        id: int,
+        task: Task,
+        request: Dict[str, Any],
+        reason: str,
+        signum: int = signal.SIGTERM,
+        store: bool = True,
+    ) -> bytes:
         """Record a revoked task, like Celery's Request._announce_revoked."""
         _log.info("Discarding revoked task: %s[%s]", task.task.name, request["id"])
         context, terminated = Context(request), reason == "terminated"
         if store:
             keeps_errors = not task.task.ignore_result or task.task.store_errors_even_if_ignored
             task.task.backend.mark_as_revoked(request["id"], reason, request=context, store_result=keeps_errors)
-        signals.task_revoked.send(sender=task.task, request=context, terminated=terminated, signum=signum if terminated else None, expired=reason == "expired")
+        signals.task_revoked.send(
+            sender=task.task,
+            request=context,
+            terminated=terminated,
+            signum=signum if terminated else None,
+            expired=reason == "expired",
+        )
         return self._ok(id, '{"magne":"expired"}' if reason == "expired" else '{"magne":"revoked"}')
 
     def _report_lost(self, task: Task, request: Dict[str, Any], why: str) -> Exception:
-        """Log that a task was killed, as Celery's main process does, and return the error. why is "timeout" for the hard time limit."""
+        """Log that a task was killed, as Celery's main process does, and return the error. why is "timeout" for the
+        hard time limit.
+        """
         hard = (request.get("timelimit") or [None])[0] or task.hard
-        error: Exception = TimeLimitExceeded(hard) if why == "timeout" else WorkerLostError(f"Worker exited prematurely: {why}.")
+        error: Exception = (
+            TimeLimitExceeded(hard) if why == "timeout" else WorkerLostError(f"Worker exited prematurely: {why}.")
+        )
         try:
             raise error
         except Exception:

@@ -31,7 +31,8 @@ class Instance(SimpleNamespace):
     """Stands in for Celery's worker and consumer objects in signal handlers."""
 
     __hash__ = object.__hash__  # type: ignore[assignment]
-    pool_cls = "prefork"  # or solo, threads, gevent. Celery closes Django's connection pools after each task only with prefork
+    # Can also be solo, threads or gevent. Celery closes Django's connection pools after each task only with prefork.
+    pool_cls = "prefork"
     printed: Optional[Printed] = None  # set if printed output goes to the log of magne-actors
 
     @property
@@ -59,32 +60,49 @@ class Instance(SimpleNamespace):
 
         original = get_implementation(self.pool_cls)
         size = self.concurrency
-        attributes = {"__module__": original.__module__, "limit": size, "num_processes": size, "active": True, "info": {"max-concurrency": size}}
+        attributes = {
+            "__module__": original.__module__,
+            "limit": size,
+            "num_processes": size,
+            "active": True,
+            "info": {"max-concurrency": size},
+        }
         return object.__new__(type(original.__name__, (original,), attributes))
 
     @property
     def task_consumer(self) -> Any:
         queues = self.app.amqp.queues.consume_from
-        return SimpleNamespace(queues=list(queues.values()), consuming_from=lambda queue: getattr(queue, "name", queue) in queues)
+        return SimpleNamespace(
+            queues=list(queues.values()), consuming_from=lambda queue: getattr(queue, "name", queue) in queues
+        )
 
     def add_task_queue(self, queue: str, *_: Any, **__: Any) -> None:
         if not self.task_consumer.consuming_from(queue):
-            raise NotImplementedError(f"magne-actors cannot add the queue {queue} while it runs: name it with -Q, "
-                                      "or call app.amqp.queues.select_add in a handler of celeryd_after_setup")
+            raise NotImplementedError(
+                f"magne-actors cannot add the queue {queue} while it runs: name it with -Q, "
+                "or call app.amqp.queues.select_add in a handler of celeryd_after_setup"
+            )
 
 
 def _options(app: Any, args: argparse.Namespace) -> Dict[str, Any]:
     """Return the options that Celery's command passes to celeryd_init and to bootsteps."""
     options: Dict[str, Any] = dict.fromkeys(("pool", "pool_cls", "pidfile", "umask", "executable"))
-    options.update(dict.fromkeys(("detach", "purge", "quiet", "no_color", "without_gossip", "disable_prefetch"), False), optimization="fair")
+    options.update(
+        dict.fromkeys(("detach", "purge", "quiet", "no_color", "without_gossip", "disable_prefetch"), False),
+        optimization="fair",
+    )
     options.update((name, value) for name, value in vars(args).items() if name not in _NOT_OPTIONS)
     options["task_events"] = options.pop("events")
     for name in "queues", "exclude_queues", "include":
         options[name] = options[name].split(",") if options[name] else None
     if args.autoscale:
         options["autoscale"] = tuple(sorted(map(int, (args.autoscale + ",0").split(",")[:2]), reverse=True))
-    settings = {"pool": "worker_pool", "concurrency": "worker_concurrency", "prefetch_multiplier": "worker_prefetch_multiplier",
-                "schedule_filename": "beat_schedule_filename"}
+    settings = {
+        "pool": "worker_pool",
+        "concurrency": "worker_concurrency",
+        "prefetch_multiplier": "worker_prefetch_multiplier",
+        "schedule_filename": "beat_schedule_filename",
+    }
     options.update((name, options[name] or app.conf[setting]) for name, setting in settings.items())
     return {**options, "pool_cls": options["pool"], **args.user_options}
 
@@ -93,7 +111,13 @@ def _concurrency(instance: Instance, args: argparse.Namespace) -> int:
     """Return the size of the pool. magne-actors sets the variable once it has read the application's settings."""
     if instance.pool_cls == "solo":
         return 1
-    return int(os.environ.get("MAGNE_CELERY_CONCURRENCY") or args.concurrency or instance.app.conf.worker_concurrency or os.cpu_count() or 1)
+    return int(
+        os.environ.get("MAGNE_CELERY_CONCURRENCY")
+        or args.concurrency
+        or instance.app.conf.worker_concurrency
+        or os.cpu_count()
+        or 1
+    )
 
 
 def configure(app: Any, args: argparse.Namespace) -> Instance:
@@ -112,8 +136,10 @@ def configure(app: Any, args: argparse.Namespace) -> Instance:
         app.amqp.queues.deselect([aliases.get(name, name) for name in options["exclude_queues"] or ()])
     except KeyError:
         known = ", ".join(sorted(app.amqp.queues))
-        raise Unusable(f"the application has no queue {args.queues}, and task_create_missing_queues is off",
-                       f"-Q takes queues of task_queues: {known}") from None
+        raise Unusable(
+            f"the application has no queue {args.queues}, and task_create_missing_queues is off",
+            f"-Q takes queues of task_queues: {known}",
+        ) from None
     if app.conf.worker_direct:
         app.amqp.queues.select_add(worker_direct(hostname))
     return instance
@@ -162,7 +188,10 @@ def log_to(link: Link, instance: Instance) -> None:
     for logger in logging.getLogger(), logging.getLogger("celery.task"):
         for handler in logger.handlers[:]:
             written = getattr(handler.formatter, "_fmt", None)
-            if getattr(handler, "stream", None) is sys.__stderr__ and written in (DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT):
+            if getattr(handler, "stream", None) is sys.__stderr__ and written in (
+                DEFAULT_PROCESS_LOG_FMT,
+                DEFAULT_TASK_LOG_FMT,
+            ):
                 logger.removeHandler(handler)
                 logger.addHandler(Log(link, lambda: link.task))
     app = instance.app
@@ -173,7 +202,10 @@ def log_to(link: Link, instance: Instance) -> None:
 
 
 class Printed:
-    """Makes Celery's replacement for stdout log whole lines. It would log each argument of print as a record of its own."""
+    """Makes Celery's replacement for stdout log whole lines.
+
+    It would log each argument of print as a record of its own.
+    """
 
     def __init__(self, proxy: Any, link: Link) -> None:
         self._link, self._log = link, proxy.write
@@ -260,7 +292,8 @@ def _handle_sigterm(link: Link, exit: Callable[[int], object] = sys.exit) -> Non
         nonlocal leaving
         leaving = True
         if signal.getsignal(signal.SIGTERM) is ours:  # otherwise the application's own handler decides
-            exit(128 + signal.SIGTERM)  # SystemExit as in Celery's pool, so that `finally` blocks run at the hard time limit
+            # Raise SystemExit as Celery's pool does, so that `finally` blocks run at the hard time limit.
+            exit(128 + signal.SIGTERM)
 
     on_term(leave)
     ours = signal.getsignal(signal.SIGTERM)

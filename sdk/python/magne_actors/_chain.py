@@ -35,16 +35,28 @@ class Step:
     _function: Optional[Callable[..., Any]] = None
 
     def options(
-        self, *, queue: Optional[str] = None, delay: Optional[Seconds] = None, id: Optional[str] = None,
-        priority: Optional[int] = None, expires: Optional[Seconds] = None,
-        at: Optional[datetime.datetime] = None, headers: Optional[Mapping[str, str]] = None,
-    ) -> Step:  # fmt: skip
-        """As Jobs.options. In a chain, delay counts from the end of the step before, and expires from when the chain is sent."""
+        self,
+        *,
+        queue: Optional[str] = None,
+        delay: Optional[Seconds] = None,
+        id: Optional[str] = None,
+        priority: Optional[int] = None,
+        expires: Optional[Seconds] = None,
+        at: Optional[datetime.datetime] = None,
+        headers: Optional[Mapping[str, str]] = None,
+    ) -> Step:
+        """As Jobs.options.
+
+        In a chain, delay counts from the end of the step before, and expires from when the chain is sent.
+        """
         change = dict(queue=queue, delay=delay, id=id, priority=priority, expires=expires, at=at, headers=headers)
         return dataclasses.replace(self, _changes=(*self._changes, change))
 
     def _resolve(self, options: Options, default_queue: str, priorities: int) -> Options:
-        """Apply the step's options on top of the given ones. The queue is that of the options, else the task's, else the default."""
+        """Apply the step's options on top of the given ones.
+
+        The queue is that of the options, else the task's, else the default.
+        """
         for change in self._changes:
             options = options.changed(**change)
         if not options.queue:
@@ -75,13 +87,20 @@ def job(task: str, /, *args: Any, **kwargs: Any) -> Step: ...
 
 
 def job(task: Any, /, *args: Any, **kwargs: Any) -> Step:
-    """Describe a job for Jobs.chain, Jobs.send_many or Context.gather. The arguments are copied now. In a chain, one of them may be RESULT."""
+    """Describe a job for Jobs.chain, Jobs.send_many or Context.gather.
+
+    The arguments are copied now. In a chain, one of them may be RESULT.
+    """
     into = [str(place) for place, value in [*enumerate(args), *kwargs.items()] if value is RESULT]
     if into:
         if len(into) > 1:
-            raise ValueError(f"task {getattr(task, '__name__', task)}: RESULT may be one of its arguments, not {len(into)}")
+            raise ValueError(
+                f"task {getattr(task, '__name__', task)}: RESULT may be one of its arguments, not {len(into)}"
+            )
         if any(value is RESULT and not name.isidentifier() for name, value in kwargs.items()):
-            raise ValueError(f"task {getattr(task, '__name__', task)}: RESULT needs an argument whose name is an identifier")
+            raise ValueError(
+                f"task {getattr(task, '__name__', task)}: RESULT needs an argument whose name is an identifier"
+            )
         args = tuple(None if value is RESULT else value for value in args)
         kwargs = {name: None if value is RESULT else value for name, value in kwargs.items()}
     fields = _job_fields(task, args, kwargs, into[0] if into else "")
@@ -105,7 +124,10 @@ class _Sender(Protocol):
 
 
 class Chain:
-    """A chain created by Jobs.chain. Its id is the first step's id; the second step's id has ".2" appended, and so on."""
+    """A chain created by Jobs.chain.
+
+    Its id is the first step's id; the second step's id has ".2" appended, and so on.
+    """
 
     def __init__(self, jobs: _Sender, steps: Sequence[Step]) -> None:
         if not all(isinstance(step, Step) for step in steps):

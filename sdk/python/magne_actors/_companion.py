@@ -29,7 +29,9 @@ def commands() -> List[str]:
     """Return the names of the remote control commands that the application has added."""
     from celery.worker.control import Panel
 
-    return sorted(name for name, command in Panel.data.items() if getattr(command, "__module__", "") != Panel.__module__)
+    return sorted(
+        name for name, command in Panel.data.items() if getattr(command, "__module__", "") != Panel.__module__
+    )
 
 
 def marks_revoked(app: Any) -> bool:
@@ -38,11 +40,17 @@ def marks_revoked(app: Any) -> bool:
     from celery.worker import control
 
     revoke = getattr(control, "_revoke", None)
-    return revoke is not None and "mark_as_revoked" in revoke.__code__.co_names and not isinstance(app.backend, DisabledBackend)
+    return (
+        revoke is not None
+        and "mark_as_revoked" in revoke.__code__.co_names
+        and not isinstance(app.backend, DisabledBackend)
+    )
 
 
 def content_types(app: Any) -> Tuple[List[str], List[str]]:
-    """Return the content types in accept_content: those with kombu's own decoder, and those whose decoder may check a message."""
+    """Return the content types in accept_content: those with kombu's own decoder, and those whose decoder may check a
+    message.
+    """
     plain: List[str] = []
     checked: List[str] = []
     for kind in sorted(serialization.prepare_accept_content(app.conf.accept_content)):
@@ -54,13 +62,20 @@ def content_types(app: Any) -> Tuple[List[str], List[str]]:
 def needed(instance: Any) -> bool:
     """Whether the application needs a sidecar process."""
     app = instance.app
-    listens = _worker_signals.sent_by_companion(instance) and _worker_signals.have_handlers() or instance.beat or _bootsteps.classes(app)
+    listens = (
+        _worker_signals.sent_by_companion(instance)
+        and _worker_signals.have_handlers()
+        or instance.beat
+        or _bootsteps.classes(app)
+    )
     only_json = app.conf.task_serializer == "json" and "application/json" in content_types(app)[0]
     return bool(listens or commands() or marks_revoked(app) or not only_json or _delays(app))
 
 
 def _delays(app: Any) -> bool:
-    """Whether native delayed delivery is in use: with quorum queues, Celery 5.5+ sends eta tasks to exchanges that its workers declare."""
+    """Whether native delayed delivery is in use: with quorum queues, Celery 5.5+ sends eta tasks to exchanges that its
+    workers declare.
+    """
     try:
         from celery.utils.quorum_queues import detect_quorum_queues
     except ImportError:
@@ -85,7 +100,9 @@ def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
     def command(name: str, arguments: Any) -> Any:
         from celery.worker.control import Panel
 
-        return Panel.data[name](AttributeDict(app=app, hostname=instance.hostname, consumer=instance, tset=set), **(arguments or {}))
+        return Panel.data[name](
+            AttributeDict(app=app, hostname=instance.hostname, consumer=instance, tset=set), **(arguments or {})
+        )
 
     def loads(body: Dict[str, str]) -> Any:
         accept = serialization.prepare_accept_content(app.conf.accept_content)
@@ -93,7 +110,11 @@ def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
 
     def dumps(content: Any) -> Dict[str, str]:
         kind, encoding, body = serialization.dumps(content, app.conf.task_serializer)
-        return {"type": kind, "encoding": encoding, "body": base64.b64encode(body.encode() if isinstance(body, str) else body).decode()}
+        return {
+            "type": kind,
+            "encoding": encoding,
+            "body": base64.b64encode(body.encode() if isinstance(body, str) else body).decode(),
+        }
 
     return {"command": command, "loads": loads, "dumps": dumps}
 

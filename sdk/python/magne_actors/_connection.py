@@ -81,7 +81,11 @@ class Connection:
         self._channel: Any = None
         self._closing = False
         self._pika = connect(
-            parameters, on_open_callback=self._on_open, on_open_error_callback=self._on_open_error, on_close_callback=self._on_close, custom_ioloop=loop
+            parameters,
+            on_open_callback=self._on_open,
+            on_open_error_callback=self._on_open_error,
+            on_close_callback=self._on_close,
+            custom_ioloop=loop,
         )
         self._pika.add_on_connection_blocked_callback(self._on_blocked)
         self._pika.add_on_connection_unblocked_callback(self._on_unblocked)
@@ -115,7 +119,10 @@ class Connection:
             raise Lost("the connection was lost")
 
     async def request(self, send: Callable[[Any, Callable[[Any], None]], Any], deadline: float) -> None:
-        """Call send(channel, callback) and wait for the callback. It gets its own channel, because an error closes the channel."""
+        """Call send(channel, callback) and wait for the callback.
+
+        It gets its own channel, because an error closes the channel.
+        """
         await self.writable(deadline)
         pending = Pending()
         channel = self._pika.channel(on_open_callback=lambda opened: send(opened, lambda _: pending.end()))
@@ -146,7 +153,9 @@ class Connection:
                         unwritten.clear()
                     unwritten += frame
                 self._published += 1
-                confirm = self._confirms[self._published] = Confirm(message.exchange, message.key, message.properties.message_id, len(message.body))
+                confirm = self._confirms[self._published] = Confirm(
+                    message.exchange, message.key, message.properties.message_id, len(message.body)
+                )
                 confirms.append(confirm)
             if unwritten:
                 self._pika._adapter_emit_data(bytes(unwritten))
@@ -165,7 +174,9 @@ class Connection:
         if self._closing:
             connection.close()
             return
-        self._channel = connection.channel(on_open_callback=lambda channel: channel.confirm_delivery(self._on_confirm, lambda _: self.opened.end()))
+        self._channel = connection.channel(
+            on_open_callback=lambda channel: channel.confirm_delivery(self._on_confirm, lambda _: self.opened.end())
+        )
         self._channel.add_on_close_callback(lambda _, reason: self._fail(_channel_error(reason)))
         self._channel.add_on_return_callback(self._on_return)
 
@@ -197,7 +208,9 @@ class Connection:
         nack = isinstance(method, pika.spec.Basic.Nack)
         for tag in [tag for tag in self._confirms if tag <= last] if method.multiple else [last]:
             if tag in self._confirms:
-                self._confirms.pop(tag).end(Refused("the broker rejected it (nack), for example because the queue is full") if nack else None)
+                self._confirms.pop(tag).end(
+                    Refused("the broker rejected it (nack), for example because the queue is full") if nack else None
+                )
 
     def _on_reply(self, _: Any, __: Any, properties: Any, body: bytes) -> None:
         if properties.correlation_id in self.replies:
@@ -219,7 +232,10 @@ class Connection:
 
 
 def _refused(confirms: List[Confirm], reason: str) -> List[Confirm]:
-    """Return the messages for which the broker has closed the channel. The other unconfirmed messages may have arrived."""
+    """Return the messages for which the broker has closed the channel.
+
+    The other unconfirmed messages may have arrived.
+    """
     named = [confirm for confirm in confirms if f"exchange '{confirm.exchange or 'amq.default'}'" in reason]
     if named or len(confirms) <= 1:
         return named or confirms

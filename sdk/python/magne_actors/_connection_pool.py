@@ -25,12 +25,18 @@ def _parameters(address: Address, timeout: float, heartbeats: bool) -> Any:
     options = address.options
     try:
         p = pika.URLParameters("amqp://localhost/?" + urllib.parse.urlencode(address.pika_options))
-        p.ssl_options = None if address.tls is None else pika.SSLOptions(ssl_context(address.tls), address.tls.get("server_name") or address.host)
+        p.ssl_options = (
+            None
+            if address.tls is None
+            else pika.SSLOptions(ssl_context(address.tls), address.tls.get("server_name") or address.host)
+        )
     except OSError as e:
         raise Refused(str(e)) from None
     p.host, p.port, p.virtual_host = address.host, address.port, address.vhost
     external = options.get("auth_mechanism", [""])[0].lower() == "external"
-    p.credentials = pika.credentials.ExternalCredentials() if external else pika.PlainCredentials(address.user, address.password)
+    p.credentials = (
+        pika.credentials.ExternalCredentials() if external else pika.PlainCredentials(address.user, address.password)
+    )
     p.heartbeat = options.get("heartbeat", 60) if heartbeats else 0
     p.channel_max = options.get("channel_max") or p.channel_max
     if "stack_timeout" not in address.pika_options:
@@ -109,7 +115,9 @@ class AsyncPool(Pool):
         self._connection: Optional[AsyncConnection] = None
 
     async def close_with_loop(self, closed: Callable[[], object]) -> None:
-        """Close the connection when the loop shuts down. asyncio.run finalizes unfinished async generators at that point."""
+        """Close the connection when the loop shuts down. asyncio.run finalizes unfinished async generators at that
+        point.
+        """
 
         async def until_shutdown() -> AsyncGenerator[None, None]:
             try:

@@ -16,7 +16,10 @@ Arguments = Optional[Dict[str, Any]]
 
 
 def requested() -> List[str]:
-    """Return the queues that magne-actors has for this application, or nothing. The application's settings need not name them."""
+    """Return the queues that magne-actors has for this application, or nothing.
+
+    The application's settings need not name them.
+    """
     names: List[str] = json.loads(os.environ.get("MAGNE_QUEUES", "[]"))
     return names
 
@@ -31,7 +34,10 @@ def _plain(value: Any) -> Any:
 
 
 class Recorder:
-    """Stands in for a channel of pika or kombu, and for pika's connection. The keys of its notes are those of broker.Topology."""
+    """Stands in for a channel of pika or kombu, and for pika's connection.
+
+    The keys of its notes are those of broker.Topology.
+    """
 
     is_open = True
 
@@ -46,23 +52,61 @@ class Recorder:
         if entry not in self._topology[kind]:
             self._topology[kind].append(entry)
 
-    def exchange_declare(self, exchange: str, exchange_type: Any = "direct", passive: bool = False, durable: bool = False,
-                         auto_delete: bool = False, internal: bool = False, arguments: Arguments = None, **kombu: Any) -> None:
+    def exchange_declare(
+        self,
+        exchange: str,
+        exchange_type: Any = "direct",
+        passive: bool = False,
+        durable: bool = False,
+        auto_delete: bool = False,
+        internal: bool = False,
+        arguments: Arguments = None,
+        **kombu: Any,
+    ) -> None:
         if not passive:
             kind = kombu.get("type", exchange_type)
-            self._note("Exchanges", arguments, Name=exchange, Kind=kind, Durable=bool(durable), AutoDelete=bool(auto_delete), Internal=bool(internal))
+            self._note(
+                "Exchanges",
+                arguments,
+                Name=exchange,
+                Kind=kind,
+                Durable=bool(durable),
+                AutoDelete=bool(auto_delete),
+                Internal=bool(internal),
+            )
 
-    def queue_declare(self, queue: str, passive: bool = False, durable: bool = False, exclusive: bool = False,
-                      auto_delete: bool = False, arguments: Arguments = None, **_: Any) -> Any:
+    def queue_declare(
+        self,
+        queue: str,
+        passive: bool = False,
+        durable: bool = False,
+        exclusive: bool = False,
+        auto_delete: bool = False,
+        arguments: Arguments = None,
+        **_: Any,
+    ) -> Any:
         if not passive:
-            self._note("Queues", arguments, Name=queue, Durable=bool(durable), Exclusive=bool(exclusive), AutoDelete=bool(auto_delete))
+            self._note(
+                "Queues",
+                arguments,
+                Name=queue,
+                Durable=bool(durable),
+                Exclusive=bool(exclusive),
+                AutoDelete=bool(auto_delete),
+            )
         return _Declared((queue, 0, 0))
 
-    def queue_bind(self, queue: str, exchange: str, routing_key: Optional[str] = None, arguments: Arguments = None, **_: Any) -> None:
+    def queue_bind(
+        self, queue: str, exchange: str, routing_key: Optional[str] = None, arguments: Arguments = None, **_: Any
+    ) -> None:
         if exchange:  # every queue is bound to the default exchange already
-            self._note("Bindings", arguments, Queue=queue, Exchange=exchange, Key=queue if routing_key is None else routing_key)
+            self._note(
+                "Bindings", arguments, Queue=queue, Exchange=exchange, Key=queue if routing_key is None else routing_key
+            )
 
-    def exchange_bind(self, destination: str, source: str, routing_key: str = "", arguments: Arguments = None, **_: Any) -> None:
+    def exchange_bind(
+        self, destination: str, source: str, routing_key: str = "", arguments: Arguments = None, **_: Any
+    ) -> None:
         self._note("Bindings", arguments, ToExchange=destination, Exchange=source, Key=routing_key)
 
     def prepare_queue_arguments(self, arguments: Arguments, **limits: Any) -> Any:

@@ -20,10 +20,24 @@ import uuid
 from typing import Any, Callable, Dict, List, Tuple
 
 _UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
-_LISTS = (list, collections.abc.Sequence, collections.abc.MutableSequence, collections.abc.Collection, collections.abc.Iterable)
+_LISTS = (
+    list,
+    collections.abc.Sequence,
+    collections.abc.MutableSequence,
+    collections.abc.Collection,
+    collections.abc.Iterable,
+)
 _SETS = (set, collections.abc.Set, collections.abc.MutableSet)
 _DICTS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
-_JSON_NAMES = {type(None): "null", bool: "a boolean", int: "a number", float: "a number", str: "a string", list: "an array", dict: "an object"}
+_JSON_NAMES = {
+    type(None): "null",
+    bool: "a boolean",
+    int: "a number",
+    float: "a number",
+    str: "a string",
+    list: "an array",
+    dict: "an object",
+}
 
 
 class Mismatch(Exception):
@@ -38,17 +52,28 @@ def annotation(function: Callable[..., Any], hint: Any) -> Any:
     module = sys.modules.get(getattr(inner, "__module__", ""))
     names = getattr(inner, "__globals__", None) or getattr(module, "__dict__", {})
     holder: Any = types.SimpleNamespace(__annotations__={"hint": hint})
-    return typing.get_type_hints(holder, names, {p.__name__: p for p in getattr(inner, "__type_params__", ())}, include_extras=True)["hint"]
+    return typing.get_type_hints(
+        holder, names, {p.__name__: p for p in getattr(inner, "__type_params__", ())}, include_extras=True
+    )["hint"]
 
 
 def return_type(function: Callable[..., Any]) -> Any:
-    """Return the type of what a function returns, after awaiting it. Raises like annotation, or ValueError for a builtin."""
+    """Return the type of what a function returns, after awaiting it.
+
+    Raises like annotation, or ValueError for a builtin.
+    """
     hint = annotation(function, inspect.signature(function).return_annotation)
-    return typing.get_args(hint)[-1] if getattr(typing.get_origin(hint), "__name__", "") in ("Awaitable", "Coroutine") else hint
+    return (
+        typing.get_args(hint)[-1]
+        if getattr(typing.get_origin(hint), "__name__", "") in ("Awaitable", "Coroutine")
+        else hint
+    )
 
 
 def decode(hint: Any, value: Any, path: str, exact: bool = False) -> Any:
-    """Convert a JSON value to the type hint, or raise Mismatch. exact rejects unknown fields, which are otherwise ignored."""
+    """Convert a JSON value to the type hint, or raise Mismatch. exact rejects unknown fields, which are otherwise
+    ignored.
+    """
     origin, args = typing.get_origin(hint) or hint, typing.get_args(hint)
     if hint is Any or hint is object or isinstance(hint, typing.TypeVar):
         return value
@@ -79,7 +104,9 @@ def decode(hint: Any, value: Any, path: str, exact: bool = False) -> Any:
     if origin in _DICTS:
         _expect(dict, value, path)
         key_hint, item_hint = args or (Any, Any)
-        return {_key(key_hint, key, path): decode(item_hint, item, f"{path}[{key!r}]", exact) for key, item in value.items()}
+        return {
+            _key(key_hint, key, path): decode(item_hint, item, f"{path}[{key!r}]", exact) for key, item in value.items()
+        }
     return _scalar(origin, value, path)
 
 
@@ -94,7 +121,9 @@ def _union(choices: Tuple[Any, ...], value: Any, path: str, exact: bool) -> Any:
     others = [choice for choice in choices if choice is not type(None)]  # noqa: E721
     models = [choice for choice in others if hasattr(choice, "__pydantic_validator__")]
     if len(models) > 1:  # pydantic chooses the model that fits best
-        others = [_union_of(*models) if choice is models[0] else choice for choice in others if choice not in models[1:]]
+        others = [
+            _union_of(*models) if choice is models[0] else choice for choice in others if choice not in models[1:]
+        ]
     if len(others) == 1:
         return decode(others[0], value, path, exact)
     errors: List[str] = []
@@ -142,12 +171,22 @@ def _key(hint: Any, key: str, path: str) -> Any:
 
 @functools.lru_cache(maxsize=None)
 def _fields(kind: Any) -> Tuple[Dict[str, Any], List[str]]:
-    """Return the annotations of the fields of a dataclass, TypedDict or NamedTuple, and the names of the required fields."""
-    hints = typing.get_type_hints(kind, localns={kind.__name__: kind, **{p.__name__: p for p in getattr(kind, "__type_params__", ())}}, include_extras=True)
+    """Return the annotations of the fields of a dataclass, TypedDict or NamedTuple, and the names of the required
+    fields.
+    """
+    hints = typing.get_type_hints(
+        kind,
+        localns={kind.__name__: kind, **{p.__name__: p for p in getattr(kind, "__type_params__", ())}},
+        include_extras=True,
+    )
     if hasattr(kind, "__required_keys__"):
         # __required_keys__ overlooks Required and NotRequired in annotations that are strings.
         marks = {name: getattr(typing.get_origin(hint), "_name", "") for name, hint in hints.items()}
-        return hints, [name for name in hints if marks[name] == "Required" or name in kind.__required_keys__ and marks[name] != "NotRequired"]
+        return hints, [
+            name
+            for name in hints
+            if marks[name] == "Required" or name in kind.__required_keys__ and marks[name] != "NotRequired"
+        ]
     parameters = inspect.signature(kind).parameters
     fields = {name: hints.get(name, Any) for name in parameters}
     fields = {name: hint.type if isinstance(hint, dataclasses.InitVar) else hint for name, hint in fields.items()}
@@ -167,7 +206,9 @@ def _record(kind: Any, value: Any, path: str, exact: bool) -> Any:
             raise Mismatch(f"{path}.{name}: this field is required")
     if exact and not value.keys() <= {*fields, *getattr(kind, "__dataclass_fields__", ())}:
         raise Mismatch(f"{path}: has fields that {kind.__name__} does not have")
-    decoded = {name: decode(hint, value[name], f"{path}.{name}", exact) for name, hint in fields.items() if name in value}
+    decoded = {
+        name: decode(hint, value[name], f"{path}.{name}", exact) for name, hint in fields.items() if name in value
+    }
     try:
         return kind(**decoded)
     except (TypeError, ValueError) as e:  # from __post_init__
@@ -194,8 +235,12 @@ def _scalar(kind: Any, value: Any, path: str) -> Any:
                 pass
             if issubclass(kind, enum.Enum):
                 want = "one of " + ", ".join(repr(member.value) for member in kind)
-            raise Mismatch(f"{path}: want {want}" + ("" if type(value) in accepted else f", got {_JSON_NAMES[type(value)]}"))
-    raise Mismatch(f"{path}: the type {getattr(kind, '__name__', kind)} cannot be decoded from JSON; use a dataclass or a pydantic model")
+            raise Mismatch(
+                f"{path}: want {want}" + ("" if type(value) in accepted else f", got {_JSON_NAMES[type(value)]}")
+            )
+    raise Mismatch(
+        f"{path}: the type {getattr(kind, '__name__', kind)} cannot be decoded from JSON; use a dataclass or a pydantic model"
+    )
 
 
 def _iso(kind: Any, text: str) -> Any:
@@ -222,10 +267,13 @@ _CONVERSIONS: List[Tuple[type, Tuple[type, ...], str, Callable[[Any, Any], Any]]
 
 def _is_constraint(extra: Any) -> bool:
     """Whether a value in Annotated means something to pydantic."""
-    return hasattr(extra, "__get_pydantic_core_schema__") or type(extra).__module__.startswith(("pydantic", "annotated_types"))
+    return hasattr(extra, "__get_pydantic_core_schema__") or type(extra).__module__.startswith(
+        ("pydantic", "annotated_types")
+    )
 
 
-_adapters: Dict[int, Tuple[Any, Any]] = {}  # by the id of the hint, which may not be hashable; the entry keeps the hint alive
+# The key is the id of the hint, which may not be hashable. The entry keeps the hint alive.
+_adapters: Dict[int, Tuple[Any, Any]] = {}
 
 
 def _pydantic(hint: Any, value: Any, path: str) -> Any:
@@ -233,7 +281,11 @@ def _pydantic(hint: Any, value: Any, path: str) -> Any:
     if id(hint) not in _adapters:
         _adapters[id(hint)] = hint, pydantic.TypeAdapter(hint)
     try:
-        return _adapters[id(hint)][1].validate_json(json.dumps(value))  # strict models accept dates as strings only in JSON
+        # Strict models accept dates as strings only in JSON.
+        return _adapters[id(hint)][1].validate_json(json.dumps(value))
     except pydantic.ValidationError as e:
-        problems = [path + "".join(f"[{p}]" if isinstance(p, int) else f".{p}" for p in error["loc"]) + ": " + error["msg"] for error in e.errors()]
+        problems = [
+            path + "".join(f"[{p}]" if isinstance(p, int) else f".{p}" for p in error["loc"]) + ": " + error["msg"]
+            for error in e.errors()
+        ]
         raise Mismatch("; ".join(problems[:10])) from None

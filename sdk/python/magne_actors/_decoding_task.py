@@ -20,7 +20,9 @@ class DecodingTask(_Task):
         try:
             return inspect.signature(self.function)
         except (NameError, ValueError) as e:
-            raise TypeError(f"task {self.name}: cannot read its signature: {e}; use @worker.task(decode=False)") from None
+            raise TypeError(
+                f"task {self.name}: cannot read its signature: {e}; use @worker.task(decode=False)"
+            ) from None
 
     @functools.cached_property
     def hints(self) -> Dict[str, Any]:
@@ -45,7 +47,9 @@ class DecodingTask(_Task):
         self._bind(args, kwargs)
         positional, named = _copies(args, kwargs, self)
         parameters = self.signature.parameters
-        by_position = [p for p in parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD, p.VAR_POSITIONAL)]
+        by_position = [
+            p for p in parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD, p.VAR_POSITIONAL)
+        ]
         for i, value in enumerate(args):
             if str(i) != placeholder:
                 positional[i] = self._unchanged(by_position[min(i, len(by_position) - 1)], value, positional[i])
@@ -98,7 +102,9 @@ class DecodingTask(_Task):
         try:
             return _encode_job(argument_json(hint, value, json.loads(_encode_job(_plain(value, True))), "result"))
         except Mismatch as e:
-            raise TypeError(f"{str(e).split(';')[0]}: pass a function with the right return annotation, which a lambda cannot have") from None
+            raise TypeError(
+                f"{str(e).split(';')[0]}: pass a function with the right return annotation, which a lambda cannot have"
+            ) from None
 
     def decode_value(self, hint: Any, value: Any) -> Any:
         from ._decode import Mismatch, decode

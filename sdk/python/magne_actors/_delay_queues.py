@@ -27,7 +27,11 @@ def levels(delay: float) -> int:
 
 def due_binding(level: int) -> Dict[str, str]:
     """Return the binding that routes due jobs out of a level. Repeating it shows whether the level exists."""
-    return {"destination": _DELIVER, "source": f"magne.v1.delay.{level}", "routing_key": "*." * (_LEVELS - 1 - level) + "0." * (level + 1) + "#"}
+    return {
+        "destination": _DELIVER,
+        "source": f"magne.v1.delay.{level}",
+        "routing_key": "*." * (_LEVELS - 1 - level) + "0." * (level + 1) + "#",
+    }
 
 
 def priority(wanted: Optional[int], server: Dict[str, Any]) -> Optional[int]:
@@ -36,7 +40,11 @@ def priority(wanted: Optional[int], server: Dict[str, Any]) -> Optional[int]:
     A quorum queue of RabbitMQ 4.0 to 4.2 keeps priorities above 4 apart and expires only its
     next message, so such a job would hold up all others in its delay queue.
     """
-    if wanted and server.get("product") == "RabbitMQ" and str(server.get("version")).startswith(("4.0.", "4.1.", "4.2.")):
+    if (
+        wanted
+        and server.get("product") == "RabbitMQ"
+        and str(server.get("version")).startswith(("4.0.", "4.1.", "4.2."))
+    ):
         return min(wanted, 4)
     return wanted
 
@@ -82,6 +90,8 @@ def declare(count: int, channel: Any, then: Callable[[Any], None]) -> None:
         above = "*." * (_LEVELS - 1 - level)
         for lower in range(level, -1, -1):
             for digit in range(1, 16):
-                channel.queue_bind(f"magne.v1.delay.{lower}.{digit:x}", exchange, f"{above}{'0.' * (level - lower)}{digit:x}.#")
+                channel.queue_bind(
+                    f"magne.v1.delay.{lower}.{digit:x}", exchange, f"{above}{'0.' * (level - lower)}{digit:x}.#"
+                )
         following = exchange
         channel.exchange_bind(**due_binding(level), callback=then if level == count - 1 else None)

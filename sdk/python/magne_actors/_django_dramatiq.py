@@ -16,8 +16,10 @@ SETUP = "django_dramatiq.setup"  # the module that sets Django up, and with it t
 def prepare() -> None:
     """Run the project's manage.py without a command. It names the settings, and may load further variables."""
     if importlib.util.find_spec("django_dramatiq") is None:
-        raise Unusable("no module was named, and django_dramatiq is not installed",
-                       "name the modules of the application, or run magne-actors in the project's virtual environment")
+        raise Unusable(
+            "no module was named, and django_dramatiq is not installed",
+            "name the modules of the application, or run magne-actors in the project's virtual environment",
+        )
     if not os.path.exists("manage.py"):
         return
     utility: Any = importlib.import_module("django.core.management").ManagementUtility
@@ -36,7 +38,10 @@ def task_modules() -> List[str]:
     management: Any = importlib.import_module("django.core.management")
     app = management.get_commands().get("rundramatiq")
     if app is None:
-        raise Unusable("the Django project has no command rundramatiq", "add django_dramatiq to INSTALLED_APPS, or name the modules of the application")
+        raise Unusable(
+            "the Django project has no command rundramatiq",
+            "add django_dramatiq to INSTALLED_APPS, or name the modules of the application",
+        )
     command = management.load_command_class(app, "rundramatiq")
     command.stdout = io.StringIO()  # every worker would print the list
     return list(command.discover_tasks_modules())

@@ -154,7 +154,9 @@ class Hooks:
 def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
     """Call the Pipelines hook only for messages with a pipeline, because it imports a module on every call."""
 
-    def after_process_message(broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
+    def after_process_message(
+        broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None
+    ) -> None:
         if "pipe_target" in message.options:
             hook(broker, message, result=result, exception=exception)
 
@@ -164,10 +166,13 @@ def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
 class AfterActor(Middleware):
     """Runs between the actor and the hooks of all other middleware.
 
-    It fails an actor that returned a generator or an unawaited coroutine, which Dramatiq would ack although it never ran.
+    It fails an actor that returned a generator or an unawaited coroutine, which Dramatiq would ack although it never
+    ran.
     """
 
-    def after_process_message(self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
+    def after_process_message(
+        self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None
+    ) -> None:
         _here.unsent = None  # the actor has had its exception. Dramatiq only logs that of a hook
         _here.result = result
         error = None if result is None else not_run(f"the actor {message.actor_name}", result)
@@ -228,18 +233,24 @@ class Answers:
         error, unsent = message._exception, _here.unsent
         if unsent is not None:
             text = f"a retry, pipeline step or callback could not be sent: {unsent.message!r}"
-            return self._worker.answer(message.task, failure(self._link, message.task, type(unsent).__name__, text, permanent=False))
+            return self._worker.answer(
+                message.task, failure(self._link, message.task, type(unsent).__name__, text, permanent=False)
+            )
         if isinstance(error, (dramatiq.Retry, dramatiq.RateLimitExceeded)):
-            error = dramatiq.Retry(magne_worker._text(error))  # the kind Retry marks a snooze, which is not a failed attempt
+            # The kind Retry marks a snooze, which is not a failed attempt.
+            error = dramatiq.Retry(magne_worker._text(error))
         if error is not None:
             body = traceback_body(_traceback(error)) if self._worker.records else b""
-            return self._worker.answer(message.task, retried(self._link, message.task, error, getattr(_here, "delay", 0), body))
+            return self._worker.answer(
+                message.task, retried(self._link, message.task, error, getattr(_here, "delay", 0), body)
+            )
         shown = self._worker.records and _here.result is not None
         self._worker.answer(message.task, done(message.task, _ResultText().repr(_here.result) if shown else None))
 
     def nack(self, message: Delivered) -> None:
         error = message._exception
-        if any(isinstance(cause, ConnectionClosed) for cause in magne_worker._causes(error)):  # an async actor sends from another thread
+        # An async actor sends from another thread.
+        if any(isinstance(cause, ConnectionClosed) for cause in magne_worker._causes(error)):
             self._link.unconfirmed.add(message.task)
         actor, expected = self._worker.broker.actors.get(message.actor_name), False
         if actor is None:
@@ -251,8 +262,12 @@ class Answers:
             kind, text = type(error).__name__, magne_worker._text(error)
             trace = _traceback(error)
             throws = message.options.get("throws") or actor.options.get("throws")
-            expected = isinstance(throws, (type, tuple)) and isinstance(error, throws) and not isinstance(error, Revoked)
-        self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace, reject=True, expected=expected))
+            expected = (
+                isinstance(throws, (type, tuple)) and isinstance(error, throws) and not isinstance(error, Revoked)
+            )
+        self._worker.answer(
+            message.task, failure(self._link, message.task, kind, text, trace, reject=True, expected=expected)
+        )
 
 
 class Thread(_WorkerThread):
@@ -279,7 +294,13 @@ class Consumers(Dict[str, _ConsumerThread]):
 
     def __missing__(self, queue: str) -> _ConsumerThread:
         worker = self._worker
-        consumer = _ConsumerThread(broker=worker.broker, queue_name=queue, prefetch=1, work_queue=worker.work_queue, worker_timeout=worker.worker_timeout)
+        consumer = _ConsumerThread(
+            broker=worker.broker,
+            queue_name=queue,
+            prefetch=1,
+            work_queue=worker.work_queue,
+            worker_timeout=worker.worker_timeout,
+        )
         consumer.consumer = cast(Any, Answers(worker))
         self[queue] = consumer
         return consumer
@@ -305,7 +326,8 @@ class Worker(dramatiq.Worker):
         self.work_queue: Any = SimpleNamespace(task_done=lambda: None)  # the messages wait in the pipe
         self.consumers = cast(Any, Consumers(self))
         self._unused: List[Thread] = []  # the worker threads that the pool has not taken yet
-        self._queues = set(_declarations.requested()) or broker.get_declared_queues()  # those that magne-actors knows of
+        # The queues that magne-actors knows of.
+        self._queues = set(_declarations.requested()) or broker.get_declared_queues()
         self._replies: Dict[int, bytes] = {}
         self._running: Set[int] = set()
         self._paused = False
@@ -320,15 +342,20 @@ class Worker(dramatiq.Worker):
 
     def _add_consumer(self, queue_name: str, *, delay: bool = False) -> None:
         if queue_name == q_name(queue_name) and queue_name not in self._queues:
-            self.logger.warning("the queue %s was not declared when magne-actors started, so it is not consumed: restart magne-actors, "
-                                "and name the queue with -Q if the application declares it only after its import", queue_name)
+            self.logger.warning(
+                "the queue %s was not declared when magne-actors started, so it is not consumed: restart magne-actors, "
+                "and name the queue with -Q if the application declares it only after its import",
+                queue_name,
+            )
 
     def _add_worker(self) -> None:
         if not self._gevent:
             self._unused.append(self._new_thread())
 
     def _new_thread(self) -> Thread:
-        thread = Thread(broker=self.broker, consumers=self.consumers, work_queue=self.work_queue, worker_timeout=self.worker_timeout)
+        thread = Thread(
+            broker=self.broker, consumers=self.consumers, work_queue=self.work_queue, worker_timeout=self.worker_timeout
+        )
         self.workers.append(thread)
         return thread
 
@@ -347,7 +374,9 @@ class Worker(dramatiq.Worker):
         if isinstance(self._pool, Readers):
             self._pool.accept_cancels()
         with self._thread_lifetime() if isinstance(self._pool, Serial) else contextlib.nullcontext():
-            self.link.hello(sorted(self.broker.get_declared_actors()), self._pool.concurrency, self.stopping, pull=not self._gevent)
+            self.link.hello(
+                sorted(self.broker.get_declared_actors()), self._pool.concurrency, self.stopping, pull=not self._gevent
+            )
             self._pool.serve(self._run)
         self._announce()
         self.broker.emit_after("worker_shutdown", self)
@@ -366,7 +395,10 @@ class Worker(dramatiq.Worker):
         self.stopping(bye=True)
 
     def stopping(self, bye: bool = False) -> None:
-        """Begin the shutdown from a signal handler, possibly during an actor. With bye, also ask magne-actors to stop this process."""
+        """Begin the shutdown from a signal handler, possibly during an actor.
+
+        With bye, also ask magne-actors to stop this process.
+        """
 
         def tell() -> None:
             self._announce()
@@ -424,7 +456,8 @@ class Worker(dramatiq.Worker):
         if "eta" in message.options:
             eta = message.options["eta"]
             wait = eta / 1000 - time.time() if isinstance(eta, (int, float)) else 0
-            if wait > 0 or hdr.get("magne-queue", "").endswith(".DQ"):  # magne-actors leaves the eta to a custom encoder
+            # magne-actors leaves the eta to a custom encoder.
+            if wait > 0 or hdr.get("magne-queue", "").endswith(".DQ"):
                 return later(self.link, id, max(wait, 0))
             message = message.copy(queue_name=q_name(message.queue_name))
             del message.options["eta"]
@@ -433,15 +466,23 @@ class Worker(dramatiq.Worker):
             self._process(delivered)
         else:
             self.consumers[message.queue_name].handle_message(delivered)  # which fails it
-        return self._replies.pop(id, b"") or failure(self.link, id, "Failed", "Dramatiq has neither acked nor rejected the message", permanent=False)
+        return self._replies.pop(id, b"") or failure(
+            self.link, id, "Failed", "Dramatiq has neither acked nor rejected the message", permanent=False
+        )
 
     def _process(self, delivered: Delivered) -> None:
-        id, limit = delivered.task, delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit")
-        limited = isinstance(limit, (int, float)) and limit > 0  # the actor does not count as hanging within its time limit
+        id, limit = (
+            delivered.task,
+            delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit"),
+        )
+        # The actor does not count as hanging within its time limit.
+        limited = isinstance(limit, (int, float)) and limit > 0
         self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (id, min(limit, 1e12)) if limited else b"")
         try:
             self._pool.call(id, delivered, functools.partial(_here.thread.process_message, delivered), None, None)
         except Interrupt as e:  # it arrived before or after the part in which Dramatiq catches it
-            self._replies.setdefault(id, failure(self.link, id, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked)))
+            self._replies.setdefault(
+                id, failure(self.link, id, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked))
+            )
         if self.link.channel.forked:
             magne_worker._end(None)

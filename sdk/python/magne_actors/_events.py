@@ -87,15 +87,31 @@ class Events:
         self._send("started", task.request.id)
 
     def _on_success(self, sender: Any, result: Any, **_: Any) -> None:
-        self._send("succeeded", sender.request.id, result=safe_repr(result)[:1024], runtime=time.monotonic() - _started.get()[0])
+        self._send(
+            "succeeded",
+            sender.request.id,
+            result=safe_repr(result)[:1024],
+            runtime=time.monotonic() - _started.get()[0],
+        )
 
     def _on_failure(self, sender: Any, task_id: str, exception: Any, einfo: Any, **_: Any) -> None:
-        if task_id != _started.get()[1] and sender.request.id == task_id:  # its process died, possibly before sending task-received
+        # The task's process died, possibly before it sent task-received.
+        if task_id != _started.get()[1] and sender.request.id == task_id:
             self._received(sender, sender.request)
-        self._send("failed", task_id, exception=safe_repr(getattr(exception, "exc", None) or exception), traceback=str(getattr(einfo, "traceback", "")))
+        self._send(
+            "failed",
+            task_id,
+            exception=safe_repr(getattr(exception, "exc", None) or exception),
+            traceback=str(getattr(einfo, "traceback", "")),
+        )
 
     def _on_retry(self, request: Any, reason: Any, einfo: Any, **_: Any) -> None:
-        self._send("retried", request.id, exception=safe_repr(getattr(reason, "exc", None) or reason), traceback=str(getattr(einfo, "traceback", "")))
+        self._send(
+            "retried",
+            request.id,
+            exception=safe_repr(getattr(reason, "exc", None) or reason),
+            traceback=str(getattr(einfo, "traceback", "")),
+        )
 
     def _on_revoked(self, sender: Any, request: Any, terminated: bool, signum: Any, expired: bool, **_: Any) -> None:
         if request.id != _started.get()[1]:

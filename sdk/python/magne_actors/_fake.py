@@ -15,7 +15,23 @@ import uuid
 from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Set, Tuple, TypeVar, Union, cast
 
 import magne_worker
-from magne_worker import Context, Discard, Frame, Retry, Seconds, Suspended, Worker, _block, _current, _Executor, _number, _registry, _result_json, _Run, _Steps
+from magne_worker import (
+    Context,
+    Discard,
+    Frame,
+    Retry,
+    Seconds,
+    Suspended,
+    Worker,
+    _block,
+    _current,
+    _Executor,
+    _number,
+    _registry,
+    _result_json,
+    _Run,
+    _Steps,
+)
 
 from ._chain import Step
 from ._decoding_task import DecodingTask
@@ -60,7 +76,14 @@ class Done(Sent):
 class BaseFake(BaseJobs):
     """The implementation of FakeJobs."""
 
-    def __init__(self, queue: str = "", *, priorities: int = 0, max_body: Optional[int] = None, worker: Union[Worker, Sequence[Worker], None] = None) -> None:
+    def __init__(
+        self,
+        queue: str = "",
+        *,
+        priorities: int = 0,
+        max_body: Optional[int] = None,
+        worker: Union[Worker, Sequence[Worker], None] = None,
+    ) -> None:
         super().__init__("amqp://", queue=queue, priorities=priorities, max_body=max_body)
         self._workers = list(worker) if isinstance(worker, Sequence) else [worker] if worker else []
         # These are shared with the copies that options() returns.
@@ -87,7 +110,9 @@ class BaseFake(BaseJobs):
         task = _FakeTask(self, self._options.queue or self._queue)
         task._task = _registry.get(magne_worker._key(function)) or DecodingTask(function, "", None)
         if task._task.durable:
-            raise ValueError(f"the task {task._task.name} is durable, and must run more than once: use Jobs.fake(worker=worker).call(...)")
+            raise ValueError(
+                f"the task {task._task.name} is durable, and must run more than once: use Jobs.fake(worker=worker).call(...)"
+            )
         before = _current.set(task)
         try:
             value = function(*args, **kwargs)
@@ -113,11 +138,15 @@ class BaseFake(BaseJobs):
 
     def advance(self, duration: Seconds = 0, *, lifespan: bool = True) -> List[Done]:
         """Like `drain`, but let only this much time pass. A durable job whose wait lasts longer keeps waiting."""
-        return _block(self._drain(_Runner(self, True, lifespan), self._timeline.now + magne_worker._seconds("duration", duration)))
+        return _block(
+            self._drain(_Runner(self, True, lifespan), self._timeline.now + magne_worker._seconds("duration", duration))
+        )
 
     async def aadvance(self, duration: Seconds = 0, *, lifespan: bool = True) -> List[Done]:
         """Like `advance`, on the running event loop."""
-        return await self._drain(_Runner(self, False, lifespan), self._timeline.now + magne_worker._seconds("duration", duration))
+        return await self._drain(
+            _Runner(self, False, lifespan), self._timeline.now + magne_worker._seconds("duration", duration)
+        )
 
     async def _drain(self, runner: _Runner, until: float = math.inf) -> List[Done]:
         if not self._workers:
@@ -130,9 +159,15 @@ class BaseFake(BaseJobs):
             while True:
                 for i in range(seen, len(self.sent)):
                     if id(self.sent[i]) not in self._ran:
-                        heapq.heappush(due, (self._due.setdefault(id(self.sent[i]), clock.now + self.sent[i].delay), i, self.sent[i]))
+                        heapq.heappush(
+                            due,
+                            (self._due.setdefault(id(self.sent[i]), clock.now + self.sent[i].delay), i, self.sent[i]),
+                        )
                 seen = len(self.sent)
-                woken = [(self._durable[sent.id].wakes_at(), seen + i, sent) for i, sent in enumerate(self._suspended.values())]
+                woken = [
+                    (self._durable[sent.id].wakes_at(), seen + i, sent)
+                    for i, sent in enumerate(self._suspended.values())
+                ]
                 at, i, sent = min([*due[:1], *woken], default=(math.inf, 0, None))
                 if sent is None or at > until:
                     clock.now = clock.now if until == math.inf else until
@@ -140,13 +175,16 @@ class BaseFake(BaseJobs):
                 if i < seen:
                     heapq.heappop(due)
                 if seen > limit:
-                    raise RuntimeError(f"the tasks have sent more than {_DRAIN_LIMIT} jobs: does {sent.task} send itself without end?")
+                    raise RuntimeError(
+                        f"the tasks have sent more than {_DRAIN_LIMIT} jobs: does {sent.task} send itself without end?"
+                    )
                 if i >= seen or self._pending(sent):  # a task may have waited for it, or cancelled it
                     clock.now = max(clock.now, at)
                     if i < seen and self._drop_if_redundant(sent, at - sent.delay):
                         continue
                     runs[sent.id] = _count_run(sent, runs.get(sent.id, 0) if i >= seen else 0)
-                    ignored = (Suspended, Exception) if sent.id in self._members else (Suspended,)  # a member's failure goes to its parent
+                    # A member's failure goes to its parent.
+                    ignored = (Suspended, Exception) if sent.id in self._members else (Suspended,)
                     with contextlib.suppress(*ignored):
                         done.append(Done(**vars(sent), result=(await self._run_job(runner, sent))[0]))
 
@@ -163,11 +201,20 @@ class BaseFake(BaseJobs):
         return True
 
     async def _run_job(self, runner: _Runner, sent: Sent) -> Tuple[Any, Any, Optional[Sent]]:
-        """Run a job and record the jobs that follow it. Return its result, that result as JSON, and the next step of its chain."""
+        """Run a job and record the jobs that follow it.
+
+        Return its result, that result as JSON, and the next step of its chain.
+        """
         self._ran[id(sent)] = sent
         resumed = self._suspended.pop(sent.id, None) is not None
         progress = self._records[sent.id].get("progress") if resumed else None
-        record = self._records[sent.id] = {"state": "running", "task": sent.task, "queue": sent.queue, "attempt": 1, "progress": progress}
+        record = self._records[sent.id] = {
+            "state": "running",
+            "task": sent.task,
+            "queue": sent.queue,
+            "attempt": 1,
+            "progress": progress,
+        }
         worker = self._worker_of(sent.task)
         if worker is None:
             result, decodes = self.results.get(sent.task), True
@@ -180,7 +227,10 @@ class BaseFake(BaseJobs):
                 self._suspend(sent, task)
                 raise
             except Exception as e:
-                record.update(state="waiting" if isinstance(e, Retry) else "failed", error={"kind": type(e).__name__, "message": str(e)})
+                record.update(
+                    state="waiting" if isinstance(e, Retry) else "failed",
+                    error={"kind": type(e).__name__, "message": str(e)},
+                )
                 if not isinstance(e, Retry):
                     await self._run_failure_hook(runner, worker, sent, e)
                 raise
@@ -196,7 +246,9 @@ class BaseFake(BaseJobs):
 
     def _durable_job(self, sent: Sent, task: magne_worker._Task, resumed: bool) -> Optional[DurableJob]:
         if task.durable and not resumed:
-            self._durable[sent.id] = DurableJob(sent.id, task.policy.get("retry", {}), self._timeline, self._send_member)
+            self._durable[sent.id] = DurableJob(
+                sent.id, task.policy.get("retry", {}), self._timeline, self._send_member
+            )
         return self._durable[sent.id] if task.durable else None
 
     def _send_member(self, fields: Dict[str, Any]) -> None:
@@ -228,10 +280,17 @@ class BaseFake(BaseJobs):
                     raise
 
     def _unfinished(self, id: str) -> Optional[Sent]:
-        return self._suspended.get(id) or next((sent for sent in self.sent if sent.id == id and self._pending(sent)), None)
+        return self._suspended.get(id) or next(
+            (sent for sent in self.sent if sent.id == id and self._pending(sent)), None
+        )
 
     def _cancel(self, id: str) -> None:
-        self._records[id] = {**self._records.get(id, {}), "state": "cancelled", "cancel_requested": True, "waits_for": []}
+        self._records[id] = {
+            **self._records.get(id, {}),
+            "state": "cancelled",
+            "cancel_requested": True,
+            "waits_for": [],
+        }
         if self._suspended.pop(id, None):
             for member in self._durable[id].unfinished():
                 self._cancel(member)
@@ -242,9 +301,17 @@ class BaseFake(BaseJobs):
         if name not in worker._tasks:
             return
         reason = "discarded" if isinstance(error, Discard) else "max_attempts"
-        failure = {"id": failed.id, "reason": reason, "kind": type(error).__name__, "message": str(error), "attempt": "1"}
+        failure = {
+            "id": failed.id,
+            "reason": reason,
+            "kind": type(error).__name__,
+            "message": str(error),
+            "attempt": "1",
+        }
         headers = {**failed.headers, **{f"magne-failed-{key}": value for key, value in failure.items()}}
-        hook = _FakeTask(self, failed.queue, Sent(failed.queue, name, failed.args, failed.kwargs, str(uuid.uuid4()), headers=headers))
+        hook = _FakeTask(
+            self, failed.queue, Sent(failed.queue, name, failed.args, failed.kwargs, str(uuid.uuid4()), headers=headers)
+        )
         await runner.run(worker, hook)
         self.sent += hook.sent
 
@@ -255,7 +322,9 @@ class BaseFake(BaseJobs):
         following = self._records.get(id, {}).get("next")
         return id if following is None else self._current_step(following)
 
-    async def _request(self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None) -> Record:
+    async def _request(
+        self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None
+    ) -> Record:
         step = self._current_step(id)
         if task == "magne.signal":
             self._signals.setdefault((step, more[0]), more[1])
@@ -272,7 +341,10 @@ class BaseFake(BaseJobs):
         return self._records.page(filters, {sent.id: [sent.args, sent.kwargs] for sent in self.sent})
 
     async def _counts(self, queue: str, blocking: bool) -> Record:
-        queued = sum(sent.queue == queue and not sent.delay and self._pending(sent) and sent.id not in self._records for sent in self.sent)
+        queued = sum(
+            sent.queue == queue and not sent.delay and self._pending(sent) and sent.id not in self._records
+            for sent in self.sent
+        )
         return {**self._records.counts(queue), "queued": queued}
 
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:
@@ -289,17 +361,23 @@ class BaseFake(BaseJobs):
         return cast(Outbox, object())  # the fake's _publish does not use it
 
     def _worker_of(self, task: str) -> Optional[Worker]:
-        return None if task in self.results else next((worker for worker in self._workers if task in worker._tasks), None)
+        return (
+            None if task in self.results else next((worker for worker in self._workers if task in worker._tasks), None)
+        )
 
     def _check(self, message: Dict[str, Any]) -> None:
-        """Raise ValueError if a job or a step of its chain names an unknown task, and TypeError if its arguments do not fit."""
+        """Raise ValueError if a job or a step of its chain names an unknown task, and TypeError if its arguments do not
+        fit.
+        """
         for step in [message, *message.get("then", [])] if self._workers else []:
             name, worker = step["task"], self._worker_of(step["task"])
             if worker is not None:
                 _check_arguments(worker._tasks[name], step)
             elif name not in self.results:
                 known = ", ".join(sorted(task for worker in self._workers for task in worker._tasks))
-                raise ValueError(f"no task {name!r}; the worker has: {known}. For a task of another program, set fake.results[{name!r}]")
+                raise ValueError(
+                    f"no task {name!r}; the worker has: {known}. For a task of another program, set fake.results[{name!r}]"
+                )
 
     def _build(self, steps: Sequence[Step]) -> Job:
         made = super()._build(steps)
@@ -310,7 +388,19 @@ class BaseFake(BaseJobs):
         for made in batch:
             body, o = json.loads(made.body), made.options
             self.sent.append(
-                Sent(o.queue, made.task, body["args"], body["kwargs"], made.id, o.due_in(), o.priority, o.expires, body.get("then", []), dict(o.headers), o.at)
+                Sent(
+                    o.queue,
+                    made.task,
+                    body["args"],
+                    body["kwargs"],
+                    made.id,
+                    o.due_in(),
+                    o.priority,
+                    o.expires,
+                    body.get("then", []),
+                    dict(o.headers),
+                    o.at,
+                )
             )
         return [await self._reply(self.sent[-1], blocking)] if call else [None] * len(batch)
 
@@ -329,7 +419,13 @@ class BaseFake(BaseJobs):
         """Run a called job, or all steps of a called chain."""
         if not self._workers:
             plain = _as_json(self.results.get(sent.then[-1]["task"] if sent.then else sent.task), True)
-            self._records[sent.id] = {"state": "done", "task": sent.task, "queue": sent.queue, "attempt": 1, "result": plain}
+            self._records[sent.id] = {
+                "state": "done",
+                "task": sent.task,
+                "queue": sent.queue,
+                "attempt": 1,
+                "result": plain,
+            }
             return json.dumps({"state": "done", "result": plain}).encode()
         step: Optional[Sent] = sent
         async with _Runner(self, blocking, lifespan=not self._runners) as runner:
@@ -344,7 +440,9 @@ class BaseFake(BaseJobs):
 
 def _count_run(sent: Sent, runs: int) -> int:
     if runs >= _RUN_LIMIT:
-        raise RuntimeError(f"a job of {sent.task} has not ended after {_RUN_LIMIT} waits: for an endless loop, use advance")
+        raise RuntimeError(
+            f"a job of {sent.task} has not ended after {_RUN_LIMIT} waits: for an endless loop, use advance"
+        )
     return runs + 1
 
 
@@ -375,7 +473,9 @@ def _as_json(result: Any, decodes: bool) -> Any:
 
 def _next_step(sent: Sent, result: Any) -> Sent:
     """Return the job that follows in a chain, as the program would make it."""
-    steps: List[Dict[str, Any]] = [{"queue": sent.queue, "id": f"{sent.id}.{i}", **step} for i, step in enumerate(copy.deepcopy(sent.then), 2)]
+    steps: List[Dict[str, Any]] = [
+        {"queue": sent.queue, "id": f"{sent.id}.{i}", **step} for i, step in enumerate(copy.deepcopy(sent.then), 2)
+    ]
     step, rest = steps[0], steps[1:]
     into = step.pop("into", "")
     if into.isdigit():
@@ -399,7 +499,11 @@ class _FakeTask(Context):
         if job is None:
             super().__init__({"hdr": {"magne-queue": queue}} if queue else None)
         else:
-            head = {"name": job.task, "ct": "application/json", "hdr": {**job.headers, "magne-id": job.id, "magne-queue": queue}}
+            head = {
+                "name": job.task,
+                "ct": "application/json",
+                "hdr": {**job.headers, "magne-id": job.id, "magne-queue": queue},
+            }
             super().__init__(head, json.dumps({"args": job.args, "kwargs": job.kwargs}).encode())
         self.fake, self.queue = fake, queue
         self.sent: List[Sent] = []
@@ -412,7 +516,10 @@ class _FakeTask(Context):
 
     def progress(self, percent: float, message: str = "") -> None:
         if self.job_id in self.fake._records:
-            self.fake._records[self.job_id]["progress"] = {"percent": min(max(_number(percent) or 0, 0), 100), "message": str(message)}
+            self.fake._records[self.job_id]["progress"] = {
+                "percent": min(max(_number(percent) or 0, 0), 100),
+                "message": str(message),
+            }
 
     def _hand_over(self, job: bytes) -> None:
         fields = json.loads(job)
@@ -433,7 +540,10 @@ class _FakeTask(Context):
         if head["timeout_ms"] > 1000 * magne_worker._LONGEST:
             return {"kind": "refused", "msg": f"{kind} {name!r}: a job can wait for at most 366 days at a time"}, b""
         if blocking and self._task is not None and self._task.is_async and asyncio._get_running_loop() is not None:
-            return {"kind": "refused", "msg": f"{kind} {name!r} would block the event loop: in an async task, use astep, asleep, await_for and agather"}, b""
+            return {
+                "kind": "refused",
+                "msg": f"{kind} {name!r} would block the event loop: in an async task, use astep, asleep, await_for and agather",
+            }, b""
         if kind == "results":
             failed = self.fake._durable.get(self.failure.job_id)
             return {"kind": "ok"}, json.dumps(failed.results() if failed else {}).encode()
@@ -444,15 +554,22 @@ class _FakeTask(Context):
             self.used.discard(step)
         elif kind != "record":
             if step in self.used or not 0 < len(name.encode()) <= 100:
-                return {"kind": "refused", "msg": f"{kind} {name!r}: each step of a run needs its own name, of 1 to 100 bytes"}, b""
+                return {
+                    "kind": "refused",
+                    "msg": f"{kind} {name!r}: each step of a run needs its own name, of 1 to 100 bytes",
+                }, b""
             self.used.add(step)
         if kind in ("step", "fail"):
             return {"kind": "ok"}, b""
         if kind == "gather":
-            body = json.dumps([await self._run_member(name, i, fields, blocking) for i, fields in enumerate(json.loads(body), 1)]).encode()
+            body = json.dumps(
+                [await self._run_member(name, i, fields, blocking) for i, fields in enumerate(json.loads(body), 1)]
+            ).encode()
         self.fake.steps.append(step)
         if kind == "signal":  # a function that `run` calls has no job id, and gets the signals of all jobs
-            values = [value for (id, sent), value in self.fake._signals.items() if sent == name and self.job_id in (id, "")]
+            values = [
+                value for (id, sent), value in self.fake._signals.items() if sent == name and self.job_id in (id, "")
+            ]
             if not values:
                 return {"kind": "timeout", "msg": f"signal {name!r}: no signal has arrived in time"}, b""
             body = json.dumps(values[0]).encode()
@@ -542,7 +659,10 @@ def _private_loop() -> Iterator[Any]:
 
 @contextlib.contextmanager
 def _entered(loop: Any, manager: Any) -> Iterator[None]:
-    """Enter an async context manager on another thread's loop. It is entered and left in one asyncio task, as task groups require."""
+    """Enter an async context manager on another thread's loop.
+
+    It is entered and left in one asyncio task, as task groups require.
+    """
     import asyncio
     import concurrent.futures
 

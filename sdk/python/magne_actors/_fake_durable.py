@@ -52,8 +52,10 @@ class Timeline:
     """The state that all jobs of a fake share."""
 
     now: float = 0.0
-    signals: Dict[str, List[Signal]] = dataclasses.field(default_factory=dict)  # those that are unread, by the id of a job
-    keys: Set[Tuple[str, str, str]] = dataclasses.field(default_factory=set)  # the id, name and key of each signal with a key
+    # The unread signals, by the id of their job.
+    signals: Dict[str, List[Signal]] = dataclasses.field(default_factory=dict)
+    # The id, name and key of each signal with a key.
+    keys: Set[Tuple[str, str, str]] = dataclasses.field(default_factory=set)
     steps: List[str] = dataclasses.field(default_factory=list)
     records: Dict[str, Record] = dataclasses.field(default_factory=dict)
 
@@ -61,7 +63,9 @@ class Timeline:
         if "key" in options and (id, name, options["key"]) in self.keys:
             return
         self.keys.add((id, name, options.get("key", "")))
-        self.signals.setdefault(id, []).append(Signal(name, value, self.now + options.get("expires", math.inf), self.now))
+        self.signals.setdefault(id, []).append(
+            Signal(name, value, self.now + options.get("expires", math.inf), self.now)
+        )
 
     def continue_chain(self, id: str, following: str) -> None:
         self.signals[following] = self.signals.pop(id, [])
@@ -71,11 +75,13 @@ class Timeline:
 class DurableJob:
     """One job. send_member records a member of a gather, which it gets in its message format.
 
-    Its dictionaries are indexed by the kind of request, a colon and the name. sdk/testdata/durable.json has the cases in
-    which it must agree with an instance.
+    Its dictionaries are indexed by the kind of request, a colon and the name. sdk/testdata/durable.json has the cases
+    in which it must agree with an instance.
     """
 
-    def __init__(self, id: str, retry: Dict[str, Any], timeline: Timeline, send_member: Callable[[Dict[str, Any]], None]) -> None:
+    def __init__(
+        self, id: str, retry: Dict[str, Any], timeline: Timeline, send_member: Callable[[Dict[str, Any]], None]
+    ) -> None:
         self.id, self.retry, self.timeline, self.send_member = id, retry, timeline, send_member
         self.start: Dict[str, Any] = {"durable": True, "round": -1}
         self.restart: Any = None  # the arguments for the next round
@@ -85,7 +91,8 @@ class DurableJob:
 
     def next_round(self) -> None:
         self.start.update(round=self.start["round"] + 1, values={}, failures={}, checksums={}, order=[])
-        self.sent: Dict[str, Tuple[str, int]] = {}  # by the id of a child job, its task and the number of outcomes before it
+        # For each id of a child job: its task, and the number of outcomes before it.
+        self.sent: Dict[str, Tuple[str, int]] = {}
         self.attempts: Dict[Tuple[str, bool], int] = {}  # by step, and by whether they were snoozes
         self.begun: Dict[str, OpenWait] = {}
         self.waits: Dict[str, OpenWait] = {}  # those that the last run has left open
@@ -109,7 +116,9 @@ class DurableJob:
         return {name: value for name, value in steps.items() if not name.startswith(_STOPPED_STEP)}
 
     def unsent(self, children: List[Any]) -> List[Any]:
-        """Return the child jobs that no earlier run has sent, with these arguments or, before the same wait, with others."""
+        """Return the child jobs that no earlier run has sent, with these arguments or, before the same wait, with
+        others.
+        """
         order = self.start["order"]
         ids = {child.id for child in children}
         unmatched = [sent for id, sent in self.sent.items() if id not in ids]
@@ -128,9 +137,17 @@ class DurableJob:
     def answer(self, head: Dict[str, Any], body: bytes) -> Frame:
         kind, name, timeout = head["kind"], head["name"], head["timeout_ms"] / 1000
         value = json.loads(body) if body else None
-        names = value if kind == "wait" else [name.rpartition("#")[0] or name] if kind in ("step", "sleep", "gather") else []
+        names = (
+            value
+            if kind == "wait"
+            else [name.rpartition("#")[0] or name]
+            if kind in ("step", "sleep", "gather")
+            else []
+        )
         if timeout > _LONGEST or not all(0 < len(name.encode()) <= 100 for name in names):
-            return _refused(f"{kind} {name!r}: a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time")
+            return _refused(
+                f"{kind} {name!r}: a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time"
+            )
         with self.lock:
             if names:
                 return self.reach(kind, name, timeout, value, head["msg"] == "ordered")
@@ -170,9 +187,16 @@ class DurableJob:
         if kind == "step" and wait is None:
             return _NOTHING
         if kind == "gather" and not _are_members(value, wait):
-            return _refused(f"gather {name!r}: it can have 1000 members without ids of their own, and as many in every run")
+            return _refused(
+                f"gather {name!r}: it can have 1000 members without ids of their own, and as many in every run"
+            )
         if wait is None:
-            wait = OpenWait("signal" if kind == "wait" else kind, value if kind == "wait" else [name], self.timeline.now + timeout, self.steps)
+            wait = OpenWait(
+                "signal" if kind == "wait" else kind,
+                value if kind == "wait" else [name],
+                self.timeline.now + timeout,
+                self.steps,
+            )
             wait.members = self.send_members(name, value) if kind == "gather" else []
         wait.polled = polled
         self.begun[key] = self.waits[key] = wait
@@ -198,7 +222,10 @@ class DurableJob:
         return wait.due if signal is None else signal.at
 
     def is_over(self, wait: OpenWait) -> bool:
-        """Unless steps run beside it, a new wait suspends the job even with a signal. That reveals code that wrongly runs again."""
+        """Unless steps run beside it, a new wait suspends the job even with a signal.
+
+        That reveals code that wrongly runs again.
+        """
         return wait.steps < self.steps and self.end_of(wait) <= self.timeline.now
 
     def close(self, key: str) -> Frame:
@@ -209,7 +236,9 @@ class DurableJob:
             return _NOTHING
         if wait.kind == "gather":
             left = self.unfinished(wait.members)
-            value = [{**({"state": "unknown"} if id in left else self.timeline.records[id]), "id": id} for id in wait.members]
+            value = [
+                {**({"state": "unknown"} if id in left else self.timeline.records[id]), "id": id} for id in wait.members
+            ]
         if signal is not None:
             self.timeline.signals[self.id].remove(signal)
             value = {"name": signal.name, "value": signal.value}
@@ -224,8 +253,11 @@ class DurableJob:
         for key in ended:
             self.close(key)
         has_signal = any(map(self.find_signal, self.waits.values()))
-        ends_soon = any(self.end_of(wait) < self.timeline.now + 5 for wait in self.waits.values())  # time passes only between runs here
-        return _ok({"ended": ended, "next_ms": 1 if has_signal else 250, "needs_suspension": self.has_unsent_jobs or ends_soon})
+        # In the fake, time passes only between runs.
+        ends_soon = any(self.end_of(wait) < self.timeline.now + 5 for wait in self.waits.values())
+        return _ok(
+            {"ended": ended, "next_ms": 1 if has_signal else 250, "needs_suspension": self.has_unsent_jobs or ends_soon}
+        )
 
     def skip_backoffs(self) -> bool:
         """A short backoff takes no time here."""
@@ -259,12 +291,20 @@ class DurableJob:
         earlier = self.attempts.get((name, False), 0) + self.attempts.get((name, True), 0)
         n = self.attempts[name, attempt["snooze"]] = self.attempts.get((name, attempt["snooze"]), 0) + 1
         if _is_retried(policy, attempt, n):
-            backoff = after or min(policy["initial"] * policy["factor"] ** min(n - 1, 64), max(policy["max"], policy["initial"]))
+            backoff = after or min(
+                policy["initial"] * policy["factor"] ** min(n - 1, 64), max(policy["max"], policy["initial"])
+            )
             retries = min(1, policy["max_attempts"] - 2) if self.has_unsent_jobs else _RETRIES_IN_RUN
             keeps_run = backoff <= _HOLD and earlier < retries
-            self.begun[key] = self.waits[key] = OpenWait("retry", [name], self.timeline.now + backoff, -1, keeps_run, polled=True)
+            self.begun[key] = self.waits[key] = OpenWait(
+                "retry", [name], self.timeline.now + backoff, -1, keeps_run, polled=True
+            )
             return _SUSPENDED
-        failure = self.start["failures"][name] = {"kind": attempt["kind"], "class": attempt["class"], "message": message}
+        failure = self.start["failures"][name] = {
+            "kind": attempt["kind"],
+            "class": attempt["class"],
+            "message": message,
+        }
         self.start["order"].append(key)
         self.timeline.steps.append(f"failure {name}")
         return _ok(failure)
@@ -272,7 +312,9 @@ class DurableJob:
 
 def _is_retried(policy: Dict[str, Any], attempt: Dict[str, Any], n: int) -> bool:
     def listed(patterns: List[str]) -> bool:
-        return any(fnmatch.fnmatchcase(attempt["kind"], pattern) or pattern in attempt["bases"].split() for pattern in patterns)
+        return any(
+            fnmatch.fnmatchcase(attempt["kind"], pattern) or pattern in attempt["bases"].split() for pattern in patterns
+        )
 
     if attempt["snooze"]:
         return bool(n <= policy["max_snoozes"])

@@ -36,7 +36,10 @@ class Records(Dict[str, Record]):
             if position > filters.get("after", "") and recent and _matches(filters, record, searched):
                 found[position] = record
         positions = sorted(found)[: filters["limit"]]
-        return {"jobs": [found[position] for position in positions], "next": positions[-1] if len(found) > len(positions) else None}
+        return {
+            "jobs": [found[position] for position in positions],
+            "next": positions[-1] if len(found) > len(positions) else None,
+        }
 
 
 def _state(record: Record) -> str:
@@ -46,4 +49,8 @@ def _state(record: Record) -> str:
 def _matches(filters: Dict[str, Any], record: Record, searched: Any) -> bool:
     text = json.dumps([part for part in searched if part is not None], ensure_ascii=False, separators=(",", ":"))
     same = all(filters[name] == record.get(name) for name in ("state", "queue", "task") if name in filters)
-    return same and record["id"].startswith(filters.get("id_prefix", "")) and filters.get("grep", "").lower() in text.lower()
+    return (
+        same
+        and record["id"].startswith(filters.get("id_prefix", ""))
+        and filters.get("grep", "").lower() in text.lower()
+    )

@@ -28,7 +28,10 @@ def _run(path: str) -> None:
 
 
 def accompany(link: Link, paths: List[str]) -> None:
-    """Run the fork functions until magne-actors stops this process. As in Dramatiq, one that ends is not started again."""
+    """Run the fork functions until magne-actors stops this process.
+
+    As in Dramatiq, one that ends is not started again.
+    """
     children = [multiprocessing.get_context("fork").Process(target=_run, args=(path,), name=path) for path in paths]
     for child in children:
         child.start()

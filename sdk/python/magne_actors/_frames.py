@@ -20,7 +20,13 @@ _END = b"\xce"
 _FRAME = struct.Struct(">BHI")  # type, channel, size
 _HEADER = struct.Struct(">BHIHxxQH")  # a frame's start, then class, body size, property flags
 _ALWAYS: int = (
-    Flags.FLAG_CONTENT_TYPE | Flags.FLAG_HEADERS | Flags.FLAG_DELIVERY_MODE | Flags.FLAG_MESSAGE_ID | Flags.FLAG_TIMESTAMP | Flags.FLAG_TYPE | Flags.FLAG_APP_ID
+    Flags.FLAG_CONTENT_TYPE
+    | Flags.FLAG_HEADERS
+    | Flags.FLAG_DELIVERY_MODE
+    | Flags.FLAG_MESSAGE_ID
+    | Flags.FLAG_TIMESTAMP
+    | Flags.FLAG_TYPE
+    | Flags.FLAG_APP_ID
 )
 
 
@@ -59,11 +65,22 @@ def frames(channel: int, message: Publication, frame_max: int) -> List[bytes]:
     if p.user_id:
         flags |= Flags.FLAG_USER_ID
         user = _short(p.user_id)
-    fields = b"".join([
-        _short(p.content_type), _table(p.headers), b"\x02", optional, _short(p.message_id), p.timestamp.to_bytes(8, "big"), _short(p.type),
-        user, b"\x0cmagne-actors",
-    ])  # fmt: skip
-    header = _HEADER.pack(pika.spec.FRAME_HEADER, channel, _HEADER.size - _FRAME.size + len(fields), Flags.INDEX, len(body), flags)
+    fields = b"".join(
+        [
+            _short(p.content_type),
+            _table(p.headers),
+            b"\x02",
+            optional,
+            _short(p.message_id),
+            p.timestamp.to_bytes(8, "big"),
+            _short(p.type),
+            user,
+            b"\x0cmagne-actors",
+        ]
+    )
+    header = _HEADER.pack(
+        pika.spec.FRAME_HEADER, channel, _HEADER.size - _FRAME.size + len(fields), Flags.INDEX, len(body), flags
+    )
     out = [_method(channel, exchange, key) + header + fields + _END]
     step = frame_max - _FRAME.size - len(_END)
     for start in range(0, len(body), step):
@@ -74,7 +91,11 @@ def frames(channel: int, message: Publication, frame_max: int) -> List[bytes]:
 
 @functools.lru_cache(maxsize=256)
 def _method(channel: int, exchange: str, key: str) -> bytes:
-    return bytes(pika.frame.Method(channel, pika.spec.Basic.Publish(exchange=exchange, routing_key=key, mandatory=True)).marshal())
+    return bytes(
+        pika.frame.Method(
+            channel, pika.spec.Basic.Publish(exchange=exchange, routing_key=key, mandatory=True)
+        ).marshal()
+    )
 
 
 def _short(text: str) -> bytes:

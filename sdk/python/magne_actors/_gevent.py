@@ -14,7 +14,8 @@ from magne_actors import _native
 from magne_actors._link import Link
 from magne_actors._pool import Concurrent, Job, Run, crash
 
-_OURS = "gevent", "magne_"  # modules in which the signal handler must not raise: they may be switching greenlets or writing a frame
+# The signal handler must not raise in these modules, which may be switching greenlets or writing a frame.
+_OURS = "gevent", "magne_"
 
 
 class Greenlets(Concurrent):
@@ -25,7 +26,8 @@ class Greenlets(Concurrent):
 
     def __init__(self, link: Link, lifetime: Optional[Callable[[], ContextManager[Any]]]) -> None:
         super().__init__(link, lifetime)
-        self._calls: Deque[Tuple[Callable[..., Any], Tuple[Any, ...]]] = collections.deque()  # from the reader to the event loop
+        # The calls that the reader passes to the event loop.
+        self._calls: Deque[Tuple[Callable[..., Any], Tuple[Any, ...]]] = collections.deque()
         self._wake = gevent.get_hub().loop.async_()
         self._main = _native.thread_id()
         self._blocking: Dict[Any, Job] = {}  # by greenlet: interrupted tasks that do not yield
@@ -54,7 +56,8 @@ class Greenlets(Concurrent):
         self._wake.send()
 
     def _run_calls(self) -> None:
-        for _ in range(len(self._calls)):  # later ones wait for the next turn of the loop, so that timers and sockets are served
+        # Later calls wait for the next turn of the loop, so that timers and sockets are served.
+        for _ in range(len(self._calls)):
             function, args = self._calls.popleft()
             function(*args)
 

@@ -54,7 +54,9 @@ class PartlySent(SendError):
 
     def __init__(self, results: Sequence[Union[str, SendError]]) -> None:
         errors = [result for result in results if isinstance(result, SendError)]
-        super().__init__(f"{len(errors)} of {len(results)} jobs were not confirmed; the first error: {errors[0]}", errors[0].id)
+        super().__init__(
+            f"{len(errors)} of {len(results)} jobs were not confirmed; the first error: {errors[0]}", errors[0].id
+        )
         self.results = list(results)
 
     def __reduce__(self) -> Any:
@@ -153,17 +155,30 @@ class Job:
     function: Optional[Callable[..., Any]] = None  # the function that returns the result, if it is known
 
 
-def encode(fields: Dict[str, Any], id: str, options: Options, then: List[Dict[str, Any]], max_body: Optional[int]) -> bytes:
+def encode(
+    fields: Dict[str, Any], id: str, options: Options, then: List[Dict[str, Any]], max_body: Optional[int]
+) -> bytes:
     """Encode the body of a job. Raise ValueError if it is too large."""
-    message = {"task": fields["task"], "id": id, "args": fields["args"], "kwargs": fields["kwargs"], "headers": options.headers, "then": then}
+    message = {
+        "task": fields["task"],
+        "id": id,
+        "args": fields["args"],
+        "kwargs": fields["kwargs"],
+        "headers": options.headers,
+        "then": then,
+    }
     body = _encode_job({key: value for key, value in message.items() if value or key in ("args", "kwargs")}).encode()
     if len(body) > (max_body or _LARGEST):
-        raise ValueError(f"a job of {len(body)} bytes, where the limit is {max_body or _LARGEST}: store the data elsewhere and send a reference")
+        raise ValueError(
+            f"a job of {len(body)} bytes, where the limit is {max_body or _LARGEST}: store the data elsewhere and send a reference"
+        )
     if max_body is None and len(body) > _DEFAULT_MAX_BODY:
         logging.getLogger("magne_actors").warning(
             "job %s has %d bytes, and becomes a dead letter unless its pool has a max_body above the default of 1 MiB. "
-            "Give the pool's limit as Jobs(url, max_body=...), and larger jobs are refused before they are sent", id, len(body),
-        )  # fmt: skip
+            "Give the pool's limit as Jobs(url, max_body=...), and larger jobs are refused before they are sent",
+            id,
+            len(body),
+        )
     return body
 
 
@@ -186,7 +201,13 @@ def result(job: Job, reply: Optional[bytes]) -> Any:
     data = json.loads(reply)
     error = data.get("error") or {}
     if error or data["state"] != "done":
-        raise JobFailed(data.get("id") or job.id, data["state"], error.get("kind", ""), error.get("message", ""), error.get("reason", ""))
+        raise JobFailed(
+            data.get("id") or job.id,
+            data["state"],
+            error.get("kind", ""),
+            error.get("message", ""),
+            error.get("reason", ""),
+        )
     return decode_result(job.id, job.function, data.get("result"))
 
 

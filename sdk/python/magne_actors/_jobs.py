@@ -10,7 +10,23 @@ import copy
 import datetime
 import functools
 import uuid
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, cast, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Awaitable,
+    Callable,
+    Dict,
+    Iterable,
+    List,
+    Mapping,
+    Optional,
+    Sequence,
+    Tuple,
+    TypeVar,
+    Union,
+    cast,
+    overload,
+)
 
 from magne_worker import F, Seconds, _block, _seconds
 
@@ -72,7 +88,8 @@ class BaseJobs:
         self._queue, self._priorities, self._max_body = queue, priorities, max_body
         self._options = Options()
         self._outbox: Optional[Outbox] = None
-        self._publisher: Dict[str, Publisher] = {}  # created on first use; shared with the copies that options() returns
+        # The publisher is created on first use, and shared with the copies that options() returns.
+        self._publisher: Dict[str, Publisher] = {}
         self._fakes: List[BaseJobs] = []  # those of use_fake; shared likewise
 
     def options(
@@ -103,7 +120,16 @@ class BaseJobs:
         """
         other = copy.copy(self)
         other._options = self._options.changed(
-            queue=queue, delay=delay, id=id, priority=priority, expires=expires, wait=wait, at=at, headers=headers, using=using, replace=replace
+            queue=queue,
+            delay=delay,
+            id=id,
+            priority=priority,
+            expires=expires,
+            wait=wait,
+            at=at,
+            headers=headers,
+            using=using,
+            replace=replace,
         )
         return other
 
@@ -139,7 +165,10 @@ class BaseJobs:
     async def asend(self, task: str, /, *args: Any, **kwargs: Any) -> str: ...
 
     async def asend(self, task: Any, /, *args: Any, **kwargs: Any) -> str:
-        """Like `send`, for asyncio. All coroutines of an event loop share one connection, and none occupies a thread."""
+        """Like `send`, for asyncio.
+
+        All coroutines of an event loop share one connection, and none occupies a thread.
+        """
         return await self._asend([job(task, *args, **kwargs)])
 
     @overload
@@ -251,7 +280,8 @@ class BaseJobs:
     def status(self, id: str, task: None = None) -> Status[Any]: ...
 
     def status(self, id: str, task: Any = None) -> Status[Any]:
-        """Return a job's state, progress and result from the job store. If task is given, the result has its return type.
+        """Return a job's state, progress and result from the job store. If task is given, the result has its return
+        type.
 
         A job that is still in its queue has the state unknown. Raises StoreUnavailable.
         """
@@ -288,7 +318,9 @@ class BaseJobs:
         return result_of(_block(self._final_record(check_id(id), self._timeout(timeout), blocking=True)), task)
 
     @overload
-    async def await_result(self, id: str, task: Callable[..., Awaitable[T]], *, timeout: Optional[Seconds] = None) -> T: ...
+    async def await_result(
+        self, id: str, task: Callable[..., Awaitable[T]], *, timeout: Optional[Seconds] = None
+    ) -> T: ...
 
     @overload
     async def await_result(self, id: str, task: Callable[..., T], *, timeout: Optional[Seconds] = None) -> T: ...
@@ -311,17 +343,34 @@ class BaseJobs:
         """Like `cancel`, for asyncio."""
         return status_of(await self._request("magne.cancel", check_id(id), blocking=False), None)
 
-    def signal(self, id: str, name: str, value: Any = None, *, key: Optional[str] = None, expires: Optional[Seconds] = None) -> Status[Any]:
-        """Send a signal to a job, whose task gets the value from current().wait_for(name, ...), and return the job's status.
+    def signal(
+        self, id: str, name: str, value: Any = None, *, key: Optional[str] = None, expires: Optional[Seconds] = None
+    ) -> Status[Any]:
+        """Send a signal to a job, whose task gets the value from current().wait_for(name, ...), and return the job's
+        status.
 
         The job need not be waiting yet. For a durable task, the signals of a name form a queue. Those with the same key
         count once, so with a key it is safe to repeat the call. expires drops the signal if no wait takes it in time.
         """
-        return status_of(_block(self._request("magne.signal", check_id(id), True, (name, signal_json(value)), signal_options(key, expires))), None)
+        return status_of(
+            _block(
+                self._request(
+                    "magne.signal", check_id(id), True, (name, signal_json(value)), signal_options(key, expires)
+                )
+            ),
+            None,
+        )
 
-    async def asignal(self, id: str, name: str, value: Any = None, *, key: Optional[str] = None, expires: Optional[Seconds] = None) -> Status[Any]:
+    async def asignal(
+        self, id: str, name: str, value: Any = None, *, key: Optional[str] = None, expires: Optional[Seconds] = None
+    ) -> Status[Any]:
         """Like `signal`, for asyncio."""
-        return status_of(await self._request("magne.signal", check_id(id), False, (name, signal_json(value)), signal_options(key, expires)), None)
+        return status_of(
+            await self._request(
+                "magne.signal", check_id(id), False, (name, signal_json(value)), signal_options(key, expires)
+            ),
+            None,
+        )
 
     def list(
         self,
@@ -335,13 +384,18 @@ class BaseJobs:
         limit: int = 50,
         after: Optional[str] = None,
     ) -> _listing.Page:
-        """Return a page of at most 1,000 job records, without arguments and results. A job that is still queued has no record.
+        """Return a page of at most 1,000 job records, without arguments and results. A job that is still queued has no
+        record.
 
-        The most recently changed come first, but with id_prefix they are sorted by id. Without queue, all queues are listed.
-        grep searches the arguments, results and errors, which is slow in a large store. after is the previous page's `next`.
+        The most recently changed come first, but with id_prefix they are sorted by id. Without queue, all queues are
+        listed.
+        grep searches the arguments, results and errors, which is slow in a large store. after is the previous page's
+        `next`.
         Raises StoreUnavailable, and ValueError if store.readers does not allow this broker user to list jobs.
         """
-        filters = _listing.filters(state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after)
+        filters = _listing.filters(
+            state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after
+        )
         return _listing.page_of(_block(self._list(filters, blocking=True)))
 
     async def alist(
@@ -357,11 +411,14 @@ class BaseJobs:
         after: Optional[str] = None,
     ) -> _listing.Page:
         """Like `list`, for asyncio."""
-        filters = _listing.filters(state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after)
+        filters = _listing.filters(
+            state, task, since, limit, queue=queue or self._options.queue, id_prefix=id_prefix, grep=grep, after=after
+        )
         return _listing.page_of(await self._list(filters, blocking=False))
 
     def counts(self, queue: Optional[str] = None) -> _listing.Counts:
-        """Return how many jobs of a queue are queued, running, waiting and failed. The default is the queue of this Jobs.
+        """Return how many jobs of a queue are queued, running, waiting and failed. The default is the queue of this
+        Jobs.
 
         Raises StoreUnavailable, and ValueError if the queue does not exist.
         """
@@ -427,9 +484,13 @@ class BaseJobs:
         revision = (await _status.request(self, "magne.revision", [made.id, made.options.queue], blocking))["revision"]
         _only(await self._publish([revised(made, revision)], blocking))
         try:
-            await _status.request(self, "magne.replace", [made.id, revision, made.task, made.options.due_in()], blocking)
+            await _status.request(
+                self, "magne.replace", [made.id, revision, made.task, made.options.due_in()], blocking
+            )
         except StoreUnavailable as e:
-            raise Unknown(f"job {made.id} was sent, but an earlier job with its id may still run, so send it again: {e}", made.id) from e
+            raise Unknown(
+                f"job {made.id} was sent, but an earlier job with its id may still run, so send it again: {e}", made.id
+            ) from e
 
     @_or_fake
     async def _call_job(self, made: Job, blocking: bool) -> Any:
@@ -448,7 +509,9 @@ class BaseJobs:
         return self._options.wait if given is None else _seconds("timeout", given)
 
     @_or_fake
-    async def _request(self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None) -> Record:
+    async def _request(
+        self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None
+    ) -> Record:
         if more and self._outbox is not None:
             raise ValueError("a signal cannot be part of a transaction: commit, and then send it without within")
         return await _status.request(self, task, [id, *more], blocking, kwargs=options)
@@ -483,11 +546,17 @@ class BaseJobs:
                 elif rows is not None and isinstance(item, (tuple, list)):
                     batch.append(self._build([job(task, *item)]))
                 else:
-                    raise TypeError(f"want {'job(task, ...)' if rows is None else 'a tuple of arguments'}, got {type(item).__name__}")
+                    raise TypeError(
+                        f"want {'job(task, ...)' if rows is None else 'a tuple of arguments'}, got {type(item).__name__}"
+                    )
             except (TypeError, ValueError) as e:
-                raise (TypeError if isinstance(e, TypeError) else ValueError)(f"no job was sent, because the one at index {i} is invalid: {e}") from None
+                raise (TypeError if isinstance(e, TypeError) else ValueError)(
+                    f"no job was sent, because the one at index {i} is invalid: {e}"
+                ) from None
         if len({made.id for made in batch}) < len(batch):
-            raise ValueError("no job was sent, because several have the same id: give each its own, with job(task, ...).options(id=...)")
+            raise ValueError(
+                "no job was sent, because several have the same id: give each its own, with job(task, ...).options(id=...)"
+            )
         return batch
 
     def _resolve(self, steps: Sequence[Step]) -> Tuple[Options, List[Dict[str, Any]]]:
@@ -501,7 +570,11 @@ class BaseJobs:
             refuse_replace(first, "within")
         then = []
         for step in steps[1:]:
-            options = step._resolve(Options(self._options.queue, headers=self._options.headers), self._queue or first.queue, self._priorities)
+            options = step._resolve(
+                Options(self._options.queue, headers=self._options.headers),
+                self._queue or first.queue,
+                self._priorities,
+            )
             if options.at is not None:
                 raise ValueError("only the first step of a chain can have the option at: use delay")
             then.append(step._written(options))
@@ -512,7 +585,14 @@ class BaseJobs:
         """Make the message for a job, which is one step, or for a chain."""
         options, then = self._resolve(steps)
         fields, id = steps[0]._fields, options.id or str(uuid.uuid4())
-        return Job(fields["task"], id, encode(fields, id, options, then, self._max_body), options, bool(then), steps[-1]._function)
+        return Job(
+            fields["task"],
+            id,
+            encode(fields, id, options, then, self._max_body),
+            options,
+            bool(then),
+            steps[-1]._function,
+        )
 
     @_or_fake
     async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Outcome]:
@@ -540,7 +620,9 @@ def _only(outcomes: List[Outcome]) -> Optional[bytes]:
 
 
 def _ids(batch: Sequence[Job], outcomes: List[Outcome]) -> List[str]:
-    results: List[Union[str, SendError]] = [outcome if isinstance(outcome, SendError) else made.id for made, outcome in zip(batch, outcomes)]
+    results: List[Union[str, SendError]] = [
+        outcome if isinstance(outcome, SendError) else made.id for made, outcome in zip(batch, outcomes)
+    ]
     if any(isinstance(outcome, SendError) for outcome in outcomes):
         raise PartlySent(results)
     return [made.id for made in batch]

@@ -43,7 +43,9 @@ class Link:
     def __init__(self) -> None:
         channel = magne_worker._connect()
         if channel is None:
-            sys.exit("This program is a worker of magne-actors: start it with `magne-actors celery`, `magne-actors dramatiq` or `magne-actors run`.")
+            sys.exit(
+                "This program is a worker of magne-actors: start it with `magne-actors celery`, `magne-actors dramatiq` or `magne-actors run`."
+            )
         magne_worker._console()
         self.channel = channel
         self.ready = False  # whether the hello frame has been sent
@@ -67,7 +69,9 @@ class Link:
         """Report the current stage of the worker's startup."""
         self.channel.send({"t": "step", "msg": message[: magne_worker._TEXT]})
 
-    def hello(self, tasks: List[str], concurrency: int = 1, stopping: Optional[Callable[[], object]] = None, pull: bool = True) -> None:
+    def hello(
+        self, tasks: List[str], concurrency: int = 1, stopping: Optional[Callable[[], object]] = None, pull: bool = True
+    ) -> None:
         """Say that the worker is ready. stopping is called in the main thread when its pool begins to stop.
 
         pull is False for a worker that reads with frames().
@@ -112,7 +116,10 @@ class Link:
                 return
 
     def frames(self, timeout: Optional[float]) -> Iterator[Frame]:
-        """Wait up to timeout seconds, and yield the task, cancel and drain frames that have arrived. It also sends heartbeats."""
+        """Wait up to timeout seconds, and yield the task, cancel and drain frames that have arrived.
+
+        It also sends heartbeats.
+        """
         channel, readable = self.channel, _native.poll()
         if self._reading:
             readable.register(channel.fd_in, select.POLLIN)
@@ -186,7 +193,14 @@ class Link:
 
     def cancel_signal(self, id: int) -> str:
         """Return the name of the signal that a cancelled task was terminated with, or ""."""
-        return next((head.get("signal") or "" for head, _ in self.channel._frames if head["t"] == "cancel" and head.get("id") == id), "")
+        return next(
+            (
+                head.get("signal") or ""
+                for head, _ in self.channel._frames
+                if head["t"] == "cancel" and head.get("id") == id
+            ),
+            "",
+        )
 
     def _signalled(self, *_: Any) -> None:
         """Handle SIGUSR1, which means that a cancel frame has arrived or an Alarm has fired."""
@@ -202,7 +216,16 @@ class Link:
                 _native.raise_in_main(e, lambda: self.running == id)
 
 
-def failure(link: Link, id: int, kind: str, message: str, trace: str = "", permanent: bool = True, reject: bool = False, expected: bool = False) -> bytes:
+def failure(
+    link: Link,
+    id: int,
+    kind: str,
+    message: str,
+    trace: str = "",
+    permanent: bool = True,
+    reject: bool = False,
+    expected: bool = False,
+) -> bytes:
     """Return an `error` reply frame."""
     head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
     if reject:
@@ -228,29 +251,46 @@ def traceback_body(trace: str) -> bytes:
 def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:
     """Return the reply for a failed attempt whose retry the framework has already published."""
     kind, text = type(error).__name__[:256], magne_worker._text(error)[: magne_worker._TEXT]
-    return link.channel.frame({"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body)
+    return link.channel.frame(
+        {"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body
+    )
 
 
 def not_run(name: str, result: Any) -> Optional[TypeError]:
     """Return an error if a task returned a coroutine or generator, whose code never ran; otherwise None."""
     if inspect.iscoroutine(result):
         result.close()  # or Python warns that it was never awaited
-        return TypeError(f"{name} has returned a coroutine, whose code has not run: call it with asyncio.run in a plain function")
+        return TypeError(
+            f"{name} has returned a coroutine, whose code has not run: call it with asyncio.run in a plain function"
+        )
     code = result.gi_code if inspect.isgenerator(result) else result.ag_code if inspect.isasyncgen(result) else None
     if code is not None and code.co_name != "<genexpr>":
-        return TypeError(f"{name} has returned a generator, whose code has not run: remove its yield, or iterate over it in a plain function")
+        return TypeError(
+            f"{name} has returned a generator, whose code has not run: remove its yield, or iterate over it in a plain function"
+        )
     return None
 
 
 def on_term(handler: Callable[[], object]) -> None:
-    """Handle SIGTERM in this process only. Forked children keep the default, because multiprocessing stops them with it."""
+    """Handle SIGTERM in this process only.
+
+    Forked children keep the default, because multiprocessing stops them with it.
+    """
     signal.signal(signal.SIGTERM, lambda *_: handler())
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
 
 
 def later(link: Link, id: int, seconds: float) -> bytes:
     """Return the reply that defers a task until its eta, which magne-actors could not read or check."""
-    return link.channel.frame({"t": "retry", "id": id, "kind": "NotDue", "after_ms": math.ceil(min(seconds, 1e9) * 1000), "msg": "its eta has not come"})
+    return link.channel.frame(
+        {
+            "t": "retry",
+            "id": id,
+            "kind": "NotDue",
+            "after_ms": math.ceil(min(seconds, 1e9) * 1000),
+            "msg": "its eta has not come",
+        }
+    )
 
 
 class Log(magne_worker.LogHandler):
@@ -286,7 +326,16 @@ def _parts(record: logging.LogRecord) -> Iterator[logging.LogRecord]:
         yield record
         return
     for part in re.findall(r".{1,%d}(?:\n|\Z)|.{%d}" % (most - 1, most), text, re.DOTALL):
-        yield logging.makeLogRecord({**vars(record), "msg": part.removesuffix("\n"), "args": (), "exc_info": None, "exc_text": None, "stack_info": None})
+        yield logging.makeLogRecord(
+            {
+                **vars(record),
+                "msg": part.removesuffix("\n"),
+                "args": (),
+                "exc_info": None,
+                "exc_text": None,
+                "stack_info": None,
+            }
+        )
 
 
 class Alarm:

@@ -38,7 +38,9 @@ class Counts:
 def filters(state: Optional[str], task: Task, since: Since, limit: int, **texts: Optional[str]) -> Dict[str, Any]:
     """Validate the arguments of Jobs.list, and convert them to the form that magne-actors reads."""
     if state and state not in _STATES:
-        raise ValueError(f"state {state!r}: want one of {', '.join(_STATES)}. Queued jobs have no records, but `counts` has their number")
+        raise ValueError(
+            f"state {state!r}: want one of {', '.join(_STATES)}. Queued jobs have no records, but `counts` has their number"
+        )
     if type(limit) is not int or not 1 <= limit <= _LARGEST_PAGE:
         raise ValueError(f"limit {limit!r}: want 1 to {_LARGEST_PAGE}")
     if isinstance(since, datetime.timedelta):
@@ -49,7 +51,13 @@ def filters(state: Optional[str], task: Task, since: Since, limit: int, **texts:
     for name, text in texts.items():
         if text is not None and not isinstance(text, str):
             raise TypeError(f"{name}: want a string, got {type(text).__name__}")
-    given = {**texts, "state": state, "task": _name_of(task) if callable(task) else task, "since": since and since.isoformat(), "limit": limit}
+    given = {
+        **texts,
+        "state": state,
+        "task": _name_of(task) if callable(task) else task,
+        "since": since and since.isoformat(),
+        "limit": limit,
+    }
     return {name: value for name, value in given.items() if value}
 
 

@@ -35,7 +35,7 @@ async def _async_cursor(connection: Any, rows: Rows) -> None:
 
 
 def _sqlalchemy(tx: Any, rows: Rows) -> Any:
-    return tx.execute(sys.modules["sqlalchemy"].text(_INSERT % ":job"), [{"job": job} for job, in rows])
+    return tx.execute(sys.modules["sqlalchemy"].text(_INSERT % ":job"), [{"job": job} for (job,) in rows])
 
 
 def _sqlite(connection: Any, rows: Rows) -> Any:
@@ -53,7 +53,10 @@ _DRIVERS: Dict[Tuple[str, str], Tuple[Callable[[Any, Rows], Any], bool]] = {
     ("django", "BaseDatabaseWrapper"): (_django, False),
     ("django", "ConnectionProxy"): (_django, False),
     **{("sqlalchemy", name): (_sqlalchemy, False) for name in ("Session", "scoped_session", "Connection")},
-    **{("sqlalchemy", name): (_sqlalchemy, True) for name in ("AsyncSession", "async_scoped_session", "AsyncConnection")},
+    **{
+        ("sqlalchemy", name): (_sqlalchemy, True)
+        for name in ("AsyncSession", "async_scoped_session", "AsyncConnection")
+    },
     ("psycopg", "Connection"): (_cursor, False),
     ("psycopg", "AsyncConnection"): (_async_cursor, True),
     ("psycopg2", "connection"): (_cursor, False),
@@ -78,7 +81,10 @@ class Outbox:
         self._tx, (self._insert, self._is_async) = tx, driver
 
     async def add(self, batch: Sequence[Job], blocking: bool) -> None:
-        """Insert the jobs. The database library's own errors are raised, because applications retry transactions by them."""
+        """Insert the jobs.
+
+        The database library's own errors are raised, because applications retry transactions by them.
+        """
         if blocking and self._is_async:
             raise TypeError(f"{type(self._tx).__name__} is async: use `await jobs.within(tx).asend(...)` or asend_many")
         if not batch:
@@ -88,15 +94,20 @@ class Outbox:
             await self._execute([(_row(job, span.headers),) for job, span in zip(batch, spans)], blocking)
         except BaseException as e:
             error = e
-            if hasattr(e, "add_note") and any(text in str(e) for text in ("no such table: magne_outbox", '"magne_outbox" does not exist')):
-                e.add_note('Create the table with `magne-actors outbox schema`. In Django, add "magne_actors.django" to INSTALLED_APPS and migrate.')
+            if hasattr(e, "add_note") and any(
+                text in str(e) for text in ("no such table: magne_outbox", '"magne_outbox" does not exist')
+            ):
+                e.add_note(
+                    'Create the table with `magne-actors outbox schema`. In Django, add "magne_actors.django" to INSTALLED_APPS and migrate.'
+                )
             raise
         finally:
             for span in spans:
                 span.end(error)
 
     async def _execute(self, rows: Rows, blocking: bool) -> None:
-        if self._insert is _django and not blocking:  # Django runs the queries of async code in a thread, which has its own connection
+        # Django runs the queries of async code in a thread, which has its own connection.
+        if self._insert is _django and not blocking:
             await sys.modules["asgiref.sync"].sync_to_async(_django)(getattr(self._tx, "alias", self._tx), rows)
             return
         result = self._insert(self._tx, rows)
@@ -107,5 +118,8 @@ class Outbox:
 def _row(job: Job, trace: Dict[str, str]) -> str:
     o = job.options
     headers = {**trace, **o.headers}
-    row = {**json.loads(job.body), **_options(o.queue, o.delay, job.id, o.priority, o.expires, headers if len(headers) <= _HEADERS else o.headers)}
+    row = {
+        **json.loads(job.body),
+        **_options(o.queue, o.delay, job.id, o.priority, o.expires, headers if len(headers) <= _HEADERS else o.headers),
+    }
     return _encode_job(row if o.at is None else {**row, "at": rfc3339(o.at)})

@@ -17,7 +17,21 @@ import sys
 import threading
 import time
 import traceback
-from typing import Any, Callable, ContextManager, Dict, Iterator, List, NoReturn, Optional, Protocol, Set, Tuple, Type, TypeVar
+from typing import (
+    Any,
+    Callable,
+    ContextManager,
+    Dict,
+    Iterator,
+    List,
+    NoReturn,
+    Optional,
+    Protocol,
+    Set,
+    Tuple,
+    Type,
+    TypeVar,
+)
 
 from magne_worker import Frame
 
@@ -26,7 +40,8 @@ from magne_actors._app import Unusable
 from magne_actors._link import Alarm, Link, current_task
 
 T = TypeVar("T")
-Run = Callable[[int, Dict[str, str], bytes], bytes]  # takes the id, headers and body of a task frame, and returns the reply
+# Takes the id, headers and body of a task frame, and returns the reply.
+Run = Callable[[int, Dict[str, str], bytes], bytes]
 
 # Reasons for an interruption, in addition to "revoked" and "shutdown" from cancel frames.
 SOFT_LIMIT = "timeout"  # also the reason in the cancel frame for the pool's timeout.soft
@@ -37,7 +52,14 @@ _TICK = 0.05  # seconds between checks of the time limits
 _GRACE = 1.0  # seconds that an interrupted task has to end before its outcome is recorded without it
 _QUIET = 0.02  # seconds; a busy process may wait almost this long for a CPU or its next task
 
-_CELERY_POOLS = {"prefork": "prefork", "processes": "prefork", "solo": "solo", "threads": "threads", "thread": "threads", "gevent": "gevent"}
+_CELERY_POOLS = {
+    "prefork": "prefork",
+    "processes": "prefork",
+    "solo": "solo",
+    "threads": "threads",
+    "thread": "threads",
+    "gevent": "gevent",
+}
 
 
 def celery_pool(setting: Any) -> str:
@@ -45,7 +67,11 @@ def celery_pool(setting: Any) -> str:
     text = setting if isinstance(setting, str) else f"{setting.__module__}:{setting.__name__}"
     name = text.removeprefix("celery.concurrency.").removesuffix(":TaskPool").removesuffix(".TaskPool")
     if name not in _CELERY_POOLS:
-        advice = "use -P gevent, which runs tasks in greenlets too" if name == "eventlet" else "use -P prefork, solo, threads or gevent"
+        advice = (
+            "use -P gevent, which runs tasks in greenlets too"
+            if name == "eventlet"
+            else "use -P prefork, solo, threads or gevent"
+        )
         raise Unusable(f"the pool {text} (-P or worker_pool) is not supported", advice)
     return _CELERY_POOLS[name]
 
@@ -55,7 +81,9 @@ def patch_gevent() -> None:
     try:
         from gevent import monkey
     except ModuleNotFoundError:
-        raise Unusable(f"{sys.executable} has no gevent", "install gevent in the application's virtual environment") from None
+        raise Unusable(
+            f"{sys.executable} has no gevent", "install gevent in the application's virtual environment"
+        ) from None
     monkey.patch_all()
 
 
@@ -67,7 +95,9 @@ class Interruptible(Protocol):
     """
 
     def exception(self, reason: str, signal: str) -> Optional[Type[BaseException]]:
-        """Return the exception to raise in the task, or None to let it run. signal is the name in a cancel frame, or ""."""
+        """Return the exception to raise in the task, or None to let it run. signal is the name in a cancel frame, or
+        "".
+        """
 
 
 class Pool(Protocol):
@@ -76,12 +106,20 @@ class Pool(Protocol):
     def serve(self, run: Run) -> None:
         """Call run for each task, until magne-actors stops the worker."""
 
-    def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
-        """Call function from within run. Only this call is interrupted, after soft and hard seconds or by a cancel frame."""
+    def call(
+        self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]
+    ) -> T:
+        """Call function from within run.
+
+        Only this call is interrupted, after soft and hard seconds or by a cancel frame.
+        """
 
 
 class Serial:
-    """Runs one task at a time in the main thread. It leaves the hard time limit to magne-actors, which ends the process."""
+    """Runs one task at a time in the main thread.
+
+    It leaves the hard time limit to magne-actors, which ends the process.
+    """
 
     concurrency = 1
 
@@ -96,7 +134,9 @@ class Serial:
         for head, body in link.tasks():
             link.answer(run(head["id"], head["hdr"], body))
 
-    def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
+    def call(
+        self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]
+    ) -> T:
         link = self._link
         self._task, self._cancelled, link.running = task, False, id
         try:
@@ -154,14 +194,16 @@ class Readers:
         self._open: Set[int] = set()  # the ids of the tasks that have not been replied to
         self._taken = self._seen = 0  # the number of reads, and its value when a spare thread last checked
         self._since = 0.0  # when _seen last changed
-        self._running: Dict[int, Tuple[Interruptible, int]] = {}  # the tasks that may be interrupted, with their threads
+        # The tasks that may be interrupted, with their threads.
+        self._running: Dict[int, Tuple[Interruptible, int]] = {}
         self._cancelled: Dict[int, str] = {}  # the reasons, by task
         self._lock = _native.Lock()  # for both, so that no exception reaches a thread after its task has ended
         self._signalled = False  # whether a cancel frame may be waiting in the pipe
         link.busy = lambda: bool(self._open)
 
     def accept_cancels(self) -> None:
-        """Let cancellations interrupt tasks, if that is safe. Call it after the application has booted, before the hello frame.
+        """Let cancellations interrupt tasks, if that is safe. Call it after the application has booted, before the
+        hello frame.
 
         If gevent has patched the threads, the signal handler could wait for a lock that its own thread holds.
         """
@@ -176,7 +218,9 @@ class Readers:
         for thread in threads:
             thread.join()  # magne-actors enforces the shutdown timeout
 
-    def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
+    def call(
+        self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]
+    ) -> T:
         try:
             try:
                 with self._lock:
@@ -280,7 +324,20 @@ class Abandoned(BaseException):
 class Job:
     """A task that a concurrent pool has received and not yet replied to."""
 
-    __slots__ = "id", "headers", "body", "task", "runner", "cancel", "error", "soft_at", "hard_at", "give_up_at", "interrupted", "abandoned"
+    __slots__ = (
+        "id",
+        "headers",
+        "body",
+        "task",
+        "runner",
+        "cancel",
+        "error",
+        "soft_at",
+        "hard_at",
+        "give_up_at",
+        "interrupted",
+        "abandoned",
+    )
 
     def __init__(self, id: int, headers: Dict[str, str], body: bytes) -> None:
         self.id, self.headers, self.body = id, headers, body
@@ -322,7 +379,10 @@ class Concurrent:
         raise NotImplementedError
 
     def _throw(self, job: Job) -> None:
-        """Raise job.error in the job's runner. Called by the reader with the lock held, and again while job.error is set."""
+        """Raise job.error in the job's runner.
+
+        Called by the reader with the lock held, and again while job.error is set.
+        """
         raise NotImplementedError
 
     def _current(self) -> Any:
@@ -367,7 +427,8 @@ class Concurrent:
         if error:
             job.error, job.interrupted = error, True
             self._throw(job)
-            if not issubclass(error, Exception) and hasattr(job.task, "give_up"):  # a task may catch an ordinary exception and go on
+            # A task may catch an ordinary exception and go on.
+            if not issubclass(error, Exception) and hasattr(job.task, "give_up"):
                 job.give_up_at = min(job.give_up_at, time.monotonic() + _GRACE)
             self._check_at = 0
 
@@ -434,7 +495,9 @@ class Concurrent:
         except BaseException:
             crash()
 
-    def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
+    def call(
+        self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]
+    ) -> T:
         job = self._jobs[id]
         if soft or hard:
             now = time.monotonic()

@@ -36,7 +36,9 @@ def describe(instance: Any, args: argparse.Namespace) -> Dict[str, Any]:
 
     def settings(defaults: bool) -> Any:
         table = app.conf.table(with_defaults=defaults)  # without passwords
-        plain = jsonify(table, keyfilter=lambda k: isinstance(k, str) and not k.startswith("__"), unknown_type_filter=safe_repr)
+        plain = jsonify(
+            table, keyfilter=lambda k: isinstance(k, str) and not k.startswith("__"), unknown_type_filter=safe_repr
+        )
         return json.loads(json.dumps(plain), parse_constant=str)  # JSON has no Infinity
 
     mailbox = app.control.mailbox.get_queue(node)  # as this version of Celery would declare it
@@ -70,6 +72,9 @@ def describe(instance: Any, args: argparse.Namespace) -> Dict[str, Any]:
         "conf": settings(False),
         "all_conf": settings(True),
         "report": app.bugreport(),
-        "tasks": {name: {a: str(getattr(task, a)) for a in _SHOWN if getattr(task, a, None) is not None} for name, task in app.tasks.items()},
+        "tasks": {
+            name: {a: str(getattr(task, a)) for a in _SHOWN if getattr(task, a, None) is not None}
+            for name, task in app.tasks.items()
+        },
         "queues": [dict(q.as_dict(recurse=True)) for q in app.amqp.queues.consume_from.values()],
     }

@@ -16,7 +16,9 @@ _SETS = (set, frozenset)
 
 
 def argument_json(hint: Any, value: Any, plain: Any, path: str) -> Any:
-    """Return the JSON for an argument, or raise Mismatch. plain is its JSON with all fields, under their serialization aliases."""
+    """Return the JSON for an argument, or raise Mismatch. plain is its JSON with all fields, under their serialization
+    aliases.
+    """
     problems = []
     for candidate in _for_input(value, plain, omit_unset=True), _for_input(value, plain), plain:
         try:
@@ -30,7 +32,10 @@ def argument_json(hint: Any, value: Any, plain: Any, path: str) -> Any:
 
 
 def result_json(hint: Any, value: Any, plain: Any) -> Any:
-    """Return the JSON for a result, or raise Mismatch. Callers in other languages read plain, so it changes as little as possible."""
+    """Return the JSON for a result, or raise Mismatch.
+
+    Callers in other languages read plain, so it changes as little as possible.
+    """
     problem = None
     for candidate in plain, _for_input(value, plain, keep_aliases=True), _for_input(value, plain):
         try:
@@ -46,7 +51,9 @@ def result_json(hint: Any, value: Any, plain: Any) -> Any:
 
 def _model_fields(value: Any) -> Optional[Dict[str, Any]]:
     """Return the fields of a pydantic model or dataclass, or None for any other value."""
-    fields: Optional[Dict[str, Any]] = getattr(type(value), "__pydantic_fields__", None) or getattr(type(value), "model_fields", None)
+    fields: Optional[Dict[str, Any]] = getattr(type(value), "__pydantic_fields__", None) or getattr(
+        type(value), "model_fields", None
+    )
     return fields
 
 
@@ -79,25 +86,39 @@ def _for_input(value: Any, plain: Any, omit_unset: bool = False, keep_aliases: b
 
 
 def _is_default(field: Any, value: Any) -> bool:
-    """Whether a worker would give the field this value by itself. A Literal is always sent, because it may select a union's member."""
+    """Whether a worker would give the field this value by itself.
+
+    A Literal is always sent, because it may select a union's member.
+    """
     if field.default_factory is not None:
         return field.default_factory in (list, dict, set) and not value
     return typing.get_origin(field.annotation) is not typing.Literal and bool(field.default == value)
 
 
 def _converts(hint: Any) -> bool:
-    """Whether a JSON value, such as a string for a UUID, can only be meant as the annotated type. In a union it may be meant as it is."""
+    """Whether a JSON value, such as a string for a UUID, can only be meant as the annotated type.
+
+    In a union it may be meant as it is.
+    """
     args = [arg for arg in typing.get_args(hint) if arg is not type(None)]  # noqa: E721
-    ambiguous = typing.get_origin(hint) in _UNIONS and len(args) > 1 and any((typing.get_origin(arg) or arg) in _JSON for arg in args)
+    ambiguous = (
+        typing.get_origin(hint) in _UNIONS
+        and len(args) > 1
+        and any((typing.get_origin(arg) or arg) in _JSON for arg in args)
+    )
     return not ambiguous and all(map(_converts, args))
 
 
 def _difference(sent: Any, got: Any, path: str, converts: bool, as_json: bool) -> Optional[str]:
-    """Describe the first difference, without the values. converts accepts JSON that became the annotated type, and as_json the reverse."""
+    """Describe the first difference, without the values. converts accepts JSON that became the annotated type, and
+    as_json the reverse.
+    """
     if isinstance(sent, _SEQUENCES) and isinstance(got, _SEQUENCES) and len(sent) == len(got):
         parts = [(a, b, f"{path}[{i}]", converts) for i, (a, b) in enumerate(zip(sent, got))]
     elif isinstance(sent, Mapping) and isinstance(got, Mapping):
-        if not as_json and (len(sent) != len(got) or any(_difference(a, b, path, converts, False) for a, b in _key_pairs(sent, got))):
+        if not as_json and (
+            len(sent) != len(got) or any(_difference(a, b, path, converts, False) for a, b in _key_pairs(sent, got))
+        ):
             return f"{path}: its keys would arrive changed; annotate their type"
         parts = [(sent[a], got[b], f"{path}[{a!r}]", converts) for a, b in _key_pairs(sent, got)]
     elif type(sent) is type(got) and _model_fields(sent) is not None:
@@ -105,8 +126,15 @@ def _difference(sent: Any, got: Any, path: str, converts: bool, as_json: bool) -
         parts = [(getattr(sent, name, None), getattr(got, name, None), f"{path}.{name}", False) for name in names]
     elif type(sent) is type(got) and dataclasses.is_dataclass(sent):
         hints, names = _fields(got.__class__)[0], [field.name for field in dataclasses.fields(sent) if field.compare]
-        parts = [(getattr(sent, name, None), getattr(got, name, None), f"{path}.{name}", _converts(hints.get(name))) for name in names]
-    elif _equal(sent, got) or (type(sent) in _JSON) != (type(got) in _JSON) and (converts if type(sent) in _JSON else as_json):
+        parts = [
+            (getattr(sent, name, None), getattr(got, name, None), f"{path}.{name}", _converts(hints.get(name)))
+            for name in names
+        ]
+    elif (
+        _equal(sent, got)
+        or (type(sent) in _JSON) != (type(got) in _JSON)
+        and (converts if type(sent) in _JSON else as_json)
+    ):
         return None
     elif type(sent) is not type(got):
         return f"{path}: {type(sent).__name__} would arrive as {type(got).__name__}; annotate it with a type that can only be {type(sent).__name__}"

@@ -33,5 +33,8 @@ def revoked_under_celery(ours: str) -> List[str]:
         with shelve.open(theirs, "r") as db:
             return [str(id) for id in pickle.loads(zlib.decompress(db["zrevoked"]))] if db.get("zrevoked") else []
     except Exception as e:
-        print(f"the revoked tasks in Celery's file {theirs} cannot be read, so they may run: {type(e).__name__}: {e}", file=sys.stderr)
+        print(
+            f"the revoked tasks in Celery's file {theirs} cannot be read, so they may run: {type(e).__name__}: {e}",
+            file=sys.stderr,
+        )
         return []

@@ -28,7 +28,9 @@ class _Publisher(Protocol):
 
     _options: Options
 
-    async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Union[SendError, bytes, None]]: ...
+    async def _publish(
+        self, batch: Sequence[Job], blocking: bool, call: bool = False
+    ) -> List[Union[SendError, bytes, None]]: ...
 
 
 class StoreUnavailable(Exception):
@@ -152,11 +154,19 @@ def result_of(record: Record, function: Optional[Callable[..., Any]]) -> Any:
     return status.result
 
 
-async def request(jobs: _Publisher, task: str, args: List[Any], blocking: bool, hold: Optional[float] = None, kwargs: Any = None) -> Record:
+async def request(
+    jobs: _Publisher, task: str, args: List[Any], blocking: bool, hold: Optional[float] = None, kwargs: Any = None
+) -> Record:
     """Call a task of the job store. hold is how long the instance may wait for the job to end."""
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
     options, request_id = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW), str(uuid.uuid4())
-    body = encode({"task": task, "args": args if hold is None else [*args, hold], "kwargs": kwargs or {}}, request_id, options, [], None)
+    body = encode(
+        {"task": task, "args": args if hold is None else [*args, hold], "kwargs": kwargs or {}},
+        request_id,
+        options,
+        [],
+        None,
+    )
     deadline = time.monotonic() + patience
     while True:
         (reply,) = await jobs._publish([Job(task, request_id, body, options)], blocking, call=True)
@@ -172,7 +182,9 @@ async def request(jobs: _Publisher, task: str, args: List[Any], blocking: bool, 
         cause = str(reply).replace(f"job {request_id}", "the request")  # its id would look like that of another job
         raise _unavailable(f"cannot reach the job store: {cause}", temporary=isinstance(reply, Unknown)) from reply
     if reply is None:
-        raise _unavailable(f"no instance with a job store has replied within {patience:g} s: check that one is running", temporary=True)
+        raise _unavailable(
+            f"no instance with a job store has replied within {patience:g} s: check that one is running", temporary=True
+        )
     data = json.loads(reply)
     error = data.get("error") or {}
     if error.get("kind") == "invalid_request":
@@ -196,7 +208,9 @@ async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool
     deadline, first = time.monotonic() + timeout, True
     while True:
         try:
-            record = await request(jobs, "magne.wait", [id], blocking, min(max(0.0, deadline - time.monotonic()), _LONGEST_REQUEST))
+            record = await request(
+                jobs, "magne.wait", [id], blocking, min(max(0.0, deadline - time.monotonic()), _LONGEST_REQUEST)
+            )
             if record["state"] not in _UNFINISHED:
                 return record
             pause, cause = 0.0, f"its state is {record['state']}"

@@ -193,7 +193,10 @@ def _release_ports() -> None:
 
 
 def _listens(fd: int) -> bool:
-    """Whether fd is a listening TCP socket. It uses libc, because a socket object would change the descriptor's flags."""
+    """Whether fd is a listening TCP socket.
+
+    It uses libc, because a socket object would change the descriptor's flags.
+    """
 
     def option(name: int) -> int:
         value, size = ctypes.c_int(), ctypes.c_uint(4)
@@ -201,4 +204,7 @@ def _listens(fd: int) -> bool:
         return value.value
 
     getsockopt = ctypes.CDLL(None).getsockopt
-    return bool(option(socket.SO_ACCEPTCONN)) and option(getattr(socket, "SO_DOMAIN")) in (int(socket.AF_INET), int(socket.AF_INET6))
+    return bool(option(socket.SO_ACCEPTCONN)) and option(getattr(socket, "SO_DOMAIN")) in (
+        int(socket.AF_INET),
+        int(socket.AF_INET6),
+    )

@@ -1,4 +1,7 @@
-"""Creates the OpenTelemetry span for sending a job, if the application uses OpenTelemetry. It matches the Go package internal/spans."""
+"""Creates the OpenTelemetry span for sending a job, if the application uses OpenTelemetry.
+
+It matches the Go package internal/spans.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,21 @@ class SendSpan:
             return
         trace, queue = sys.modules["opentelemetry.trace"], job.options.queue
         attributes = {
-            "messaging.system": "rabbitmq", "messaging.operation.name": "send", "messaging.operation.type": "send",
-            "messaging.destination.name": queue, "messaging.rabbitmq.destination.routing_key": queue,
-            "messaging.message.id": job.id, "magne.task": job.task,
-        }  # fmt: skip
-        self._span = trace.get_tracer("magne-actors", __version__).start_span(f"send {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+            "messaging.system": "rabbitmq",
+            "messaging.operation.name": "send",
+            "messaging.operation.type": "send",
+            "messaging.destination.name": queue,
+            "messaging.rabbitmq.destination.routing_key": queue,
+            "messaging.message.id": job.id,
+            "magne.task": job.task,
+        }
+        self._span = trace.get_tracer("magne-actors", __version__).start_span(
+            f"send {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes
+        )
         # Without an SDK the span is not valid, and the current context is passed on unchanged.
-        propagator.inject(self.headers, trace.set_span_in_context(self._span) if self._span.get_span_context().is_valid else None)
+        propagator.inject(
+            self.headers, trace.set_span_in_context(self._span) if self._span.get_span_context().is_valid else None
+        )
 
     def end(self, error: Optional[BaseException] = None) -> None:
         if self._span is None:

@@ -11,14 +11,31 @@ from urllib.parse import parse_qs, unquote
 if TYPE_CHECKING:
     import ssl
 
-_URL = re.compile(r"(amqps?)://(?:([^/?#]*)@)?(?:\[([0-9a-f:.]+(?:%25\w+)?)\]|([^:/?#@\[\]]*))(?::([0-9]*))?(/[^?#@]*)?(?:\?([^#@]*))?", re.IGNORECASE)
+_URL = re.compile(
+    r"(amqps?)://(?:([^/?#]*)@)?(?:\[([0-9a-f:.]+(?:%25\w+)?)\]|([^:/?#@\[\]]*))(?::([0-9]*))?(/[^?#@]*)?(?:\?([^#@]*))?",
+    re.IGNORECASE,
+)
 _ANY_HOST = r"^(0\.0\.0\.0|\[::\]|)(?=:[0-9]+$)"  # in a listen address
-_TLS_QUERY = {"cacertfile": "ca_file", "certfile": "cert_file", "keyfile": "key_file", "server_name_indication": "server_name"}
+_TLS_QUERY = {
+    "cacertfile": "ca_file",
+    "certfile": "cert_file",
+    "keyfile": "key_file",
+    "server_name_indication": "server_name",
+}
 # The keys of pika's ssl_options. They are read here, because pika 1.2 does not verify the certificate with them.
 _PIKA_TLS = {
-    "ca_certs": "ca_file", "cafile": "ca_file", "certfile": "cert_file", "keyfile": "key_file", "server_hostname": "server_name",
-    "ca_path": "ca_path", "capath": "ca_path", "ca_data": "ca_data", "cadata": "ca_data", "password": "password", "ciphers": "ciphers",
-}  # fmt: skip
+    "ca_certs": "ca_file",
+    "cafile": "ca_file",
+    "certfile": "cert_file",
+    "keyfile": "key_file",
+    "server_hostname": "server_name",
+    "ca_path": "ca_path",
+    "capath": "ca_path",
+    "ca_data": "ca_data",
+    "cadata": "ca_data",
+    "password": "password",
+    "ciphers": "ciphers",
+}
 _PIKA_QUERY = ("blocked_connection_timeout", "frame_max", "locale", "socket_timeout", "stack_timeout", "tcp_options")
 
 
@@ -56,7 +73,10 @@ class Address:
         return "" if external and self.user == "guest" else self.user
 
     def is_same_broker(self, other: Address) -> bool:
-        return (self.host == other.host or self.is_local and other.is_local) and (self.port, self.vhost) == (other.port, other.vhost)
+        return (self.host == other.host or self.is_local and other.is_local) and (self.port, self.vhost) == (
+            other.port,
+            other.vhost,
+        )
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -81,7 +101,9 @@ def parse(url: str, tls: Optional[TLS] = None) -> Address:
     """Parse a broker's URL. Errors quote no part of it, because any part could be a misplaced password."""
     match = _URL.fullmatch(url) if isinstance(url, str) else None
     if not match or re.search(r"[\x00-\x20\x7f]", url) or re.search(r"%(?![0-9A-Fa-f]{2})", url.partition("?")[0]):
-        raise _invalid("want amqp://user:password@host:5672/vhost, or amqps://, with special characters percent-encoded (%23 for #, %2F for /, %25 for %)")
+        raise _invalid(
+            "want amqp://user:password@host:5672/vhost, or amqps://, with special characters percent-encoded (%23 for #, %2F for /, %25 for %)"
+        )
     scheme, login, ipv6, host, port, path, query_text = match.groups()
     secure = scheme.lower() == "amqps"
     if port and not 1 <= int(port) <= 65535:
@@ -99,11 +121,15 @@ def parse(url: str, tls: Optional[TLS] = None) -> Address:
     if "auth_mechanism" in query:
         options["auth_mechanism"] = query["auth_mechanism"]
     return Address(
-        host=unquote(ipv6 or host or "localhost"), port=int(port or (5671 if secure else 5672)),
-        user=unquote(user), password=unquote(password) if colon else "guest", vhost=unquote((path or "")[1:]) or "/",
-        options=options, pika_options={name: query[name][0] for name in _PIKA_QUERY if name in query},
+        host=unquote(ipv6 or host or "localhost"),
+        port=int(port or (5671 if secure else 5672)),
+        user=unquote(user),
+        password=unquote(password) if colon else "guest",
+        vhost=unquote((path or "")[1:]) or "/",
+        options=options,
+        pika_options={name: query[name][0] for name in _PIKA_QUERY if name in query},
         tls=_tls(secure, options, query.get("ssl_options", ["None"])[0], tls),
-    )  # fmt: skip
+    )
 
 
 def _invalid(why: str) -> ValueError:
@@ -117,7 +143,9 @@ def _tls(secure: bool, options: Dict[str, Any], ssl_options: str, given: Optiona
         import ast
 
         try:
-            tls.update({_PIKA_TLS[key]: value for key, value in ast.literal_eval(ssl_options).items() if key in _PIKA_TLS})
+            tls.update(
+                {_PIKA_TLS[key]: value for key, value in ast.literal_eval(ssl_options).items() if key in _PIKA_TLS}
+            )
         except (ValueError, SyntaxError, AttributeError):
             raise _invalid("ssl_options is not a dict: use Jobs(url, tls={...})") from None
     elif not secure:
@@ -146,7 +174,8 @@ def ssl_context(tls: Dict[str, Any]) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=file, capath=tls.get("ca_path"), cadata=tls.get("ca_data"))
         if tls.get("cert_file"):
             file = " and ".join(str(tls[key]) for key in ("cert_file", "key_file") if tls.get(key))
-            context.load_cert_chain(tls["cert_file"], tls.get("key_file"), tls.get("password") or "")  # without a password, OpenSSL would prompt
+            # Without a password, OpenSSL would prompt.
+            context.load_cert_chain(tls["cert_file"], tls.get("key_file"), tls.get("password") or "")
     except OSError as e:
         raise OSError(f"cannot read {file} for TLS: {e}") from None
     if tls.get("ciphers"):

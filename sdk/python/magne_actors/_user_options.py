@@ -14,9 +14,15 @@ def parse(app: Any, words: List[str]) -> Tuple[Dict[str, Any], List[Tuple[str, s
 
     If all flags are valid, it sends user_preload_options, as Celery's command does.
     """
-    preload, worker = ([each for each in app.user_options[kind] if isinstance(each, click.Parameter)] for kind in ("preload", "worker"))
+    preload, worker = (
+        [each for each in app.user_options[kind] if isinstance(each, click.Parameter)] for kind in ("preload", "worker")
+    )
     command = click.Command("worker", params=[*worker, *preload], add_help_option=False)
-    settings: Dict[str, Any] = {"auto_envvar_prefix": "CELERY_WORKER", "ignore_unknown_options": True, "allow_extra_args": True}
+    settings: Dict[str, Any] = {
+        "auto_envvar_prefix": "CELERY_WORKER",
+        "ignore_unknown_options": True,
+        "allow_extra_args": True,
+    }
     settings["obj"] = SimpleNamespace(app=app)
     try:
         context = command.make_context("worker", list(words), **settings)
@@ -24,7 +30,9 @@ def parse(app: Any, words: List[str]) -> Tuple[Dict[str, Any], List[Tuple[str, s
         defaults = command.make_context("worker", [], resilient_parsing=True, **settings).params
         return defaults, [(e.format_message().rstrip("."), "the application defines this flag in user_options")]
     if preload:
-        signals.user_preload_options.send(sender=command, app=app, options={each.name: context.params.get(each.name or "") for each in preload})
+        signals.user_preload_options.send(
+            sender=command, app=app, options={each.name: context.params.get(each.name or "") for each in preload}
+        )
     return context.params, _unknown(context.args)
 
 
@@ -32,5 +40,12 @@ def _unknown(words: List[str]) -> List[Tuple[str, str]]:
     """Return a refusal for each flag in the words. It leaves the values out, because they may be secret."""
     flags = [word.partition("=")[0] for word in words if word.startswith("-")]
     if words and not flags:
-        return [("the command line has an unexpected argument", "the application is named by -A, and its settings belong in its configuration")]
-    return [(f"{flag} is not a flag of `celery worker` or of the application", "correct it or remove it") for flag in flags]
+        return [
+            (
+                "the command line has an unexpected argument",
+                "the application is named by -A, and its settings belong in its configuration",
+            )
+        ]
+    return [
+        (f"{flag} is not a flag of `celery worker` or of the application", "correct it or remove it") for flag in flags
+    ]

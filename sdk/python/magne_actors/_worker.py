@@ -25,7 +25,14 @@ class Worker(magne_worker.Worker):
     arguments do not fit. It is on by default if jobs is given. Without it, tasks receive plain JSON.
     """
 
-    def __init__(self, concurrency: int = 1, heartbeat: bool = True, *, jobs: Optional[Jobs] = None, decode: Optional[bool] = None) -> None:
+    def __init__(
+        self,
+        concurrency: int = 1,
+        heartbeat: bool = True,
+        *,
+        jobs: Optional[Jobs] = None,
+        decode: Optional[bool] = None,
+    ) -> None:
         super().__init__(concurrency, heartbeat)
         self.jobs = jobs
         self._decode = jobs is not None if decode is None else decode
@@ -35,19 +42,35 @@ class Worker(magne_worker.Worker):
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Union[Seconds, str, None] = None,
-        retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
-        max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
-    ) -> Callable[[F], F]: ...  # fmt: skip
+        self,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        decode: Optional[bool] = None,
+        timeout: Union[Seconds, str, None] = None,
+        retry: Union[int, RetryPolicy, None] = None,
+        unique: Optional[str] = None,
+        rate_limit: Optional[str] = None,
+        burst: Optional[int] = None,
+        max_running: Optional[int] = None,
+        per: Optional[str] = None,
+        durable: bool = False,
+    ) -> Callable[[F], F]: ...
 
     def task(
-        self, name: Any = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Union[Seconds, str, None] = None,
+        self,
+        name: Any = None,
+        *,
+        queue: Optional[str] = None,
+        decode: Optional[bool] = None,
+        timeout: Union[Seconds, str, None] = None,
         **policy: Any,
-    ) -> Any:  # fmt: skip
+    ) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
-        decode overrides the worker's setting for this task. timeout limits each attempt, and replaces the pool's timeout.
+        decode overrides the worker's setting for this task. timeout limits each attempt, and replaces the pool's
+        timeout.
 
         retry is the number of attempts, or a RetryPolicy. unique is a key such as "kwarg:user": jobs with
         the same value never run at the same time. rate_limit, such as "10/s" with an optional burst, and
@@ -59,9 +82,15 @@ class Worker(magne_worker.Worker):
         return lambda function: self.add(function, name, queue=queue, decode=decode, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None,
-        timeout: Union[Seconds, str, None] = None, **policy: Any,
-    ) -> F:  # fmt: skip
+        self,
+        function: F,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        decode: Optional[bool] = None,
+        timeout: Union[Seconds, str, None] = None,
+        **policy: Any,
+    ) -> F:
         """Register a function as a task, like `task` but without a decorator."""
         kind = DecodingTask if (self._decode if decode is None else decode) else _Task
         self._register(kind(function, name or function.__name__, queue, timeout, policy))
@@ -73,9 +102,12 @@ class Worker(magne_worker.Worker):
             return super()._description()
         address = jobs._broker[0]
         return {
-            **super()._description(), "default_queue": jobs._options.queue or jobs._queue, "priorities": jobs._priorities, "max_body": jobs._max_body,
+            **super()._description(),
+            "default_queue": jobs._options.queue or jobs._queue,
+            "priorities": jobs._priorities,
+            "max_body": jobs._max_body,
             "other_broker": "" if address.is_same_broker(_url.parse(_url.default_url())) else str(address),
-        }  # fmt: skip
+        }
 
     def run(self) -> None:
         """Run tasks until the supervisor stops the worker. Blocks; call it in the main thread."""

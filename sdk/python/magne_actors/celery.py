@@ -29,7 +29,12 @@ def load(args: argparse.Namespace) -> Any:
     enter(args.workdir)
     if args.pool == "gevent":
         patch_gevent()
-    variables = {"BROKER_URL": args.broker, "CONFIG_MODULE": args.config, "LOADER": args.loader, "SKIP_CHECKS": args.skip_checks and "true"}
+    variables = {
+        "BROKER_URL": args.broker,
+        "CONFIG_MODULE": args.config,
+        "LOADER": args.loader,
+        "SKIP_CHECKS": args.skip_checks and "true",
+    }
     for variable, value in variables.items():
         if value:
             os.environ["CELERY_" + variable] = value  # as the command celery does it
@@ -38,7 +43,10 @@ def load(args: argparse.Namespace) -> Any:
     except ModuleNotFoundError as e:
         if (e.name or "").partition(".")[0] != "celery":
             raise
-        raise Unusable(f"{sys.executable} has no Celery", "run magne-actors in the application's virtual environment, or install Celery there") from None
+        raise Unusable(
+            f"{sys.executable} has no Celery",
+            "run magne-actors in the application's virtual environment, or install Celery there",
+        ) from None
     option = "-A names the module of the Celery application, or module:attribute; start in the directory that has it, or name that one with --workdir"
 
     def find() -> Any:
@@ -71,8 +79,10 @@ def load(args: argparse.Namespace) -> Any:
         app.backend  # check now, or every task would run and then fail
     except Exception as e:
         reason = str(e).strip().partition("\n")[0]
-        raise Unusable(f"the result backend of {args.app} cannot be used: {type(e).__name__}: {reason}",
-                       f"correct result_backend, or install what it needs for {sys.executable}") from None
+        raise Unusable(
+            f"the result backend of {args.app} cannot be used: {type(e).__name__}: {reason}",
+            f"correct result_backend, or install what it needs for {sys.executable}",
+        ) from None
     return app
 
 
@@ -108,9 +118,14 @@ def inspect(args: argparse.Namespace) -> None:
         out.fail(e.error, e.do, **known)
     except Exception as e:  # for example, Celery imports the client library of broker_url just to mask the password
         traceback.print_exc()
-        out.fail(f"the settings of {args.app} cannot be read ({type(e).__name__})", "the traceback is on stderr", **known)
+        out.fail(
+            f"the settings of {args.app} cannot be read ({type(e).__name__})", "the traceback is on stderr", **known
+        )
     if app.conf.beat_schedule and not args.beat:
-        print("the application has a beat_schedule: add -B to send these tasks, or run `celery beat` beside magne-actors", file=sys.stderr)
+        print(
+            "the application has a beat_schedule: add -B to send these tasks, or run `celery beat` beside magne-actors",
+            file=sys.stderr,
+        )
     out.answer({**found, **known})
 
 
@@ -204,7 +219,9 @@ def work(args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python3 -m magne_actors.celery", description="Runs a Celery application for magne-actors.")
+    parser = argparse.ArgumentParser(
+        prog="python3 -m magne_actors.celery", description="Runs a Celery application for magne-actors."
+    )
     commands = parser.add_subparsers(required=True, metavar="inspect | worker")
     for run in inspect, work:
         command = commands.add_parser({"work": "worker"}.get(run.__name__, run.__name__))
@@ -220,7 +237,13 @@ def main() -> None:
         command.add_argument("--config")
         command.add_argument("-n", "--hostname")
         command.add_argument("-E", "--events", "--task-events", action="store_true")
-        command.add_argument("-l", "--loglevel", default="WARNING", type=str.upper, choices=("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL", "FATAL"))
+        command.add_argument(
+            "-l",
+            "--loglevel",
+            default="WARNING",
+            type=str.upper,
+            choices=("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL", "FATAL"),
+        )
         command.add_argument("-f", "--logfile")
         command.add_argument("--time-limit", type=float)
         command.add_argument("--soft-time-limit", type=float)

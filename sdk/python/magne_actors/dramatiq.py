@@ -40,7 +40,10 @@ def find_dramatiq(args: argparse.Namespace) -> None:
     except ModuleNotFoundError as e:
         if e.name != "dramatiq":
             raise
-        raise Unusable(f"{sys.executable} has no Dramatiq", "run magne-actors in the application's virtual environment, or install Dramatiq there") from None
+        raise Unusable(
+            f"{sys.executable} has no Dramatiq",
+            "run magne-actors in the application's virtual environment, or install Dramatiq there",
+        ) from None
     with contextlib.suppress(ImportError):  # without pika, describe() later reports which broker the application uses
         importlib.import_module("dramatiq.brokers.rabbitmq")
 
@@ -63,7 +66,10 @@ def load(args: argparse.Namespace) -> Any:
             if callable(found):
                 found()
             elif not isinstance(found, dramatiq.Broker):
-                raise Unusable(f"{first} is a {type(found).__name__}", "after the colon comes a broker, or a function that sets one up")
+                raise Unusable(
+                    f"{first} is a {type(found).__name__}",
+                    "after the colon comes a broker, or a function that sets one up",
+                )
         broker: Any = found if isinstance(found, dramatiq.Broker) else dramatiq.get_broker()
         if args.broker:
             broker.parameters = importlib.import_module("pika").URLParameters(args.broker)
@@ -88,7 +94,10 @@ def inspect(args: argparse.Namespace) -> None:
         defaults = watch_defaults()
         broker = load(args)
         for queue in sorted(set(args.queue) - broker.get_declared_queues()):
-            print(f"no actor of the application has the queue {queue}: it is declared as their queues are (warning)", file=sys.stderr)
+            print(
+                f"no actor of the application has the queue {queue}: it is declared as their queues are (warning)",
+                file=sys.stderr,
+            )
         for queue in {*args.queue, *_declarations.requested()}:
             broker.declare_queue(queue)
         found = describe(broker, args.modules)
@@ -118,9 +127,11 @@ def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
     from dramatiq import __version__
 
     if not hasattr(broker, "parameters"):
-        raise Unusable(f"the broker of {modules[0]} is a {type(broker).__name__}",
-                       "magne-actors consumes from RabbitMQ: give senders and workers a RabbitmqBroker, which needs pika, "
-                       "keep the result backend, and let one `dramatiq` worker drain the old queues")
+        raise Unusable(
+            f"the broker of {modules[0]} is a {type(broker).__name__}",
+            "magne-actors consumes from RabbitMQ: give senders and workers a RabbitmqBroker, which needs pika, "
+            "keep the result backend, and let one `dramatiq` worker drain the old queues",
+        )
     return {
         "framework": "dramatiq",
         "version": __version__,
@@ -152,8 +163,10 @@ def _queues(broker: Any) -> List[Dict[str, Any]]:
             broker.declare_queue(queue, ensure=True)
         except Exception as e:
             traceback.print_exc()
-            raise Unusable(f"the broker could not declare the queue {queue}: {e!r}",
-                           "while it declares queues, its channel can only declare and bind queues and exchanges") from None
+            raise Unusable(
+                f"the broker could not declare the queue {queue}: {e!r}",
+                "while it declares queues, its channel can only declare and bind queues and exchanges",
+            ) from None
         finally:
             vars(broker.state).clear()
         found.append(channel.describe(queue))
@@ -188,14 +201,20 @@ def work(args: argparse.Namespace) -> None:
                 logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO)
             return _forks.accompany(link, list(dict.fromkeys(args.fork_function)))
         if not args.skip_logging:  # before the import, as Dramatiq does it
-            logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO, format="%(message)s", handlers=[Log(link, current_task)])
+            logging.basicConfig(
+                level=logging.DEBUG if args.verbose else logging.INFO,
+                format="%(message)s",
+                handlers=[Log(link, current_task)],
+            )
         logging.getLogger("pika").setLevel(logging.CRITICAL)
         link.step(f"importing {args.modules[0]}")
         broker = load(args)
     except Unusable as e:
         sys.exit(str(e))
     for fork in sorted(set(_forks.of_middleware(broker)) - set(args.fork_function)):
-        logging.getLogger("dramatiq").warning("the fork function %s of a middleware is not started: add --fork-function=%s to process.command", fork, fork)
+        logging.getLogger("dramatiq").warning(
+            "the fork function %s of a middleware is not started: add --fork-function=%s to process.command", fork, fork
+        )
     worker = Worker(broker, link, args.threads, args.gevent)
     worker.start()
     settle()
@@ -205,7 +224,9 @@ def work(args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python3 -m magne_actors.dramatiq", description="Runs a Dramatiq application for magne-actors.")
+    parser = argparse.ArgumentParser(
+        prog="python3 -m magne_actors.dramatiq", description="Runs a Dramatiq application for magne-actors."
+    )
     commands = parser.add_subparsers(required=True, metavar="inspect | worker")
     for name, run in ("inspect", inspect), ("worker", work):
         command = commands.add_parser(name)
@@ -214,7 +235,9 @@ def main() -> None:
         command.add_argument("-P", "--path", action="append", default=[])
         command.add_argument("-Q", "--queue", action="append", default=[])
         command.add_argument("--broker", metavar="URL", help="in place of the application's")
-        command.add_argument("--gevent", action="store_true", help="run the actors in greenlets, as dramatiq-gevent does")
+        command.add_argument(
+            "--gevent", action="store_true", help="run the actors in greenlets, as dramatiq-gevent does"
+        )
         command.add_argument("--skip-logging", action="store_true")
         command.add_argument("-t", "--threads", type=int, default=1)
         command.add_argument("-v", "--verbose", action="count", default=0)

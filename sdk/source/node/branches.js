@@ -21,16 +21,22 @@ function watchCombinators() {
   const functions = /** @type {any} */ (Promise)
   for (const name of ['all', 'allSettled', 'race', 'any']) {
     const original = functions[name]
-    functions[name] = Object.defineProperty(/** @this {any} @param {any} values */ function (values) {
-      const run = durableRun.getStore()
-      if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
-      const given = Array.from(values)
-      const branches = given.map((value) => Promise.resolve(value))
-      const combined = original.call(this, branches)
-      if (name.startsWith('all')) return run.onBranches(branches, combined)
-      run.onRace(name, given, branches, combined)
-      return combined
-    }, 'name', { value: name })
+    functions[name] = Object.defineProperty(
+      /** @this {any} @param {any} values */ function (values) {
+        const run = durableRun.getStore()
+        if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) {
+          return original.call(this, values)
+        }
+        const given = Array.from(values)
+        const branches = given.map((value) => Promise.resolve(value))
+        const combined = original.call(this, branches)
+        if (name.startsWith('all')) return run.onBranches(branches, combined)
+        run.onRace(name, given, branches, combined)
+        return combined
+      },
+      'name',
+      { value: name },
+    )
   }
 }
 
@@ -57,7 +63,8 @@ class Branches {
   }
 
   /**
-   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them can continue.
+   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them
+   * can continue.
    * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
    */
   onBranches(branches, all) {
@@ -104,8 +111,13 @@ class Branches {
       const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
       if (!run.inOrder && run.turn > turn && losesSteps) {
         const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
-        if (isDirect) run.refuse(new StepError(`a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`))
-        else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
+        if (isDirect) {
+          run.refuse(
+            new StepError(
+              `a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`,
+            ),
+          )
+        } else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
       }
       if (!run.inOrder && !losesSteps) return
       for (const operation of begun) operation.raced = true
@@ -157,16 +169,27 @@ class BranchGroup {
   constructor(branches, changed) {
     this.branches = branches
     this.pending = new Set(branches.keys())
-    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
-      this.pending.delete(i)
-      if (!this.pending.size) this.report()
-      changed()
-    }))
+    branches.forEach((branch, i) =>
+      branch
+        .then(undefined, (error) => this.#errors.set(i, error))
+        .then(() => {
+          this.pending.delete(i)
+          if (!this.pending.size) this.report()
+          changed()
+        }),
+    )
   }
 
-  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
+  /**
+   * Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same
+   * in every run.
+   */
   async holdFailure() {
-    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
+    if (this.pending.size) {
+      await new Promise((resolve) => {
+        this.report = () => resolve(undefined)
+      })
+    }
     throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
   }
 }
@@ -191,7 +214,11 @@ function watchAwait(promise, awaited) {
 
 /**
  * Calls awaited for each caller that waits for an operation. A chain of then counts once.
- * @template T @param {Promise<T>} promise @param {Operation} operation @param {() => void} awaited @returns {Promise<T>}
+ * @template T
+ * @param {Promise<T>} promise
+ * @param {Operation} operation
+ * @param {() => void} awaited
+ * @returns {Promise<T>}
  */
 function watchOperation(promise, operation, awaited, derived = false) {
   sources.set(promise, { operation, derived })

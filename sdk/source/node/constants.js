@@ -16,7 +16,8 @@ const HOOK = ':on_failure' // ends the task name of a failure hook
 const MEMBER = Symbol.for('magne-actors.member') // how gather reads what job() returns
 const UNCONFIRMED = Symbol.for('magne-actors.unconfirmed') // marks the errors of Jobs that a broker outage can cause
 const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1') // the global under which an OpenTelemetry SDK registers
-const UNREAD = 20 // milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10
+// Milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10.
+const UNREAD = 20
 const EMPTY = Buffer.alloc(0)
 const FLUSH = 2000 // milliseconds that a stopping worker waits for its spans to be exported
 
@@ -26,7 +27,28 @@ const FLUSH = 2000 // milliseconds that a stopping worker waits for its spans to
  * @template T @param {string} name @param {T} value @returns {T}
  */
 function shared(name, value) {
-  return /** @type {any} */ (globalThis)[Symbol.for(`magne-actors.${name}`)] ??= value
+  const globals = /** @type {any} */ (globalThis)
+  return (globals[Symbol.for(`magne-actors.${name}`)] ??= value)
 }
 
-module.exports = { CAUSES, DEFINITION, EMPTY, FLUSH, HEADERS, HOOK, LONGEST, MEMBER, OPENTELEMETRY, OPTIONS, PROTO, QUEUE, TASKS, TEXT, TRACE, UNCONFIRMED, UNREAD, VERSION, shared }
+module.exports = {
+  CAUSES,
+  DEFINITION,
+  EMPTY,
+  FLUSH,
+  HEADERS,
+  HOOK,
+  LONGEST,
+  MEMBER,
+  OPENTELEMETRY,
+  OPTIONS,
+  PROTO,
+  QUEUE,
+  TASKS,
+  TEXT,
+  TRACE,
+  UNCONFIRMED,
+  UNREAD,
+  VERSION,
+  shared,
+}

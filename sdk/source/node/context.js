@@ -27,7 +27,8 @@ class Context {
   /** @type {Set<Promise<unknown>> | undefined} */ #steps // those that have not ended
   /** @type {DurableRun | undefined} */ #durable
   #replied = false
-  /** @type {AbortController | undefined} */ #abort // created on first use, which saves 8% of the CPU time of an empty task
+  // Created on first use, which saves 8% of the CPU time of an empty task.
+  /** @type {AbortController | undefined} */ #abort
 
   /**
    * @param {Record<string, any>} [head]
@@ -58,14 +59,18 @@ class Context {
 
   /** In a failure hook, the job that has failed. Elsewhere its fields are empty. */
   get failure() {
-    const [jobId, reason, kind, message, attempt] = ['id', 'reason', 'kind', 'message', 'attempt'].map((name) => this.headers[`magne-failed-${name}`] ?? '')
+    const [jobId, reason, kind, message, attempt] = ['id', 'reason', 'kind', 'message', 'attempt'].map(
+      (name) => this.headers[`magne-failed-${name}`] ?? '',
+    )
     return { jobId, reason, kind, message, attempt: Number(attempt) }
   }
 
   /** Replaces the pool's timeout for this task. @param {number} seconds */
   limit(seconds) {
     if (!this.#channel) return
-    if (!this.#channel.caps.includes('timeout')) throw new Error('this release of magne-actors does not support timeouts for single tasks: upgrade it')
+    if (!this.#channel.caps.includes('timeout')) {
+      throw new Error('this release of magne-actors does not support timeouts for single tasks: upgrade it')
+    }
     this.#ends = performance.now() + seconds * 1000
     this.#channel.send({ t: 'begin', id: this.id, timeout_ms: Math.max(1, milliseconds(seconds)) })
   }
@@ -166,21 +171,39 @@ class Context {
     })
   }
 
-  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. @param {string} name */
+  /**
+   * Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name.
+   * @param {string} name
+   */
   isRecorded(name) {
-    if (!this.#durable) throw new StepError('isRecorded needs a job that has been durable since its first step: register the task with { durable: true }')
+    if (!this.#durable) {
+      throw new StepError(
+        'isRecorded needs a job that has been durable since its first step: register the task with { durable: true }',
+      )
+    }
     return this.#durable.isRecorded(name)
   }
 
-  /** Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run. */
+  /**
+   * Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run.
+   */
   throwOnSuspend() {
     if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
   }
 
-  /** Pauses the job without occupying a worker. @param {string} name @param {number | Date} time seconds, or when it ends */
+  /**
+   * Pauses the job without occupying a worker.
+   * @param {string} name
+   * @param {number | Date} time seconds, or when it ends
+   */
   sleep(name, time) {
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
-    return this.#durable?.sleep(name, seconds) ?? this.#track(async () => { await this.#request('sleep', name, seconds) })
+    return (
+      this.#durable?.sleep(name, seconds) ??
+      this.#track(async () => {
+        await this.#request('sleep', name, seconds)
+      })
+    )
   }
 
   /**
@@ -188,8 +211,12 @@ class Context {
    * @param {string} name @param {number} timeout seconds @param {Schema} [schema] parses the value
    */
   waitFor(name, timeout, schema) {
-    return this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
-      this.#track(async () => signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema))
+    return (
+      this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
+      this.#track(async () =>
+        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema),
+      )
+    )
   }
 
   /**
@@ -209,19 +236,29 @@ class Context {
     let members
     const gather = async (/** @type {string} */ key, message = '') => {
       members ??= Array.from(jobs, (job) => job?.[MEMBER]?.())
-      if (members.includes(undefined)) throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
-      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message))
+      if (members.includes(undefined)) {
+        throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
+      }
+      const records = JSON.parse(
+        await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message),
+      )
       return Promise.all(members.map(({ status }, i) => status(records[i])))
     }
     return this.#durable?.gather(name, gather) ?? this.#track(() => gather(name))
   }
 
-  /** Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps. @param {...unknown} args */
+  /**
+   * Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps.
+   * @param {...unknown} args
+   */
   restart(...args) {
     return this.#durable?.restart(() => `[${args.map(argument).join()}]`) ?? notDurable('restart')
   }
 
-  /** In a failure hook, resolves to the results of the failed job's steps by name. A durable job cannot be replayed afterwards. */
+  /**
+   * In a failure hook, resolves to the results of the failed job's steps by name. A durable job cannot be replayed
+   * afterwards.
+   */
   async results() {
     return JSON.parse(await this.#request('results', ''))
   }
@@ -230,14 +267,16 @@ class Context {
   async runDurable(task) {
     const start = JSON.parse(await this.#request('start', '', 0, '', 'ordered'))
     if (!start.durable) return task() // the job began before its task became durable
-    if (start.arguments) Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
+    if (start.arguments) {
+      Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
+    }
     this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))
     return this.#durable.run(task)
   }
 
   /** @template T @param {() => Promise<T>} run */
   #track(run) {
-    const steps = this.#steps ??= new Set()
+    const steps = (this.#steps ??= new Set())
     const step = run()
     steps.add(step)
     const end = () => steps.delete(step)
@@ -259,16 +298,32 @@ class Context {
     })
   }
 
-  /** Passes a step on to magne-actors, which decides about it. @param {string} kind @param {string} name @param {number} seconds */
+  /**
+   * Passes a step on to magne-actors, which decides about it.
+   * @param {string} kind
+   * @param {string} name
+   * @param {number} seconds
+   */
   async #request(kind, name, seconds = 0, value = '', msg = '') {
     checkOutsideStep(`${kind} "${name}"`)
-    if (!this.#channel || this.#replied) throw new Error('not inside a task: await each step, and use Jobs.fake() in a test')
+    if (!this.#channel || this.#replied) {
+      throw new Error('not inside a task: await each step, and use Jobs.fake() in a test')
+    }
     const capability = kind === 'start' || kind === 'results' ? 'durable' : 'steps'
-    if (!this.#channel.caps.includes(capability)) throw new Retry('this release of magne-actors does not support these steps: upgrade it')
-    if (typeof name !== 'string' || !Number.isFinite(seconds)) throw new StepError(`${kind} ${util.inspect(name)}: want a name, and a time in seconds`)
+    if (!this.#channel.caps.includes(capability)) {
+      throw new Retry('this release of magne-actors does not support these steps: upgrade it')
+    }
+    if (typeof name !== 'string' || !Number.isFinite(seconds)) {
+      throw new StepError(`${kind} ${util.inspect(name)}: want a name, and a time in seconds`)
+    }
     const body = Buffer.from(value)
-    if (body.length > this.#channel.maxBody) throw new StepError(`${kind} "${name}": its value of ${body.length} bytes is too large`)
-    const response = await this.#channel.request({ t: 'request', id: this.id, kind, name: clip(name), timeout_ms: milliseconds(seconds), msg }, body)
+    if (body.length > this.#channel.maxBody) {
+      throw new StepError(`${kind} "${name}": its value of ${body.length} bytes is too large`)
+    }
+    const response = await this.#channel.request(
+      { t: 'request', id: this.id, kind, name: clip(name), timeout_ms: milliseconds(seconds), msg },
+      body,
+    )
     if (response.kind === 'ok') return response.value
     throw this.#abort?.signal.reason ?? new (STEP_ERRORS[response.kind] ?? Error)(response.msg ?? '')
   }
@@ -276,8 +331,14 @@ class Context {
   /** @param {{id?: string, [key: string]: unknown}} job that has been checked */
   handOver(job) {
     checkOutsideStep(`sending the job ${job.task}`)
-    if (!this.#channel) throw new Error('not inside a task: use Jobs of the package magne-actors, or Jobs.fake().run(task, ...args) in a test')
-    if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
+    if (!this.#channel) {
+      throw new Error(
+        'not inside a task: use Jobs of the package magne-actors, or Jobs.fake().run(task, ...args) in a test',
+      )
+    }
+    if (!this.#channel.caps.includes('send')) {
+      throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
+    }
     this.#sent++
     // The children of a job that has replaced another need new ids, or they would be skipped as duplicates.
     const revision = this.headers['magne-revision']
@@ -297,7 +358,8 @@ class Context {
     } catch (e) {
       throw new Discard(`the body is not JSON: ${e}`)
     }
-    const { args = [], kwargs = {} } = data !== null && typeof data === 'object' && !Array.isArray(data) ? data : { args: null }
+    const { args = [], kwargs = {} } =
+      data !== null && typeof data === 'object' && !Array.isArray(data) ? data : { args: null }
     if (!Array.isArray(args) || kwargs === null || typeof kwargs !== 'object') {
       throw new Discard('the body is not an object with args and kwargs')
     }

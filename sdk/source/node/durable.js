@@ -14,9 +14,14 @@ const { checkOutsideStep, runningStep, signalValue, stepValue } = require('./ste
 
 const AFTER = 'x-magne-after' // the header that names the last wait before a child job
 
-/** @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>} Request */
+/**
+ * @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>}
+ *   Request
+ */
 
-/** One run of a durable job. By default a wait that is not over never settles, so no catch can take it for a failure. */
+/**
+ * One run of a durable job. By default a wait that is not over never settles, so no catch can take it for a failure.
+ */
 class DurableRun {
   throwsOnSuspend = false
   #request
@@ -30,7 +35,11 @@ class DurableRun {
   /** @type {Operation[]} */ #failed = []
   /** @type {Set<string>} */ #warnings = new Set()
 
-  /** @param {any} start what earlier runs have recorded @param {Request} request @param {(message: string) => void} log */
+  /**
+   * @param {any} start what earlier runs have recorded
+   * @param {Request} request
+   * @param {(message: string) => void} log
+   */
   constructor(start, request, log) {
     this.#round = start.round ?? 0
     this.#hasChildren = Boolean(start.children)
@@ -40,17 +49,27 @@ class DurableRun {
     this.#scheduler = new Scheduler(this.#history, request, (message) => this.#warn(message))
   }
 
-  /** Calls the task. Rejects with Suspended when all its branches have ended or wait. @param {() => Promise<unknown>} task */
+  /**
+   * Calls the task. Rejects with Suspended when all its branches have ended or wait.
+   * @param {() => Promise<unknown>} task
+   */
   async run(task) {
     watchCombinators()
     const scheduler = this.#scheduler
-    const settled = durableRun.run(scheduler.branches, task).then((result) => ({ result }), (error) => ({ error })).then((outcome) => {
-      this.#warnIfSuspended()
-      scheduler.outcome = outcome
-      scheduler.notify()
-    })
+    const settled = durableRun
+      .run(scheduler.branches, task)
+      .then(
+        (result) => ({ result }),
+        (error) => ({ error }),
+      )
+      .then((outcome) => {
+        this.#warnIfSuspended()
+        scheduler.outcome = outcome
+        scheduler.notify()
+      })
     for (let continues = true; continues;) {
-      continues = await scheduler.takeTurn().catch((error) => Boolean(scheduler.stop ??= error)) // running steps still end
+      // After an error, the loop continues until the running steps have ended.
+      continues = await scheduler.takeTurn().catch((error) => Boolean((scheduler.stop ??= error)))
     }
     this.#ended = true
     try {
@@ -76,19 +95,28 @@ class DurableRun {
     const scheduler = this.#scheduler
     if (!scheduler.states.open.size) {
       const [{ title }] = scheduler.pending
-      throw scheduler.stop = new StepError(`${title} was stopped by the failure of another branch, which no longer fails: give it a new name`)
+      throw (scheduler.stop = new StepError(
+        `${title} was stopped by the failure of another branch, which no longer fails: give it a new name`,
+      ))
     }
     scheduler.stop = new Suspended('the job is suspended until its wait is over')
     if (!scheduler.allWait()) {
-      this.#warn('the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer')
+      this.#warn(
+        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer',
+      )
     }
-    if (scheduler.branches.failing.size) this.#warn('a branch has failed, and Promise.all reports that after the waits of its other branches')
+    if (scheduler.branches.failing.size) {
+      this.#warn('a branch has failed, and Promise.all reports that after the waits of its other branches')
+    }
     await scheduler.stopped.save()
     await this.#request('suspend', '')
     throw scheduler.stop
   }
 
-  /** Rejects the operations that have not ended, so that the task's finally blocks run. @param {Promise<void>} settled */
+  /**
+   * Rejects the operations that have not ended, so that the task's finally blocks run.
+   * @param {Promise<void>} settled
+   */
   async #unwind(settled) {
     const { stop, states } = this.#scheduler
     const isInterrupted = Boolean(stop) && !(stop instanceof Suspended)
@@ -96,11 +124,16 @@ class DurableRun {
       ? Object.values(states).flatMap((set) => [...set])
       : [...states.held, ...states.open].filter(({ kind }) => isInterrupted && kind === 'step')
     if (!operations.length) return
-    const error = this.#scheduler.stop ??= new Suspended('the run has ended')
+    const error = (this.#scheduler.stop ??= new Suspended('the run has ended'))
     await withoutCrash(error, async () => {
       for (const operation of operations) operation.reject(error)
       let timer
-      await Promise.race([settled, new Promise((resolve) => { timer = setTimeout(resolve, this.throwsOnSuspend ? GRACE : 0) })])
+      await Promise.race([
+        settled,
+        new Promise((resolve) => {
+          timer = setTimeout(resolve, this.throwsOnSuspend ? GRACE : 0)
+        }),
+      ])
       clearTimeout(timer)
     })
   }
@@ -113,13 +146,19 @@ class DurableRun {
 
   #warnIfSuspended() {
     if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
-      this.#warn('a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait')
+      this.#warn(
+        'a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait',
+      )
     }
   }
 
   /**
    * Carries out the next use of a name. attempt rejects with Suspended while it has to wait, and is then called again.
-   * @template T @param {string} kind @param {string} name @param {(operation: Operation) => Promise<T>} attempt @param {string[]} signals
+   * @template T
+   * @param {string} kind
+   * @param {string} name
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @param {string[]} signals
    */
   #perform(kind, name, attempt, signals = []) {
     const operation = new Operation(kind, name, this.#history.count(`${kind}:${name}`), signals)
@@ -128,7 +167,12 @@ class DurableRun {
     return watchOperation(promise, operation, () => this.#scheduler.onAwait(operation))
   }
 
-  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  /**
+   * @template T
+   * @param {Operation} operation
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @returns {Promise<T>}
+   */
   async #carryOut(operation, attempt) {
     const scheduler = this.#scheduler
     checkOutsideStep(operation.title)
@@ -158,7 +202,9 @@ class DurableRun {
     scheduler.mayAbandon = true
     const isNew = operation.kind === 'step' && !this.#history.positions.has(operation.key)
     if (isNew && !scheduler.branches.hasGroups && scheduler.awaited().some(({ raced }) => !raced)) {
-      this.#warn('a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all')
+      this.#warn(
+        'a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all',
+      )
     }
   }
 
@@ -179,11 +225,16 @@ class DurableRun {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
       if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
       if (operation.key in values) return values[operation.key]
-      return JSON.parse(await this.#begin(operation) || await this.#call(operation, fn, retry))
+      return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, retry)))
     })
   }
 
-  /** Calls a step's function, and records its outcome unless it is tried again. @param {Operation} operation @param {() => unknown} fn @param {object} [retry] */
+  /**
+   * Calls a step's function, and records its outcome unless it is tried again.
+   * @param {Operation} operation
+   * @param {() => unknown} fn
+   * @param {object} [retry]
+   */
   async #call(operation, fn, retry) {
     const { name } = operation
     let result
@@ -191,10 +242,22 @@ class DurableRun {
       result = await runningStep.run(name, fn)
     } catch (e) {
       if (e instanceof StepError) throw e
-      const attempt = { kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), permanent: e instanceof Discard, snooze: e instanceof Retry, retry }
+      const attempt = {
+        kind: clip(kindOf(e)).slice(0, 256),
+        bases: basesOf(e),
+        permanent: e instanceof Discard,
+        snooze: e instanceof Retry,
+        retry,
+      }
       const after = e instanceof Retry ? milliseconds(e.after) / 1000 : 0
       this.#scheduler.joinQueue(operation, true)
-      const failure = await this.#request('failed', name, after, JSON.stringify(attempt), clip(messageOf(e)).slice(0, TEXT / 2))
+      const failure = await this.#request(
+        'failed',
+        name,
+        after,
+        JSON.stringify(attempt),
+        clip(messageOf(e)).slice(0, TEXT / 2),
+      )
       throw stepFailed(name, JSON.parse(failure))
     }
     this.#scheduler.joinQueue(operation, false)
@@ -215,17 +278,26 @@ class DurableRun {
   wait(names, timeout, schema, pick) {
     const signals = Array.isArray(names) ? [...names] : []
     const joined = signals.join('|')
-    return this.#perform('wait', joined, async (operation) => {
-      if (!joined || !signals.every((name) => typeof name === 'string')) throw new StepError('want the name of a signal, or for waitAny an array of names')
-      const { name, value } = this.#history.values[operation.key] ?? JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
-      if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
-      try {
-        return pick({ name, value: await signalValue(name, value, schema) })
-      } catch (e) {
-        await this.#request('reject', operation.name).catch(() => {}) // the wrong type matters more
-        throw e
-      }
-    }, signals)
+    return this.#perform(
+      'wait',
+      joined,
+      async (operation) => {
+        if (!joined || !signals.every((name) => typeof name === 'string')) {
+          throw new StepError('want the name of a signal, or for waitAny an array of names')
+        }
+        const { name, value } =
+          this.#history.values[operation.key] ??
+          JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
+        if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
+        try {
+          return pick({ name, value: await signalValue(name, value, schema) })
+        } catch (e) {
+          await this.#request('reject', operation.name).catch(() => {}) // the wrong type matters more
+          throw e
+        }
+      },
+      signals,
+    )
   }
 
   /** @param {string} name @param {(name: string, message: string) => Promise<unknown>} gather */
@@ -237,17 +309,22 @@ class DurableRun {
   restart(encode) {
     return this.#perform('restart', '', async () => {
       await this.#request('restart', '', 0, `{"args":${encode()}}`)
-      throw this.#scheduler.stop ??= new Suspended('the job starts again')
+      throw (this.#scheduler.stop ??= new Suspended('the job starts again'))
     })
   }
 
   /**
-   * The id of a child job depends on the job and not on its position, because branches may send in another order in the next run.
+   * The id of a child job depends on the job and not on its position, because branches may send in another order in the
+   * next run.
    * @param {string} parent @param {Record<string, any>} job
    */
   childID(parent, job) {
     if (this.#scheduler.isEnding) throw this.#scheduler.stop ?? new Suspended('the run has ended')
-    const digest = require('node:crypto').createHash('sha256').update(JSON.stringify([job.queue, job.args])).digest('hex').slice(0, 12)
+    const digest = require('node:crypto')
+      .createHash('sha256')
+      .update(JSON.stringify([job.queue, job.args]))
+      .digest('hex')
+      .slice(0, 12)
     const name = `${job.task}-${digest}${this.#round ? `@${this.#round}` : ''}`
     if (this.#lastWait && this.#isOutsideBranches()) job.headers = { ...job.headers, [AFTER]: this.#lastWait }
     return sentID(`${parent}/${name}`, this.#history.count(`send ${name}`))
@@ -262,7 +339,11 @@ function onUnhandled(error) {
   if (!expectedErrors.has(error) && process.listenerCount('unhandledRejection') === 1) throw error
 }
 
-/** Keeps an error from ending the process if it reaches a branch that the task has not awaited yet. @param {unknown} error @param {() => Promise<void>} fn */
+/**
+ * Keeps an error from ending the process if it reaches a branch that the task has not awaited yet.
+ * @param {unknown} error
+ * @param {() => Promise<void>} fn
+ */
 async function withoutCrash(error, fn) {
   if (!expectedErrors.size) process.on('unhandledRejection', onUnhandled)
   expectedErrors.add(error)
@@ -273,11 +354,13 @@ async function withoutCrash(error, fn) {
 }
 
 /**
- * Returns the error of a step that has failed for good. It is the same in every run, so that the task takes the same path.
+ * Returns the error of a step that has failed for good. It is the same in every run, so that the task takes the same
+ * path.
  * @param {string} step @param {{kind: string, message: string}} failure
  */
 function stepFailed(step, { kind, message }) {
-  const Named = Object.defineProperty(class extends StepFailed {}, 'name', { value: kind }) // so that a dead letter has this kind
+  // A dead letter takes its kind from the name of the class.
+  const Named = Object.defineProperty(class extends StepFailed {}, 'name', { value: kind })
   return Object.assign(new Named(message), { name: kind, kind, step })
 }
 

@@ -8,7 +8,9 @@ const util = require('node:util')
  */
 function argument(value, index) {
   // A replacer makes JSON.stringify several times slower, and these need none.
-  if (['string', 'number', 'boolean'].includes(typeof value) && !missing(value, value, false)) return JSON.stringify(value)
+  if (['string', 'number', 'boolean'].includes(typeof value) && !missing(value, value, false)) {
+    return JSON.stringify(value)
+  }
   const wrong = (/** @type {string} */ what) => new TypeError(`argument ${index + 1} is no JSON: ${what}`)
   /** @type {string | undefined} */
   let text
@@ -25,7 +27,12 @@ function argument(value, index) {
   return text
 }
 
-/** Describes v if JSON cannot represent it, else returns ''. original is v before toJSON. @param {any} original @param {any} v @param {boolean} inArray */
+/**
+ * Describes v if JSON cannot represent it, else returns ''. original is v before toJSON.
+ * @param {any} original
+ * @param {any} v
+ * @param {boolean} inArray
+ */
 function missing(original, v, inArray) {
   switch (typeof v) {
     case 'number':
@@ -50,8 +57,12 @@ function missing(original, v, inArray) {
 function encode(result) {
   if (result === undefined || result instanceof Uint8Array) return result
   const text = JSON.stringify(result, (key, v) => {
-    if (util.types.isMap(v) || util.types.isSet(v)) throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
-    if (typeof v === 'number' && !Number.isFinite(v)) throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
+    if (util.types.isMap(v) || util.types.isSet(v)) {
+      throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
+    }
+    if (typeof v === 'number' && !Number.isFinite(v)) {
+      throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
+    }
     return v
   })
   if (text === undefined) throw new TypeError(`a ${typeof result} is no JSON`)

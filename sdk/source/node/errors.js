@@ -3,55 +3,82 @@
 const { shared } = require('./constants')
 const { only } = require('./options')
 
-/** Throw it to run the task again after some seconds; 0 uses the pool's backoff. It uses up no attempt, and retry.max_snoozes limits how often. */
-const Retry = shared('Retry', class Retry extends Error {
-  /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
-  constructor(message = '', options = {}) {
-    super(message)
-    this.name = 'Retry'
-    const { after = 0 } = only(options, ['after'])
-    this.after = after
-  }
-})
+/**
+ * Throw it to run the task again after some seconds; 0 uses the pool's backoff. It uses up no attempt, and
+ * retry.max_snoozes limits how often.
+ */
+const Retry = shared(
+  'Retry',
+  class Retry extends Error {
+    /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
+    constructor(message = '', options = {}) {
+      super(message)
+      this.name = 'Retry'
+      const { after = 0 } = only(options, ['after'])
+      this.after = after
+    }
+  },
+)
 
 /** The task failed and trying again would not help: put it into the dead-letter queue. */
-const Discard = shared('Discard', class Discard extends Error {
-  /** @param {string} [message] */
-  constructor(message = '') {
-    super(message)
-    this.name = 'Discard'
-  }
-})
+const Discard = shared(
+  'Discard',
+  class Discard extends Error {
+    /** @param {string} [message] */
+    constructor(message = '') {
+      super(message)
+      this.name = 'Discard'
+    }
+  },
+)
 
 /** The abort reason of a cancelled task's signal: timeout, revoked or shutdown. */
-const Cancelled = shared('Cancelled', class Cancelled extends Error {
-  /** @param {string} reason */
-  constructor(reason) {
-    super(reason)
-    this.name = 'Cancelled'
-    this.reason = reason
-  }
-})
+const Cancelled = shared(
+  'Cancelled',
+  class Cancelled extends Error {
+    /** @param {string} reason */
+    constructor(reason) {
+      super(reason)
+      this.name = 'Cancelled'
+      this.reason = reason
+    }
+  },
+)
 
 /** Ends a task whose job has to wait. The task runs again, from its first line, when the wait is over. */
-const Suspended = shared('Suspended', class Suspended extends Retry {
-  name = 'Suspended'
-})
+const Suspended = shared(
+  'Suspended',
+  class Suspended extends Retry {
+    name = 'Suspended'
+  },
+)
 
 /** Thrown by waitFor if no signal has arrived in time. */
-const WaitTimeout = shared('WaitTimeout', class WaitTimeout extends Error {
-  name = 'WaitTimeout'
-})
+const WaitTimeout = shared(
+  'WaitTimeout',
+  class WaitTimeout extends Error {
+    name = 'WaitTimeout'
+  },
+)
 
 /** The task uses steps wrongly, so its job becomes a dead letter. */
-const StepError = shared('StepError', class StepError extends Discard {
-  name = 'StepError'
-})
+const StepError = shared(
+  'StepError',
+  class StepError extends Discard {
+    name = 'StepError'
+  },
+)
 
-/** Thrown in a durable task by a step that has failed for good, in this run and in all later ones. Its name is that of the step's error. */
-const StepFailed = shared('StepFailed', class StepFailed extends Discard {
-  kind = ''
-  step = ''
-})
+/**
+ * Thrown in a durable task by a step that has failed for good, in this run and in all later ones. Its name is that of
+ * the step's error.
+ */
+const StepFailed = shared(
+  'StepFailed',
+  class StepFailed extends Discard {
+    kind = ''
+    step = ''
+  },
+)
 
 module.exports = { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout }

@@ -47,7 +47,9 @@ class History {
     this.hasOrder = 'order' in start // release 0.5.0 has no order, and ends no wait during a run
     /** @type {string[]} */ this.order = start.order ?? []
     this.open = new Set(start.open)
-    const keys = this.hasOrder ? this.order : [...Object.keys(this.values), ...Object.keys(this.failures).map((name) => `step:${name}`)]
+    const keys = this.hasOrder
+      ? this.order
+      : [...Object.keys(this.values), ...Object.keys(this.failures).map((name) => `step:${name}`)]
     this.positions = new Map(keys.map((key, i) => [key, this.hasOrder ? i : 0]))
   }
 
@@ -74,7 +76,10 @@ class History {
     return this.passed.has(key) || key === this.expected()
   }
 
-  /** Gives a wait whose list of signals has changed the outcome that it had under its earlier name. @param {Operation} wait */
+  /**
+   * Gives a wait whose list of signals has changed the outcome that it had under its earlier name.
+   * @param {Operation} wait
+   */
   adopt(wait) {
     if (this.open.has(wait.key)) return false
     for (const key of this.order) {

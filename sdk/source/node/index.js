@@ -36,15 +36,29 @@
  */
 try {
   require('node:fs')
-} catch { // a bundle in ESM format has no require, which this package and amqplib need for Node's own modules
-  /** @type {any} */ (globalThis).require = /** @type {any} */ (process).getBuiltinModule?.('node:module').createRequire(process.argv[1] ?? process.execPath)
+} catch {
+  // a bundle in ESM format has no require, which this package and amqplib need for Node's own modules
+  ;/** @type {any} */ (globalThis).require = /** @type {any} */ (process)
+    .getBuiltinModule?.('node:module')
+    .createRequire(process.argv[1] ?? process.execPath)
 }
 const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION } = require('./constants')
 const { Context, current, storage } = require('./context')
 const { AFTER } = require('./durable')
 const { argument, encode } = require('./encoding')
 const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
-const { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, only, sentID, written } = require('./options')
+const {
+  checkOptions,
+  checkText,
+  checkTime,
+  delayOf,
+  isPlain,
+  known,
+  merge,
+  only,
+  sentID,
+  written,
+} = require('./options')
 const { STOPPED_STEP } = require('./stopped')
 const { checkInput, define, definitionOf, parse } = require('./tasks')
 const { openTelemetry } = require('./tracing')
@@ -52,8 +66,46 @@ const { Worker } = require('./worker')
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  AFTER, HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime,
-  definitionOf, delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  AFTER,
+  HEADERS,
+  HOOK,
+  LONGEST,
+  MEMBER,
+  QUEUE,
+  STOPPED_STEP,
+  TASKS,
+  UNCONFIRMED,
+  VERSION,
+  argument,
+  checkInput,
+  checkOptions,
+  checkText,
+  checkTime,
+  definitionOf,
+  delayOf,
+  encode,
+  isPlain,
+  known,
+  merge,
+  only,
+  openTelemetry,
+  parse,
+  sentID,
+  storage,
+  written,
 }
 
-module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }
+module.exports = {
+  Cancelled,
+  Context,
+  Discard,
+  Retry,
+  StepError,
+  StepFailed,
+  Suspended,
+  WaitTimeout,
+  Worker,
+  current,
+  define,
+  internal,
+}

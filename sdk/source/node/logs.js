@@ -6,7 +6,10 @@ const { current } = require('./context')
 const { withoutErrors } = require('./error-text')
 /** @import { Channel } from './protocol' */
 
-/** Writes a marker that tells the supervisor which task prints the following lines. Skips redirected streams. @param {string} text */
+/**
+ * Writes a marker that tells the supervisor which task prints the following lines. Skips redirected streams.
+ * @param {string} text
+ */
 function mark(text) {
   for (const stream of [process.stdout, process.stderr]) {
     if (stream instanceof net.Socket && stream.writable) stream.write(`\x1emagne:${text}\n`)
@@ -15,9 +18,16 @@ function mark(text) {
 
 /** Sends what goes to console to the log of magne-actors. @param {Channel} channel */
 function bridge(channel) {
-  for (const [method, level] of Object.entries({ debug: 'debug', log: 'info', info: 'info', warn: 'warning', error: 'error' })) {
+  for (const [method, level] of Object.entries({
+    debug: 'debug',
+    log: 'info',
+    info: 'info',
+    warn: 'warning',
+    error: 'error',
+  })) {
     // @ts-ignore: by name
-    console[method] = (...args) => channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
+    console[method] = (...args) =>
+      channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
   }
 }
 

@@ -9,11 +9,18 @@ const { parseInput } = require('./tasks')
 
 /** @typedef {(task: Context, run: () => Promise<unknown>) => unknown} Middleware */
 
-/** Calls a task's function with the job's arguments. @param {{definition: Definition, fn: Function}} task @param {Context} ctx */
+/**
+ * Calls a task's function with the job's arguments.
+ * @param {{definition: Definition, fn: Function}} task
+ * @param {Context} ctx
+ */
 async function invoke({ definition: { name, input }, fn }, ctx) {
   const result = await (input ? fn(await parseInput(name, input, ctx.arguments(), Discard)) : fn(...ctx.arguments()))
-  if (util.types.isGeneratorObject(result)) { // calling a function* runs none of its code
-    throw new Discard(`the task ${name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task`)
+  if (util.types.isGeneratorObject(result)) {
+    // calling a function* runs none of its code
+    throw new Discard(
+      `the task ${name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task`,
+    )
   }
   return result
 }
@@ -29,15 +36,22 @@ async function wrap(middleware, ctx, run) {
   let called = false
   const result = await middleware(ctx, () => {
     called = true
-    const running = unfinished = run()
-    // Wait one turn, so that a task that fails immediately still counts as unfinished for a middleware that does not wait.
-    const reported = running.finally(() => nextTurn()).finally(() => {
-      if (unfinished === running) unfinished = undefined
-    })
+    const running = (unfinished = run())
+    // Wait one turn, so that a task that fails immediately still counts as unfinished for a middleware that does not
+    // wait.
+    const reported = running
+      .finally(() => nextTurn())
+      .finally(() => {
+        if (unfinished === running) unfinished = undefined
+      })
     reported.catch(() => {}) // the caller of wrap gets the error if the middleware ignores this promise
     return reported
   })
-  if (!called && result === undefined) throw new Error(`middleware has returned nothing without calling run(), so the task ${ctx.name} has not run: to skip a task, return null`)
+  if (!called && result === undefined) {
+    throw new Error(
+      `middleware has returned nothing without calling run(), so the task ${ctx.name} has not run: to skip a task, return null`,
+    )
+  }
   return unfinished ?? result
 }
 

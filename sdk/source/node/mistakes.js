@@ -1,7 +1,10 @@
 'use strict'
 // Explains mistakes that would otherwise show late, or without saying what to write.
 
-/** What to write in place of the options of other task queues. @type {Record<string, [ours: string, advice: string] | undefined>} */
+/**
+ * What to write in place of the options of other task queues.
+ * @type {Record<string, [ours: string, advice: string] | undefined>}
+ */
 const OUR_SPELLING = {
   retries: ['retry', 'write retry: N, where N counts the first attempt too'],
   retryLimit: ['retry', 'write retry: N, where N counts the first attempt too'],
@@ -13,22 +16,35 @@ const OUR_SPELLING = {
   jobId: ['id', 'write id'],
 }
 
-/** Returns what to write in place of an unknown option. @param {string} unknown @param {string[]} names the valid options */
+/**
+ * Returns what to write in place of an unknown option.
+ * @param {string} unknown
+ * @param {string[]} names the valid options
+ */
 function optionAdvice(unknown, names) {
-  const [ours, advice] = Object.hasOwn(OUR_SPELLING, unknown) && OUR_SPELLING[unknown] || []
+  const [ours, advice] = (Object.hasOwn(OUR_SPELLING, unknown) && OUR_SPELLING[unknown]) || []
   if (ours && names.includes(ours)) return advice
-  if ((ours === 'retry' || unknown === 'retry') && names.includes('queue')) return 'declare retries with the task, as in worker.task(name, fn, { retry: 3 })'
+  if ((ours === 'retry' || unknown === 'retry') && names.includes('queue')) {
+    return 'declare retries with the task, as in worker.task(name, fn, { retry: 3 })'
+  }
   return `there are ${names.join(', ')}`
 }
 
 /** @type {Set<string>} */
 const warnedTimes = new Set()
 
-/** Warns, once for each option, about a time that is whole thousands of seconds but not whole hours. @param {string} name @param {number} seconds */
+/**
+ * Warns, once for each option, about a time that is whole thousands of seconds but not whole hours.
+ * @param {string} name
+ * @param {number} seconds
+ */
 function warnOfMilliseconds(name, seconds) {
   if (seconds % 1000 !== 0 || seconds % 3600 === 0 || warnedTimes.has(name)) return
   warnedTimes.add(name)
-  process.emitWarning(`${name} ${seconds} is ${Math.round(seconds / 60)} minutes, because times are in seconds: if you meant milliseconds, write ${seconds / 1000}`, 'MagneActorsWarning')
+  process.emitWarning(
+    `${name} ${seconds} is ${Math.round(seconds / 60)} minutes, because times are in seconds: if you meant milliseconds, write ${seconds / 1000}`,
+    'MagneActorsWarning',
+  )
 }
 
 /**
@@ -36,11 +52,15 @@ function warnOfMilliseconds(name, seconds) {
  * @param {{definition: {name: string, input?: unknown}, fn: Function}} task @param {Function} hook
  */
 function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
-  const allAreCounted = fn.length > 0 && /^[\w\s$]*\([\w\s$,]*\)/.test(String(fn)) // length leaves out default and rest parameters
+  // fn.length leaves out default and rest parameters.
+  const allAreCounted = fn.length > 0 && /^[\w\s$]*\([\w\s$,]*\)/.test(String(fn))
   const count = input ? 1 : allAreCounted ? fn.length : Infinity
   if (hook.length <= count) return
-  process.emitWarning(`the failure hook of the task ${name} has ${hook.length} parameters, but gets only the arguments of the failed job: ` +
-    'give it the same parameters as the task, and read the error from current().failure', 'MagneActorsWarning')
+  process.emitWarning(
+    `the failure hook of the task ${name} has ${hook.length} parameters, but gets only the arguments of the failed job: ` +
+      'give it the same parameters as the task, and read the error from current().failure',
+    'MagneActorsWarning',
+  )
 }
 
 module.exports = { optionAdvice, warnOfExtraParameters, warnOfMilliseconds }

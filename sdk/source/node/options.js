@@ -12,15 +12,27 @@ const { optionAdvice, warnOfMilliseconds } = require('./mistakes')
  *   headers?: Record<string, string>, wait?: number}} Options
  */
 
-/** Returns options, or throws if it has a key that is not in names. @template {object} O @param {O} options @param {string[]} names */
+/**
+ * Returns options, or throws if it has a key that is not in names.
+ * @template {object} O
+ * @param {O} options
+ * @param {string[]} names
+ */
 function only(options, names) {
-  if (options === null || typeof options !== 'object') throw new TypeError(`options must be an object with any of ${names.join(', ')}`)
+  if (options === null || typeof options !== 'object') {
+    throw new TypeError(`options must be an object with any of ${names.join(', ')}`)
+  }
   const unknown = Object.keys(options).find((name) => !names.includes(name))
   if (unknown) throw new TypeError(`no option ${unknown}: ${optionAdvice(unknown, names)}`)
   return options
 }
 
-/** Like only, for the options of a job. @template {object} O @param {O} options @param {string[]} more names that it may have */
+/**
+ * Like only, for the options of a job.
+ * @template {object} O
+ * @param {O} options
+ * @param {string[]} more names that it may have
+ */
 function known(options, ...more) {
   return only(options, [...OPTIONS, ...more])
 }
@@ -60,18 +72,26 @@ function checkOptions(options) {
   checkTime('expires', expires)
   checkTime('wait', wait)
   if (at !== undefined) {
-    if (!util.types.isDate(at) || !(delayOf(options) <= LONGEST)) throw new RangeError(`at ${at}: want a Date at most 366 days from now`)
+    if (!util.types.isDate(at) || !(delayOf(options) <= LONGEST)) {
+      throw new RangeError(`at ${at}: want a Date at most 366 days from now`)
+    }
     if (options.delay !== undefined) throw new RangeError('at and delay cannot be combined')
   }
   if (headers !== undefined) checkHeaders(headers)
-  if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError(`priority ${priority}: want 0 to 255`)
+  if (!Number.isInteger(priority) || priority < 0 || priority > 255) {
+    throw new RangeError(`priority ${priority}: want 0 to 255`)
+  }
   const delay = delayOf(options)
-  if (expires !== undefined && expires <= delay) throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+  if (expires !== undefined && expires <= delay) {
+    throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+  }
 }
 
 /** @param {Record<string, string>} headers */
 function checkHeaders(headers) {
-  if (!isPlain(headers) || Object.keys(headers).length > HEADERS) throw new RangeError(`headers: want an object with at most ${HEADERS} strings`)
+  if (!isPlain(headers) || Object.keys(headers).length > HEADERS) {
+    throw new RangeError(`headers: want an object with at most ${HEADERS} strings`)
+  }
   for (const [name, value] of Object.entries(headers)) {
     if (typeof value !== 'string' || missing(value, value, false)) throw new RangeError(`header ${name}: want a string`)
   }
@@ -80,15 +100,22 @@ function checkHeaders(headers) {
 /** @param {string} name @param {unknown} text */
 function checkText(name, text) {
   if (typeof text !== 'string' || Buffer.byteLength(text) > 255 || text.includes('\0')) {
-    throw new RangeError(`${name} ${util.inspect(text, { maxStringLength: 40 })}: want a text of at most 255 bytes, without NUL`)
+    throw new RangeError(
+      `${name} ${util.inspect(text, { maxStringLength: 40 })}: want a text of at most 255 bytes, without NUL`,
+    )
   }
 }
 
-/** @param {string} name @param {unknown} time @param {boolean} mayBeMilliseconds false if the program has written a unit */
+/**
+ * @param {string} name
+ * @param {unknown} time
+ * @param {boolean} mayBeMilliseconds false if the program has written a unit
+ */
 function checkTime(name, time, mayBeMilliseconds = true) {
   if (time === undefined) return
   if (!(typeof time === 'number' && time >= 0 && time <= LONGEST)) {
-    const unit = mayBeMilliseconds && typeof time === 'number' && time > LONGEST ? '; times are in seconds, not milliseconds' : ''
+    const unit =
+      mayBeMilliseconds && typeof time === 'number' && time > LONGEST ? '; times are in seconds, not milliseconds' : ''
     throw new RangeError(`${name} ${time}: want 0 to ${LONGEST} seconds, which are 366 days${unit}`)
   }
   if (mayBeMilliseconds) warnOfMilliseconds(name, time)
@@ -98,7 +125,14 @@ function checkTime(name, time, mayBeMilliseconds = true) {
 function written(options) {
   checkOptions(options)
   const { queue, id, priority, expires, headers } = options
-  return { queue, id, delay: delayOf(options) || undefined, priority, headers, expires: expires && new Date(Date.now() + expires * 1000).toISOString() }
+  return {
+    queue,
+    id,
+    delay: delayOf(options) || undefined,
+    priority,
+    headers,
+    expires: expires && new Date(Date.now() + expires * 1000).toISOString(),
+  }
 }
 
 /** @param {string | undefined} parent @param {number} n */
@@ -125,7 +159,10 @@ function period(name, value) {
   throw new RangeError(`${name} is a number of whole seconds, or a text like '90s', '15m', '1h30m' or '1d'`)
 }
 
-/** Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff. @param {any} seconds */
+/**
+ * Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff.
+ * @param {any} seconds
+ */
 function milliseconds(seconds) {
   const n = Math.round(Number(seconds) * 1000)
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
@@ -141,4 +178,18 @@ function secondsOf(name, time) {
   return seconds
 }
 
-module.exports = { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, milliseconds, only, period, secondsOf, sentID, written }
+module.exports = {
+  checkOptions,
+  checkText,
+  checkTime,
+  delayOf,
+  isPlain,
+  known,
+  merge,
+  milliseconds,
+  only,
+  period,
+  secondsOf,
+  sentID,
+  written,
+}

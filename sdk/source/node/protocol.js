@@ -18,16 +18,27 @@ class Channel {
   #filled = 0 // bytes of #body that have arrived
 
   // With onread, unlike with data events, a paused socket does not read ahead.
-  #onread = { buffer: Buffer.allocUnsafe(65536), callback: (/** @type {number} */ size) => { this.#push(this.#onread.buffer, size); return true } }
+  #onread = {
+    buffer: Buffer.allocUnsafe(65536),
+    callback: (/** @type {number} */ size) => {
+      this.#push(this.#onread.buffer, size)
+      return true
+    },
+  }
   /** @type {(head: Record<string, any>, body: Buffer) => void} */ #onFrame = () => {}
   /** @type {net.Socket | undefined} */ #input
   /** @type {NodeJS.Timeout | undefined} */ #paused // ends the pause
 
   #socket
   #requests = 0
-  /** @type {Map<number, (response: {kind: string, msg?: string, value: string}) => void>} */ #responses = new Map() // by request
+  // The pending responses, by request.
+  /** @type {Map<number, (response: {kind: string, msg?: string, value: string}) => void>} */ #responses = new Map()
 
-  /** @param {number} fdIn @param {number} fdOut @param {string} [path] of the fallback socket, to use instead of both */
+  /**
+   * @param {number} fdIn
+   * @param {number} fdOut
+   * @param {string} [path] of the fallback socket, to use instead of both
+   */
   constructor(fdIn, fdOut, path) {
     if (path) {
       // Connecting to a Unix socket is synchronous, so frames can be written immediately.
@@ -73,14 +84,20 @@ class Channel {
     const head = { t: 'log', id, level, msg: clip(message) }
     try {
       this.send(fields ? { ...head, f: withoutErrors(fields) } : head)
-    } catch { // fields that are too long, or no JSON
+    } catch {
+      // fields that are too long, or no JSON
       this.send(head)
     }
   }
 
-  /** Sends a task's request. @param {Record<string, any>} head @param {Buffer} body @returns {Promise<{kind: string, msg?: string, value: string}>} */
+  /**
+   * Sends a task's request.
+   * @param {Record<string, any>} head
+   * @param {Buffer} body
+   * @returns {Promise<{kind: string, msg?: string, value: string}>}
+   */
   request(head, body) {
-    const n = head.n = ++this.#requests
+    const n = (head.n = ++this.#requests)
     this.send(head, body)
     this.resume()
     return new Promise((resolve) => this.#responses.set(n, resolve))
@@ -124,7 +141,11 @@ class Channel {
     this.#input?.resume()
   }
 
-  /** Passes on the frames that are complete, and keeps the rest. @param {Buffer} chunk is overwritten by the next read @param {number} size */
+  /**
+   * Passes on the frames that are complete, and keeps the rest.
+   * @param {Buffer} chunk is overwritten by the next read
+   * @param {number} size
+   */
   #push(chunk, size) {
     for (let at = 0; at < size;) {
       if (!this.#head) {
@@ -133,7 +154,9 @@ class Channel {
           this.#line = Buffer.concat([this.#line, chunk.subarray(at, size)])
           return
         }
-        const line = this.#line.length ? Buffer.concat([this.#line, chunk.subarray(at, end)]).toString() : chunk.toString('utf8', at, end)
+        const line = this.#line.length
+          ? Buffer.concat([this.#line, chunk.subarray(at, end)]).toString()
+          : chunk.toString('utf8', at, end)
         this.#line = EMPTY
         this.#head = JSON.parse(line)
         this.#body = Buffer.allocUnsafe(this.#head?.len ?? 0)
@@ -155,7 +178,10 @@ class Channel {
 /** @type {{channel: ?Channel}} */
 const connection = shared('connection', { channel: null }) // this process's channel, shared by all Workers
 
-/** Opens the channel to the supervisor, if it started this process. Removes MAGNE_PROTO so that child processes do not act as workers. */
+/**
+ * Opens the channel to the supervisor, if it started this process. Removes MAGNE_PROTO so that child processes do not
+ * act as workers.
+ */
 function connect() {
   if (process.env.MAGNE_PROTO) connection.channel = openChannel(process.env)
   delete process.env.MAGNE_PROTO
@@ -170,10 +196,14 @@ function connect() {
 function openChannel({ MAGNE_FD_IN = '3', MAGNE_FD_OUT = '4', MAGNE_FD_INODE: inode, MAGNE_FALLBACK_SOCKET: path }) {
   const [fdIn, fdOut] = [Number(MAGNE_FD_IN), Number(MAGNE_FD_OUT)]
   const pipe = stat(fdIn)
-  if (path && String(pipe && BigInt.asUintN(64, pipe.ino)) !== inode && fs.existsSync(path)) return new Channel(fdIn, fdOut, path)
+  if (path && String(pipe && BigInt.asUintN(64, pipe.ino)) !== inode && fs.existsSync(path)) {
+    return new Channel(fdIn, fdOut, path)
+  }
   if (fdIn > 2 && !pipe?.isFIFO() && !pipe?.isSocket()) {
-    process.stderr.write(`The worker's command has not passed on file descriptor ${fdIn}, and there is no fallback socket: ` +
-      'give magne-actors a writable TMPDIR, or start node directly, as in [node, --import, tsx, worker.ts].\n')
+    process.stderr.write(
+      `The worker's command has not passed on file descriptor ${fdIn}, and there is no fallback socket: ` +
+        'give magne-actors a writable TMPDIR, or start node directly, as in [node, --import, tsx, worker.ts].\n',
+    )
     process.exit(1)
   }
   return new Channel(fdIn, fdOut)

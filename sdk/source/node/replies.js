@@ -16,7 +16,11 @@ function succeed(channel, ctx, result) {
     channel.send({ t: 'ok', id: ctx.id }, encode(result))
   } catch (e) {
     const why = e instanceof Error ? e.message : e
-    channel.log(ctx.id, 'warning', `the task ${ctx.name} is done, but what it returned is dropped: ${why}; it should be JSON, a Buffer or undefined`)
+    channel.log(
+      ctx.id,
+      'warning',
+      `the task ${ctx.name} is done, but what it returned is dropped: ${why}; it should be JSON, a Buffer or undefined`,
+    )
     channel.send({ t: 'ok', id: ctx.id, msg: clip(`${why}`) })
   }
 }
@@ -30,14 +34,22 @@ function fail(channel, ctx, e) {
     channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
     return
   }
-  const head = { t: 'error', id: ctx.id, kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), msg: message, permanent: e instanceof Discard }
+  const head = {
+    t: 'error',
+    id: ctx.id,
+    kind: clip(kindOf(e)).slice(0, 256),
+    bases: basesOf(e),
+    msg: message,
+    permanent: e instanceof Discard,
+  }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
 }
 
 /** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
 function failedToSend(e) {
-  for (let depth = 0; e && depth < 16; e = e.cause, depth++) { // causes can form a cycle
+  for (let depth = 0; e && depth < 16; e = e.cause, depth++) {
+    // causes can form a cycle
     if (e[UNCONFIRMED]) return true
   }
   return false

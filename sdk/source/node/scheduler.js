@@ -1,7 +1,8 @@
 'use strict'
 // Hands the outcomes of steps and waits to a durable task one at a time, in the same order in every run.
-// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the order
-// of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
+// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the
+// order of the requests that have recorded them. The order is given up only if the task cannot continue, as after a
+// code change.
 const { setImmediate: nextTurn } = require('node:timers/promises')
 const { Branches, watchAwait } = require('./branches')
 const { Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
@@ -76,7 +77,12 @@ class Scheduler {
     this.notify()
   }
 
-  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  /**
+   * @template T
+   * @param {Operation} operation
+   * @param {(operation: Operation) => Promise<T>} attempt
+   * @returns {Promise<T>}
+   */
   async carryOut(operation, attempt) {
     this.#enter(operation)
     try {
@@ -102,9 +108,15 @@ class Scheduler {
     const { title } = operation
     const other = this.#latest.get(title)
     if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
-      if (!this.#history.hasOrder) throw new Retry(`${title} is used by two branches, which this release of magne-actors does not support: upgrade it`)
+      if (!this.#history.hasOrder) {
+        throw new Retry(
+          `${title} is used by two branches, which this release of magne-actors does not support: upgrade it`,
+        )
+      }
       if (!this.inOrder && other.turn !== this.turn && other.consumers) {
-        throw new StepError(`${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`)
+        throw new StepError(
+          `${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`,
+        )
       }
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
         const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
@@ -146,7 +158,11 @@ class Scheduler {
     this.#recorded.splice(before < 0 ? this.#recorded.length : before, 0, operation)
   }
 
-  /** Called just before the request that records the outcome of a step. @param {Operation} operation @param {boolean} failed */
+  /**
+   * Called just before the request that records the outcome of a step.
+   * @param {Operation} operation
+   * @param {boolean} failed
+   */
   joinQueue(operation, failed) {
     this.#queue.add(operation)
     if (failed) this.#failures.add(operation)
@@ -213,7 +229,11 @@ class Scheduler {
   }
 
   #refuseAbandoned() {
-    this.refuse(new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead'))
+    this.refuse(
+      new StepError(
+        'the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead',
+      ),
+    )
   }
 
   /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
@@ -223,11 +243,12 @@ class Scheduler {
     this.turn++
     this.#changed = false
     this.#noteHiddenBranches()
-    if (this.#handOverNext() || await this.#startNext()) return true
+    if (this.#handOverNext() || (await this.#startNext())) return true
     const idle = this.states.running.size ? Infinity : await this.#whenIdle()
     if (this.#changed || idle === 0) return true
     if (idle === undefined) return false
-    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a signal.
+    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a
+    // signal.
     const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
     await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
     return true
@@ -262,7 +283,8 @@ class Scheduler {
 
   #handOverNext() {
     this.#history.expected()
-    if (!this.branches.failing.size && this.#passStoppedStep()) return true // otherwise it marks when the failure was reported
+    // While a branch is failing, a stopped step marks when the failure was reported.
+    if (!this.branches.failing.size && this.#passStoppedStep()) return true
     const recorded = this.#recorded.at(-1)
     const [operation] = recorded ? [recorded] : this.#queue
     const isDue = recorded ? this.#position(recorded) <= this.#history.cursor || this.isEnding : this.#hasCaughtUp()
@@ -295,7 +317,8 @@ class Scheduler {
     if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
     const held = this.#startable()
     if (!polls && !held.length) return false
-    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) { // a task that is about to fail may stop nothing in its retry
+    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) {
+      // a task that is about to fail may stop nothing in its retry
       await this.stopped.save()
       return true
     }
@@ -337,14 +360,17 @@ class Scheduler {
     return this.awaited().length >= this.branches.count()
   }
 
-  /** Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run. */
+  /**
+   * Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run.
+   */
   async #whenIdle() {
     await nextTurn() // the task may continue from a step that has just ended
     if (this.#changed) return 0
     if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
     if (!this.pending.size) return Infinity
     const caughtUp = this.#hasCaughtUp()
-    const expectsOutcome = !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
+    const expectsOutcome =
+      !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
     if (caughtUp ? !this.allWait() : expectsOutcome) {
       if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
       const left = this.#active + GRACE - performance.now()
@@ -360,15 +386,15 @@ class Scheduler {
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */
   async #untilRetry() {
     const hasBackoff = this.#history.hasOrder && [...this.states.open].some(({ kind }) => kind === 'step')
-    const ms = hasBackoff && await this.#request('idle', '')
+    const ms = hasBackoff && (await this.#request('idle', ''))
     if (!ms) return undefined
     this.#nextPoll = Math.min(this.#nextPoll, performance.now() + Number(ms))
     return Number(ms)
   }
 
   /**
-   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it lets
-   * the branches run to their end instead. Returns whether it has done either.
+   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it
+   * lets the branches run to their end instead. Returns whether it has done either.
    */
   #stopBranches() {
     const group = this.branches.failedGroup()
@@ -381,8 +407,9 @@ class Scheduler {
       this.branches.letEnd()
       return true
     }
-    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
-    for (const operation of new Set([...waits, ...this.#hasCaughtUp() ? this.states.held : []])) {
+    // The members of a gather must not run after the task has handled the failure.
+    if (waits.some(({ kind }) => kind === 'gather')) return false
+    for (const operation of new Set([...waits, ...(this.#hasCaughtUp() ? this.states.held : [])])) {
       this.stopped.add(operation.label)
       this.#withdraw(operation, 'abandoned')
     }
@@ -392,11 +419,16 @@ class Scheduler {
     return true
   }
 
-  /** The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there. */
+  /**
+   * The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead
+   * there.
+   */
   #leaveOrder() {
     const recorded = this.#recorded.at(-1)
     const renamed = [...this.states.held].find((held) => held.kind === 'wait' && this.#history.adopt(held))
-    const added = [...this.states.ready].find((ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`))
+    const added = [...this.states.ready].find(
+      (ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`),
+    )
     const steps = this.#startable().filter(({ kind }) => kind === 'step')
     if (renamed) {
       this.#wake(renamed)

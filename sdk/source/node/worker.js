@@ -22,7 +22,8 @@ const { flushSpans, inTrace } = require('./tracing')
 
 /** Registers tasks and runs them. */
 class Worker {
-  /** @type {Map<string, {definition: Definition, fn: Function, timeout?: number, policy?: Record<string, any>}>} */ #tasks = new Map()
+  /** @type {Map<string, {definition: Definition, fn: Function, timeout?: number, policy?: Record<string, any>}>} */ #tasks =
+    new Map()
   /** @type {Middleware[]} */ #middleware = []
   /** @type {object[]} */ #schedules = []
   /** @type {Context[]} */ #waiting = []
@@ -48,14 +49,23 @@ class Worker {
    * @param {{concurrency?: number, heartbeat?: boolean, console?: boolean, jobs?: any}} [options]
    */
   constructor(options = {}) {
-    const { concurrency = 1, heartbeat = true, console = true, jobs } = only(options, ['concurrency', 'heartbeat', 'console', 'jobs'])
+    const {
+      concurrency = 1,
+      heartbeat = true,
+      console = true,
+      jobs,
+    } = only(options, ['concurrency', 'heartbeat', 'console', 'jobs'])
     if (jobs !== undefined && !jobs?.[QUEUE]) throw new TypeError('the option jobs takes a Jobs')
     this.#jobs = jobs
     if (!(concurrency >= 1)) throw new RangeError(`concurrency ${concurrency}, want at least 1`)
     this.#concurrency = concurrency
     this.#options = { concurrency, heartbeat, console }
     this.#channel = connect()
-    if (!this.#channel && !process.env.MAGNE_DESCRIBE) setImmediate(() => { this.#loaded = true })
+    if (!this.#channel && !process.env.MAGNE_DESCRIBE) {
+      setImmediate(() => {
+        this.#loaded = true
+      })
+    }
   }
 
   /**
@@ -64,7 +74,8 @@ class Worker {
    * @template {Function} F
    * @param {string | Definition | F} task
    * @param {F} [fn]
-   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text such as '5m'; it replaces the pool's timeout
+   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text
+   *   such as '5m'; it replaces the pool's timeout
    * @returns {F}
    */
   task(task, fn, options = {}) {
@@ -115,30 +126,67 @@ class Worker {
    * options are the keys of a schedule in magne.yaml. A period is a number of seconds, or a string
    * such as '15m' or '1d'. An invalid schedule prevents the worker from starting.
    * @param {string | Definition} scheduled
-   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?: string,
+   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?:
+   *   string,
    *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
    *   headers?: Record<string, string>, enabled?: boolean}} options
    */
   schedule(scheduled, options) {
     if (this.#loaded) {
-      process.emitWarning('worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. ' +
-        'To run a job later from a request or a task, send it with the option at or delay')
+      process.emitWarning(
+        'worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. ' +
+          'To run a job later from a request or a task, send it with the option at or delay',
+      )
     }
     const definition = definitionOf(scheduled)
     const { name: task, options: defaults } = definition
-    only(options, ['cron', 'timezone', 'every', 'args', 'name', 'queue', 'jitter', 'missed', 'expires', 'priority', 'headers', 'enabled'])
+    only(options, [
+      'cron',
+      'timezone',
+      'every',
+      'args',
+      'name',
+      'queue',
+      'jitter',
+      'missed',
+      'expires',
+      'priority',
+      'headers',
+      'enabled',
+    ])
     const { cron, timezone, every, args = [], name, jitter = 0, missed, headers, enabled = true } = options
-    const { queue = defaults.queue, priority = defaults.priority ?? 0, expires = defaults.expires && Math.ceil(defaults.expires) } = options
-    if ((cron === undefined) === (every === undefined)) throw new TypeError(`a schedule of ${task} needs either cron or every`)
+    const {
+      queue = defaults.queue,
+      priority = defaults.priority ?? 0,
+      expires = defaults.expires && Math.ceil(defaults.expires),
+    } = options
+    if ((cron === undefined) === (every === undefined)) {
+      throw new TypeError(`a schedule of ${task} needs either cron or every`)
+    }
     if (!Array.isArray(args)) throw new TypeError('args is an array')
-    if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError('priority is a number from 0 to 255')
-    if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) throw new TypeError('the values of headers are strings')
+    if (!Number.isInteger(priority) || priority < 0 || priority > 255) {
+      throw new RangeError('priority is a number from 0 to 255')
+    }
+    if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) {
+      throw new TypeError('the values of headers are strings')
+    }
     if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
     const json = `[${args.map(argument).join()}]`
     checkInput(definition, JSON.parse(json), args[0])?.catch(() => {}) // too late to throw; the worker checks again
     this.#schedules.push({
-      task, cron, timezone, name, queue, missed, priority, headers, enabled, args: JSON.parse(json),
-      every: period('every', every), jitter: period('jitter', jitter), expires: period('expires', expires),
+      task,
+      cron,
+      timezone,
+      name,
+      queue,
+      missed,
+      priority,
+      headers,
+      enabled,
+      args: JSON.parse(json),
+      every: period('every', every),
+      jitter: period('jitter', jitter),
+      expires: period('expires', expires),
     })
   }
 
@@ -161,7 +209,9 @@ class Worker {
     const channel = this.#channel
     if (!channel) {
       this.#describeIfAsked()
-      process.stderr.write('This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.\n')
+      process.stderr.write(
+        'This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.\n',
+      )
       process.exit(1)
     }
     if (this.#options.console) bridge(channel)
@@ -170,16 +220,28 @@ class Worker {
       if (hook) warnOfExtraParameters(task, hook.fn)
     }
     /** @type {Promise<void>} */
-    const over = new Promise((resolve) => { this.#over = resolve })
-    channel.listen((head, body) => this.#take(channel, head, body), () => this.#drain())
+    const over = new Promise((resolve) => {
+      this.#over = resolve
+    })
+    channel.listen(
+      (head, body) => this.#take(channel, head, body),
+      () => this.#drain(),
+    )
     const declared = this.#declarations()
     this.#loaded = true
     this.#pulls = this.#concurrency === 1 && channel.direct
-    channel.send({
-      t: 'hello', proto: PROTO, tasks: [...this.#tasks.keys()].sort(), concurrency: this.#options.concurrency,
-      caps: ['cancel', this.#options.heartbeat && 'beat', this.#pulls && 'decline', ...declared.caps].filter(Boolean),
-      sdk: `node/${VERSION}`, pid: process.pid,
-    }, declared.body)
+    channel.send(
+      {
+        t: 'hello',
+        proto: PROTO,
+        tasks: [...this.#tasks.keys()].sort(),
+        concurrency: this.#options.concurrency,
+        caps: ['cancel', this.#options.heartbeat && 'beat', this.#pulls && 'decline', ...declared.caps].filter(Boolean),
+        sdk: `node/${VERSION}`,
+        pid: process.pid,
+      },
+      declared.body,
+    )
     await over
     clearInterval(this.#beats)
     try {
@@ -194,10 +256,16 @@ class Worker {
   /** Returns the body of the hello frame, and the capabilities that describe it. */
   #declarations() {
     const policies = [...this.#tasks].filter(([, { policy }]) => policy).map(([name, { policy }]) => [name, policy])
-    if (policies.length) { // a supervisor that would ignore them cannot decode this body, and refuses the worker
-      return { caps: ['schedules', 'policies'], body: Buffer.from(JSON.stringify({ schedules: this.#schedules, policies: Object.fromEntries(policies) })) }
+    if (policies.length) {
+      // a supervisor that would ignore them cannot decode this body, and refuses the worker
+      return {
+        caps: ['schedules', 'policies'],
+        body: Buffer.from(JSON.stringify({ schedules: this.#schedules, policies: Object.fromEntries(policies) })),
+      }
     }
-    return this.#schedules.length ? { caps: ['schedules'], body: Buffer.from(JSON.stringify(this.#schedules)) } : { caps: [] }
+    return this.#schedules.length
+      ? { caps: ['schedules'], body: Buffer.from(JSON.stringify(this.#schedules)) }
+      : { caps: [] }
   }
 
   /** Tells `magne-actors run FILE` which queues the tasks need, and exits. */
@@ -292,7 +360,8 @@ class Worker {
       await ctx.finishSteps()?.catch(() => {}) // the task's own error matters more
       try {
         fail(channel, ctx, e)
-      } catch { // inspecting the thrown value threw as well
+      } catch {
+        // inspecting the thrown value threw as well
         channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose message cannot be read' })
       }
     }
@@ -307,14 +376,19 @@ class Worker {
     const task = this.#tasks.get(ctx.name)
     if (!task) throw new Discard(`no task ${JSON.stringify(ctx.name)} here`) // magne-actors appends the worker's tasks
     if (task.timeout) ctx.limit(task.timeout)
-    const call = () => task.policy?.durable ? ctx.runDurable(() => invoke(task, ctx)) : invoke(task, ctx)
+    const call = () => (task.policy?.durable ? ctx.runDurable(() => invoke(task, ctx)) : invoke(task, ctx))
     /** @param {number} depth @returns {Promise<unknown>} */
-    const run = (depth) => depth < this.#middleware.length ? wrap(this.#middleware[depth], ctx, () => run(depth + 1)) : call()
+    const run = (depth) =>
+      depth < this.#middleware.length ? wrap(this.#middleware[depth], ctx, () => run(depth + 1)) : call()
     return storage.run(ctx, run, 0)
   }
 }
 
-/** Calls then when no microtask is left and the event loop has made further turns. @param {number} turns @param {() => void} then */
+/**
+ * Calls then when no microtask is left and the event loop has made further turns.
+ * @param {number} turns
+ * @param {() => void} then
+ */
 function afterMicrotasks(turns, then) {
   queueMicrotask(() => process.nextTick(turns ? () => setImmediate(afterMicrotasks, turns - 1, then) : then))
 }

@@ -62,6 +62,18 @@ from .policies import RetryPolicy
 from .worker import Worker
 
 __all__ = [
-    "Cancelled", "Context", "Discard", "FailedJob", "LogHandler", "Retry", "RetryPolicy", "Sender", "StepError", "Suspended", "WaitTimeout", "Worker",
-    "StepFailed", "current",
-]  # fmt: skip
+    "Cancelled",
+    "Context",
+    "Discard",
+    "FailedJob",
+    "LogHandler",
+    "Retry",
+    "RetryPolicy",
+    "Sender",
+    "StepError",
+    "Suspended",
+    "WaitTimeout",
+    "Worker",
+    "StepFailed",
+    "current",
+]

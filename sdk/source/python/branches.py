@@ -17,7 +17,8 @@ from .steps import _Unstarted, _step
 if TYPE_CHECKING:
     import asyncio
 
-_branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)  # set in a durable task
+# Set only in a durable task.
+_branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)
 _COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")  # modules
 
 
@@ -41,8 +42,10 @@ class _Branches:
         self.tasks: Set[Any] = set()
         self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
         self.races: Dict[Any, _Race] = {}  # by branch
-        self.shuffled: Set[Any] = set()  # the branches that start in another order in each run, until their first outcome
-        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
+        # The branches that start in another order in each run, until their first outcome.
+        self.shuffled: Set[Any] = set()
+        # The branches that have begun a step or a wait, and the futures that wait for them.
+        self.with_steps: Set[Any] = set()
         self.failing: Dict[Any, None] = {}  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
 
@@ -117,12 +120,18 @@ class _Branches:
         for timer in sorted(self.timers(), reverse=True):
             if getattr(timer._callback, "__module__", "") in _COMBINATORS:
                 scope = getattr(timer._callback, "__self__", None)
-                times[timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))] = timer.when()
-        paths = ([*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks))
+                times[
+                    timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
+                ] = timer.when()
+        paths = (
+            [*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks)
+        )
         return [min(times.get(future, math.inf) for future in path) for path in paths]
 
     def all_wait_for(self, futures: Collection[Any], locks: Collection[Any]) -> bool:
-        """Whether no branch can continue before one of the futures. locks has the methods at which only this run can unblock a task."""
+        """Whether no branch can continue before one of the futures. locks has the methods at which only this run can
+        unblock a task.
+        """
         self.tasks = {task for task in self.tasks if not task.done()}
         if all(_only_waits(task, futures, ()) for task in self.tasks):
             return True
@@ -138,7 +147,8 @@ class _Branches:
         if self.ended or _step.get() is not None:
             return False
         cancelled = isinstance(error, asyncio.CancelledError)
-        if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
+        # The branches inside a stopped branch have to end too.
+        if cancelled and not (self.held and gather._cancel_requested):
             return False
         if not self.uses_steps(gather):
             return False
@@ -226,7 +236,10 @@ def _awaited(future: Any) -> Tuple[Collection[Any], Optional[_Race]]:
 
 
 def _shuffled(future: Any, branches: List[Any]) -> List[Any]:
-    """Return the branches that asyncio may have made from a set of coroutines. The caller has made those that it keeps in a variable."""
+    """Return the branches that asyncio may have made from a set of coroutines.
+
+    The caller has made those that it keeps in a variable.
+    """
     frames = _frames(future) if len(branches) > 1 and isinstance(future, asyncio.Task) else []
     takes_coroutines = ("_wait_for_one", "_wait") if sys.version_info < (3, 11) else ("_wait_for_one",)
     if not any(frame.f_code.co_name in takes_coroutines for frame in frames[:2]):
@@ -235,7 +248,11 @@ def _shuffled(future: Any, branches: List[Any]) -> List[Any]:
     containers: List[Any] = [value.values() for value in variables if type(value) is dict]
     containers += [value for value in variables if type(value) in (list, tuple, set, dict)]
     kept = {id(item) for items in [variables, *containers] for item in items}
-    return [task for task in branches if isinstance(task, asyncio.Task) and id(task) not in kept and not isinstance(task.get_coro(), _Unstarted)]
+    return [
+        task
+        for task in branches
+        if isinstance(task, asyncio.Task) and id(task) not in kept and not isinstance(task.get_coro(), _Unstarted)
+    ]
 
 
 def _reports_to(task: Any, queue: Any) -> bool:

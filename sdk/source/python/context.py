@@ -7,9 +7,25 @@ import datetime
 import json
 import time
 from typing import (
-    TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Mapping, NamedTuple, NoReturn, Optional, Sequence, Tuple, Type, Union, cast,
+    TYPE_CHECKING,
+    Any,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Dict,
+    Iterable,
+    List,
+    Mapping,
+    NamedTuple,
+    NoReturn,
+    Optional,
+    Sequence,
+    Tuple,
+    Type,
+    Union,
+    cast,
     overload,
-)  # fmt: skip
+)
 
 from .aliases import Seconds, T
 from .constants import _TEXT
@@ -28,7 +44,9 @@ if TYPE_CHECKING:
 
 
 class FailedJob(NamedTuple):
-    """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last error."""
+    """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last
+    error.
+    """
 
     job_id: str
     reason: str
@@ -47,9 +65,12 @@ class Context:
     _sent = 0  # the number of child jobs sent
     _progress: Optional[_Progress] = None  # created by the first report
     _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
-    _described: Tuple[Optional[BaseException], str] = None, ""  # an exception, and the message to report in place of its own
+    # An exception, and the message to report in place of its own.
+    _described: Tuple[Optional[BaseException], str] = None, ""
 
-    def __init__(self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None) -> None:
+    def __init__(
+        self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None
+    ) -> None:
         head = head or {}
         self.id: int = head.get("id") or 0
         self.name: str = head.get("name") or ""
@@ -66,7 +87,10 @@ class Context:
 
     @property
     def job_id(self) -> str:
-        """The id of the job, the same in every attempt; empty if it has none. `id` is only a counter of this process."""
+        """The id of the job, the same in every attempt; empty if it has none.
+
+        `id` is only a counter of this process.
+        """
         return self.headers.get("magne-id", "")
 
     @property
@@ -77,7 +101,9 @@ class Context:
     @property
     def failure(self) -> FailedJob:
         """In a failure hook, the job that has failed. Elsewhere its fields are empty."""
-        id, reason, kind, message, attempt = (self.headers.get(f"magne-failed-{name}", "") for name in ("id", "reason", "kind", "message", "attempt"))
+        id, reason, kind, message, attempt = (
+            self.headers.get(f"magne-failed-{name}", "") for name in ("id", "reason", "kind", "message", "attempt")
+        )
         return FailedJob(id, reason, kind, message, int(attempt or 0))
 
     def remaining(self) -> Optional[float]:
@@ -108,10 +134,16 @@ class Context:
         return Sender(self, {}).send(task, *args, **kwargs)
 
     def options(
-        self, *, queue: Optional[str] = None, delay: Optional[Seconds] = None, id: Optional[str] = None,
-        priority: Optional[int] = None, expires: Optional[Seconds] = None,
-        at: Optional[datetime.datetime] = None, headers: Optional[Mapping[str, str]] = None,
-    ) -> Sender:  # fmt: skip
+        self,
+        *,
+        queue: Optional[str] = None,
+        delay: Optional[Seconds] = None,
+        id: Optional[str] = None,
+        priority: Optional[int] = None,
+        expires: Optional[Seconds] = None,
+        at: Optional[datetime.datetime] = None,
+        headers: Optional[Mapping[str, str]] = None,
+    ) -> Sender:
         """Return a sender with these options.
 
         delay: how long the job waits. at: the earliest time at which it runs. expires: drop the job
@@ -131,7 +163,9 @@ class Context:
         return cast(T, _block(self._durable().step(name, function, args, kwargs, blocking=True)))
 
     @overload
-    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
 
     @overload
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -142,15 +176,22 @@ class Context:
         return await self._durable().step(name, function, args, kwargs, blocking=False)
 
     def is_recorded(self, name: str) -> bool:
-        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name."""
+        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this
+        name.
+        """
         return self._durable().is_recorded(name)
 
     def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
-        """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the task's."""
+        """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the
+        task's.
+        """
         return _Retrying(self, _retry_json(retry))
 
     def sleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
-        """Pause the job for a duration or until a time, at most 366 days, without occupying a worker. Raises Suspended until then."""
+        """Pause the job for a duration or until a time, at most 366 days, without occupying a worker.
+
+        Raises Suspended until then.
+        """
         _block(self._durable().sleep(name, duration, blocking=True))
 
     @_must_await
@@ -165,7 +206,10 @@ class Context:
     def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any: ...
 
     def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any:
-        """Return the value of the job's next signal of this name, as the given type. Raises Suspended until it arrives, and WaitTimeout after the timeout."""
+        """Return the value of the job's next signal of this name, as the given type.
+
+        Raises Suspended until it arrives, and WaitTimeout after the timeout.
+        """
         return _block(self._durable().wait_for(name, timeout, type, blocking=True))
 
     @overload
@@ -189,7 +233,8 @@ class Context:
         return await self._durable().wait_any(names, timeout, type, blocking=False)
 
     def gather(self, name: str, jobs: Iterable[_Member[T]], timeout: Seconds) -> List[T]:
-        """Send up to 1,000 jobs that magne_actors.job has made, and return the Status of each. Raises Suspended until all have ended.
+        """Send up to 1,000 jobs that magne_actors.job has made, and return the Status of each. Raises Suspended until
+        all have ended.
 
         A job that has failed raises nothing. One that has not ended within the timeout has the state unknown.
         """
@@ -222,7 +267,10 @@ class Context:
         return dict(json.loads(await self._durable("durable").request("results", "", False)))
 
     async def _start(self, blocking: bool) -> Optional[_DurableSteps]:
-        """Get what the earlier runs of a durable task have recorded. Return None if the job began before its task became durable."""
+        """Get what the earlier runs of a durable task have recorded.
+
+        Return None if the job began before its task became durable.
+        """
         plain = self._durable("durable")
         start = json.loads(await plain.request("start", "", blocking, message="ordered"))
         if not start["durable"]:
@@ -234,7 +282,9 @@ class Context:
 
     def _durable(self, capability: str = "steps") -> _Steps:
         if self._channel is None or self._channel.forked or self._task is None:
-            raise RuntimeError("not inside a task: pass current() to threads that a task starts, and use Jobs.fake() in a unit test")
+            raise RuntimeError(
+                "not inside a task: pass current() to threads that a task starts, and use Jobs.fake() in a unit test"
+            )
         if capability not in self._channel.caps:
             raise Retry("this release of magne-actors does not support these steps: upgrade it")
         with _numbering:
@@ -289,14 +339,23 @@ class _Retrying:
         return cast(T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry)))
 
     @overload
-    def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]: ...
+    def astep(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, T]: ...
 
     @overload
-    def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, T]: ...
+    def astep(
+        self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, T]: ...
 
     def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """See Context.astep."""
-        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry), name)
+        return _Unstarted(
+            self._context,
+            "astep",
+            self._context._durable().step(name, function, args, kwargs, False, self._retry),
+            name,
+        )
 
 
 class Sender:

@@ -36,7 +36,8 @@ class _DurableSteps(_Steps):
         self.round: int = start.get("round", 0)
         self.has_children: bool = start.get("children", False)
         self.last_wait = ""
-        self.stop: Optional[BaseException] = None  # Suspended or a misuse. The task may catch it, so nothing starts afterwards
+        # Suspended, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
+        self.stop: Optional[BaseException] = None
         self.stopped = _StoppedOperations(self.history.values)
         self.threads = _Threads(self)
         self.scheduler: Optional[_Scheduler] = None  # only an async task has one
@@ -75,7 +76,14 @@ class _DurableSteps(_Steps):
             return self.threads.is_own()
         return self.is_on_loop() and asyncio.current_task() is self.scheduler.branches.root
 
-    async def perform(self, kind: str, name: str, blocking: bool, attempt: Callable[[_Operation], Awaitable[Any]], signals: Sequence[str] = ()) -> Any:
+    async def perform(
+        self,
+        kind: str,
+        name: str,
+        blocking: bool,
+        attempt: Callable[[_Operation], Awaitable[Any]],
+        signals: Sequence[str] = (),
+    ) -> Any:
         """Carry out the next use of a name. attempt raises Suspended while it has to wait, and is then called again."""
         _check_outside_step(f"{'signal' if signals else kind} {name!r}")
         if self.stop is not None:
@@ -100,12 +108,22 @@ class _DurableSteps(_Steps):
                 self.scheduler.loop.call_soon_threadsafe(self.scheduler.notify)
 
     async def begin(self, operation: _Operation, blocking: bool, timeout: Any = 0, body: bytes = b"") -> bytes:
-        return await self.request(operation.kind, operation.name, blocking, timeout, body, "" if operation.task is None else "ordered")
+        return await self.request(
+            operation.kind, operation.name, blocking, timeout, body, "" if operation.task is None else "ordered"
+        )
 
     def is_recorded(self, name: str) -> bool:
         return f"step:{_occurrence(name, self.history.uses[f'step:{name}'] + 1)}" in self.history.positions
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
+    async def step(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        args: Any,
+        kwargs: Dict[str, Any],
+        blocking: bool,
+        retry: Any = None,
+    ) -> Any:
         async def attempt(operation: _Operation) -> Any:
             _check_function(name, function)
             hint = self.task.result_type(function)
@@ -117,13 +135,17 @@ class _DurableSteps(_Steps):
                 return self.convert(operation.name, hint, self.history.values[operation.key])
             value = await self.begin(operation, blocking)
             if not value:
-                value, problem = await self.call_step(operation, functools.partial(function, *args, **kwargs), hint, blocking, retry)
+                value, problem = await self.call_step(
+                    operation, functools.partial(function, *args, **kwargs), hint, blocking, retry
+                )
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
             return self.decode(operation.name, hint, value)
 
         return await self.perform("step", name, blocking, attempt)
 
-    async def call_step(self, operation: _Operation, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any) -> Tuple[bytes, str]:
+    async def call_step(
+        self, operation: _Operation, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any
+    ) -> Tuple[bytes, str]:
         """Like call, and report a failure of the function."""
         try:
             result = await self.call(operation.name, function, hint, blocking)
@@ -131,12 +153,18 @@ class _DurableSteps(_Steps):
             raise
         except Exception as e:
             attempt = {
-                "kind": type(e).__name__[:256], "class": _class_name(type(e))[:256], "bases": _bases(e), "permanent": isinstance(e, Discard),
-                "snooze": isinstance(e, Retry), "retry": retry,
-            }  # fmt: skip
+                "kind": type(e).__name__[:256],
+                "class": _class_name(type(e))[:256],
+                "bases": _bases(e),
+                "permanent": isinstance(e, Discard),
+                "snooze": isinstance(e, Retry),
+                "retry": retry,
+            }
             after = _milliseconds(e.after) / 1000 if isinstance(e, Retry) else 0
             self.join_queue(operation, failed=True)
-            failure = await self.request("failed", operation.name, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2])
+            failure = await self.request(
+                "failed", operation.name, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2]
+            )
             raise _step_failed(operation.name, json.loads(failure)) from e
         self.join_queue(operation, failed=False)
         return result
@@ -178,14 +206,18 @@ class _DurableSteps(_Steps):
 
     async def gather(self, name: str, members: List[Any], timeout: Seconds, blocking: bool) -> Any:
         async def attempt(operation: _Operation) -> Any:
-            return self.statuses(members, await self.begin(operation, blocking, timeout, self.encode_members(name, members)))
+            return self.statuses(
+                members, await self.begin(operation, blocking, timeout, self.encode_members(name, members))
+            )
 
         return await self.perform("gather", name, blocking, attempt)
 
     async def restart(self, args: Any, kwargs: Dict[str, Any], blocking: bool) -> NoReturn:
         async def attempt(_: _Operation) -> NoReturn:
             encoded = self.task.encode(args, kwargs)
-            await self.request("restart", "", blocking, body=_encode_job({"args": encoded[0], "kwargs": encoded[1]}).encode())
+            await self.request(
+                "restart", "", blocking, body=_encode_job({"args": encoded[0], "kwargs": encoded[1]}).encode()
+            )
             self.stop = Suspended("the job starts again")
             raise self.stop
 
@@ -193,7 +225,9 @@ class _DurableSteps(_Steps):
         raise AssertionError("a restart has returned")
 
     def child_id(self, job: Dict[str, Any]) -> str:
-        """The id depends on the job and not on its position, because branches may send in another order in the next run."""
+        """The id depends on the job and not on its position, because branches may send in another order in the next
+        run.
+        """
         import hashlib  # imported late, because it loads OpenSSL
 
         if self.stop is not None:
@@ -206,7 +240,10 @@ class _DurableSteps(_Steps):
 
 
 def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
-    """Return the error of a step that has failed for good. It is the same in every run, so that the task takes the same path."""
+    """Return the error of a step that has failed for good.
+
+    It is the same in every run, so that the task takes the same path.
+    """
     original, error = _find_class(Exception, failure.get("class", "")), None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
@@ -220,7 +257,9 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
 
 def _missing_attribute(error: StepFailed, name: str) -> NoReturn:
     """Replaces the __getattr__ of the original class, which may need attributes that the recorded error lacks."""
-    raise AttributeError(f"the recorded error of a step keeps only its kind and its message: read {name!r} inside the step's function")
+    raise AttributeError(
+        f"the recorded error of a step keeps only its kind and its message: read {name!r} inside the step's function"
+    )
 
 
 def _find_class(base: type, name: str) -> Optional[type]:

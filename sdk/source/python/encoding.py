@@ -34,7 +34,8 @@ def _result_json(result: Any, decodes: bool) -> bytes:
 
 
 def _load_json(data: bytes, loads: Callable[..., Any] = json.loads, valid: bool = False) -> Any:
-    """Return loads(data.decode()). loads must accept parse_constant. valid says that magne-actors has validated the JSON.
+    """Return loads(data.decode()). loads must accept parse_constant. valid says that magne-actors has validated the
+    JSON.
 
     The json module examines a string character by character. So long strings without escapes, such
     as Base64, are replaced with NaN, and parse_constant puts them back. That decodes a string of
@@ -88,18 +89,27 @@ def _plain(value: Any, binary: bool) -> Any:
 
         return base64.b64encode(value).decode()
     for module, name in ("uuid", "UUID"), ("decimal", "Decimal"), ("pathlib", "PurePath"):
-        if isinstance(value, getattr(sys.modules.get(module), name, ())):  # importing them would slow down every worker's start
+        # Importing these modules would slow down every worker's start.
+        if isinstance(value, getattr(sys.modules.get(module), name, ())):
             return str(value)
     if hasattr(type(value), "__pydantic_serializer__") or hasattr(type(value), "__get_pydantic_core_schema__"):
         return _plain_pydantic(value)
     if hasattr(type(value), "__dataclass_fields__"):
-        return {field.name: _plain(getattr(value, field.name), binary) for field in sys.modules["dataclasses"].fields(value)}
-    advice = "send the primary key of a Django model" if hasattr(type(value), "DoesNotExist") else "convert it to a dict, a dataclass or a string"
+        return {
+            field.name: _plain(getattr(value, field.name), binary) for field in sys.modules["dataclasses"].fields(value)
+        }
+    advice = (
+        "send the primary key of a Django model"
+        if hasattr(type(value), "DoesNotExist")
+        else "convert it to a dict, a dataclass or a string"
+    )
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable: {advice}")
 
 
 def _plain_pydantic(value: Any) -> Any:
-    plain = sys.modules["pydantic"].TypeAdapter(type(value)).dump_python(value, mode="json", by_alias=True, round_trip=True)
+    plain = (
+        sys.modules["pydantic"].TypeAdapter(type(value)).dump_python(value, mode="json", by_alias=True, round_trip=True)
+    )
     if "'**********'" in repr(plain) and re.search(r"Secret\w*\(b?'\*{10}'\)", repr(value)):
         raise TypeError("pydantic would replace a secret in it with asterisks")
     return plain

@@ -28,7 +28,9 @@ class _Executor:
     false in unit tests, where closing a connection would end the test's transaction.
     """
 
-    def __init__(self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True) -> None:
+    def __init__(
+        self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
+    ) -> None:
         self.worker, self.loop, self.manage_django = worker, loop, manage_django
         self.threads: Optional[concurrent.futures.ThreadPoolExecutor] = None
 
@@ -47,7 +49,9 @@ class _Executor:
     async def thread(self, function: Callable[..., Any], *args: Any) -> Any:
         """Call a blocking function in a thread."""
         if self.threads is None:  # each plain hook of a running task can occupy a thread of its own
-            self.threads = concurrent.futures.ThreadPoolExecutor(self.worker.concurrency * (1 + len(self.worker._hooks)), "task")
+            self.threads = concurrent.futures.ThreadPoolExecutor(
+                self.worker.concurrency * (1 + len(self.worker._hooks)), "task"
+            )
 
         def call() -> Tuple[Any, Optional[BaseException]]:
             try:
@@ -55,7 +59,9 @@ class _Executor:
             except BaseException as e:
                 return None, e
 
-        return _unpack(await asyncio.get_running_loop().run_in_executor(self.threads, contextvars.copy_context().run, call))
+        return _unpack(
+            await asyncio.get_running_loop().run_in_executor(self.threads, contextvars.copy_context().run, call)
+        )
 
     def django(self) -> Any:
         """Return the module django.db if the application uses it, and otherwise None."""

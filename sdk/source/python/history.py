@@ -73,7 +73,11 @@ class _History:
             counter, _, n = key.rpartition("#")
             is_next = int(n) == self.uses[counter] + 1
             is_own = counter == wait.key.rpartition("#")[0]
-            if is_next and not is_own and _accepts_outcome(wait.signals, counter[len("wait:") :].split("|"), self.values.get(key)):
+            if (
+                is_next
+                and not is_own
+                and _accepts_outcome(wait.signals, counter[len("wait:") :].split("|"), self.values.get(key))
+            ):
                 return key
         return ""
 
@@ -94,8 +98,9 @@ class _History:
         elif step.key not in self.positions and (step.title, checksum) in self.displaced:
             logging.getLogger("magne_worker").warning(
                 "%s runs again with the arguments of an earlier use, because its calls have changed their order, as in a loop over a set: "
-                "put the item into the step's name, or sort the items", step.title,
-            )  # fmt: skip
+                "put the item into the step's name, or sort the items",
+                step.title,
+            )
 
 
 def _accepts_outcome(signals: Sequence[str], earlier: List[str], outcome: Optional[Dict[str, Any]]) -> bool:

@@ -46,7 +46,9 @@ class _Run:
         ctx, timeout = self.ctx, self.task.timeout
         if timeout is not None and ctx._channel is not None:
             if "timeout" not in ctx._channel.caps:
-                raise RuntimeError("this release of magne-actors does not support timeouts for single tasks: upgrade it")
+                raise RuntimeError(
+                    "this release of magne-actors does not support timeouts for single tasks: upgrade it"
+                )
             ctx._ends = time.monotonic() + timeout
             ctx._channel.send({"t": "begin", "id": ctx.id, "timeout_ms": max(1, _milliseconds(timeout))})
 
@@ -67,7 +69,10 @@ class _Run:
         return result
 
     def start(self) -> Awaitable[Any]:
-        """Like on_loop(0), but without its coroutine if there is no hook. That saves 8 % of the memory of a waiting async task."""
+        """Like on_loop(0), but without its coroutine if there is no hook.
+
+        That saves 8 % of the memory of a waiting async task.
+        """
         if self.hooks or not self.task.is_async:
             return self.on_loop(0)
         return self._with_django(self._finish(self._call()))
@@ -92,7 +97,9 @@ class _Run:
         while inspect.isawaitable(result):
             result = await result
         if any(inspect.getcoroutinestate(coroutine) != inspect.CORO_CLOSED for coroutine in runs):
-            raise RuntimeError("an async around hook has returned before the task has finished: write `return await run()`")
+            raise RuntimeError(
+                "an async around hook has returned before the task has finished: write `return await run()`"
+            )
         return result
 
     def _call(self) -> Any:
@@ -167,10 +174,15 @@ class _Run:
         """Wrap a coroutine in _as_request if the application uses Django."""
         db = None if self._in_django else self.executor.django()
         asgiref: Any = db and sys.modules.get("asgiref.sync")  # async code needs it for queries
-        return self._as_request(coroutine, db, asgiref) if db and hasattr(asgiref, "ThreadSensitiveContext") else coroutine
+        return (
+            self._as_request(coroutine, db, asgiref) if db and hasattr(asgiref, "ThreadSensitiveContext") else coroutine
+        )
 
     async def _as_request(self, coroutine: Coroutine[Any, Any, Any], db: Any, asgiref: Any) -> Any:
-        """Await a coroutine. As under ASGI, its Django queries get their own thread, whose connections are closed afterwards."""
+        """Await a coroutine.
+
+        As under ASGI, its Django queries get their own thread, whose connections are closed afterwards.
+        """
         self._in_django = True
         async with asgiref.ThreadSensitiveContext():
             try:
@@ -180,7 +192,9 @@ class _Run:
                 await asgiref.sync_to_async(_close_connections)(db.connections.close_all)
 
     def failure(self, error: BaseException) -> BaseException:
-        """Turn a TypeError into Discard if the arguments do not match the function's signature, since a retry would fail too."""
+        """Turn a TypeError into Discard if the arguments do not match the function's signature, since a retry would
+        fail too.
+        """
         if isinstance(error, TypeError) and self._given is not None:
             try:
                 inspect.signature(self.task.function).bind(*self._given[0], **self._given[1])
@@ -218,5 +232,12 @@ class _Interrupt:
 
 def _check_not_generator(ctx: Context, result: Any) -> None:
     """Calling a function with yield runs none of its code, so the task must not count as done."""
-    if inspect.isasyncgen(result) and result.ag_code.co_name != "<genexpr>" or inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>":
-        raise Discard(f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task")
+    if (
+        inspect.isasyncgen(result)
+        and result.ag_code.co_name != "<genexpr>"
+        or inspect.isgenerator(result)
+        and result.gi_code.co_name != "<genexpr>"
+    ):
+        raise Discard(
+            f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task"
+        )

@@ -40,7 +40,8 @@ class LogHandler(logging.Handler):
                 sys.stderr.write(message + "\n")
                 return
             fields = {k: v for k, v in record.__dict__.items() if k not in self._standard}
-            if self.formatter is not None and type(self.formatter) is not logging.Formatter and message.startswith("{"):  # it may write JSON
+            # A custom formatter may write JSON.
+            if self.formatter is not None and type(self.formatter) is not logging.Formatter and message.startswith("{"):
                 with contextlib.suppress(ValueError):
                     fields = json.loads(message)
                     message = str(next((fields.pop(key) for key in ("message", "msg", "event") if key in fields), ""))
@@ -57,14 +58,21 @@ class LogHandler(logging.Handler):
 
 
 def _capture_logging(channel: _Channel) -> None:
-    """Replace the handlers that write to the console with LogHandlers, which keep a record's level and add the job's id."""
+    """Replace the handlers that write to the console with LogHandlers, which keep a record's level and add the job's
+    id.
+    """
     root = logging.root
     for logger in [root, *root.manager.loggerDict.values()]:
         for old in list(logger.handlers) if isinstance(logger, logging.Logger) else []:
-            if type(old) is logging.StreamHandler and old.stream in (sys.stdout, sys.stderr) and isinstance(logger, logging.Logger):
+            if (
+                type(old) is logging.StreamHandler
+                and old.stream in (sys.stdout, sys.stderr)
+                and isinstance(logger, logging.Logger)
+            ):
                 new = LogHandler(channel)
                 new.level, new.filters = old.level, old.filters
-                if type(old.formatter) is not logging.Formatter:  # the log already has the time, the level and the logger
+                # The log already has the time, the level and the logger.
+                if type(old.formatter) is not logging.Formatter:
                     new.formatter = old.formatter
                 logger.handlers[logger.handlers.index(old)] = new
     if not root.handlers:

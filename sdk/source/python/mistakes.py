@@ -33,7 +33,10 @@ def _hook_mistakes(tasks: Mapping[str, _Task]) -> Iterator[str]:
 
 def _accepts(signature: inspect.Signature, given: List[inspect.Parameter]) -> bool:
     """Report whether a function can be called with values for these parameters, either by position or by name."""
-    for positional in ([p for p in given if p.kind is not p.KEYWORD_ONLY], [p for p in given if p.kind is p.POSITIONAL_ONLY]):
+    for positional in (
+        [p for p in given if p.kind is not p.KEYWORD_ONLY],
+        [p for p in given if p.kind is p.POSITIONAL_ONLY],
+    ):
         try:
             signature.bind(*positional, **{p.name: None for p in given[len(positional) :]})
             return True
@@ -47,7 +50,9 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
 
     def explain(*_: Any, **__: Any) -> NoReturn:
         name = function.__name__
-        raise AttributeError(f"a task is a plain function: send a job with jobs.send({name}, ...), or with jobs.options(delay=SECONDS).send({name}, ...)")
+        raise AttributeError(
+            f"a task is a plain function: send a job with jobs.send({name}, ...), or with jobs.options(delay=SECONDS).send({name}, ...)"
+        )
 
     if inspect.isfunction(function):
         for method in ("delay", "apply_async"):

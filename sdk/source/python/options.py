@@ -17,9 +17,13 @@ _HEADERS = 128  # the most headers that a job can have
 
 
 def _options(
-    queue: Optional[str], delay: Optional[Seconds], id: Optional[str], priority: Optional[int], expires: Optional[Seconds],
+    queue: Optional[str],
+    delay: Optional[Seconds],
+    id: Optional[str],
+    priority: Optional[int],
+    expires: Optional[Seconds],
     headers: Optional[Mapping[str, str]] = None,
-) -> Dict[str, Any]:  # fmt: skip
+) -> Dict[str, Any]:
     """Validate a child job's options and convert them to the form that magne-actors reads."""
     if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
         raise ValueError(f"priority {priority!r}: want 0 to 255")
@@ -30,14 +34,20 @@ def _options(
             raise ValueError(f"expires after {left:g} s, but is not due before {wait:g} s")
         until = datetime.datetime.fromtimestamp(time.time() + left, datetime.timezone.utc).isoformat()
     given = {
-        "queue": _short("queue", queue or ""), "id": _short("id", id or ""), "delay": wait, "priority": priority, "expires": until,
+        "queue": _short("queue", queue or ""),
+        "id": _short("id", id or ""),
+        "delay": wait,
+        "priority": priority,
+        "expires": until,
         "headers": _headers(headers or {}),
-    }  # fmt: skip
+    }
     return {name: value for name, value in given.items() if value}
 
 
 def _headers(headers: Mapping[str, str]) -> Dict[str, str]:
-    if not isinstance(headers, Mapping) or not all(isinstance(part, str) for header in headers.items() for part in header):
+    if not isinstance(headers, Mapping) or not all(
+        isinstance(part, str) for header in headers.items() for part in header
+    ):
         raise TypeError("headers: want strings as names and values")
     if len(headers) > _HEADERS:
         raise ValueError(f"{len(headers)} headers: want at most {_HEADERS}")
@@ -74,7 +84,9 @@ def _seconds(name: str, value: Seconds) -> float:
     """Convert a duration to seconds. Raise ValueError unless it is between 0 and 366 days."""
     number = value.total_seconds() if isinstance(value, datetime.timedelta) else value
     if not isinstance(number, (int, float)) or not 0 <= number <= _LONGEST:
-        unit = "; times are in seconds, not milliseconds" if isinstance(value, (int, float)) and value > _LONGEST else ""
+        unit = (
+            "; times are in seconds, not milliseconds" if isinstance(value, (int, float)) and value > _LONGEST else ""
+        )
         raise ValueError(f"{name} {value!r}: want 0 to {_LONGEST} seconds, which are 366 days{unit}")
     return float(number)
 

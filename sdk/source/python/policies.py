@@ -32,14 +32,18 @@ class RetryPolicy(NamedTuple):
     max_snoozes: Optional[int] = None
 
 
-_POLICY = ("retry", "unique", "rate_limit", "burst", "max_running", "per", "durable")  # the options of Worker.task that make up a policy
+# The options of Worker.task that make up a policy.
+_POLICY = ("retry", "unique", "rate_limit", "burst", "max_running", "per", "durable")
 _KEYS = ("unique", "per")  # those whose value is a key
 
 # What to write in place of the options of other task queues.
 _OUR_SPELLING = {
     **dict.fromkeys(("retries", "max_retries"), "retry=N, where N counts the first attempt too"),
     **dict.fromkeys(("attempts", "max_attempts"), "retry=N"),
-    **dict.fromkeys(("retry_delay", "default_retry_delay", "retry_backoff", "backoff", "min_backoff"), "retry=RetryPolicy(initial=SECONDS)"),
+    **dict.fromkeys(
+        ("retry_delay", "default_retry_delay", "retry_backoff", "backoff", "min_backoff"),
+        "retry=RetryPolicy(initial=SECONDS)",
+    ),
     **dict.fromkeys(("autoretry_for", "retry_on"), "retry=RetryPolicy(retry_on=[...])"),
     **dict.fromkeys(("dont_autoretry_for", "throws", "discard_on"), "retry=RetryPolicy(discard_on=[...])"),
     **dict.fromkeys(("time_limit", "soft_time_limit"), "timeout=SECONDS"),
@@ -53,7 +57,11 @@ _OUR_SPELLING = {
 def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict[str, Any]:
     """Validate a task's policy, and convert it to the form that magne-actors reads."""
     for name in given.keys() - set(_POLICY):
-        advice = f"write {_OUR_SPELLING[name]}" if name in _OUR_SPELLING else f"there are queue, timeout, {', '.join(_POLICY)}"
+        advice = (
+            f"write {_OUR_SPELLING[name]}"
+            if name in _OUR_SPELLING
+            else f"there are queue, timeout, {', '.join(_POLICY)}"
+        )
         raise TypeError(f"a task has no option {name}: {advice}")
     policy = {name: value for name, value in given.items() if value is not None and (name, value) != ("durable", False)}
     if not isinstance(policy.get("durable", True), bool):
@@ -64,8 +72,12 @@ def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict
         _check_count(name, policy[name])
     for name in policy.keys() & set(_KEYS):
         _check_key(name, policy[name], function)
-    if "rate_limit" in policy and not (isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])):
-        raise ValueError(f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"')
+    if "rate_limit" in policy and not (
+        isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])
+    ):
+        raise ValueError(
+            f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"'
+        )
     if "retry" in policy:
         policy["retry"] = _retry_json(policy["retry"])
     return policy
@@ -95,7 +107,9 @@ def _check_count(name: str, value: Any, want: str = "a whole number of at least 
 
 
 def _error_names(name: str, errors: Any) -> List[str]:
-    if not isinstance(errors, (list, tuple)) or not all(isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors):
+    if not isinstance(errors, (list, tuple)) or not all(
+        isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors
+    ):
         raise TypeError(f"{name} {errors!r}: want a list of exception classes")
     return [e if isinstance(e, str) else _class_name(e) for e in errors]
 
@@ -135,8 +149,12 @@ def _default_json(default: Any) -> Dict[str, Any]:
 
 def _guarded_policy(policy: Mapping[str, Any], parameters: Mapping[str, Mapping[str, Any]]) -> Dict[str, Any]:
     """Mark the keys that need their parameter, so that a supervisor that would ignore it refuses the worker."""
-    needed = {key for key, parameter in parameters.items() if "field" not in parameter}  # release 0.5.0 accepts a field as a key
-    return {**policy, **{option: f"needs-newer-magne-actors:{policy[option]}" for option in _KEYS if policy.get(option) in needed}}
+    # Release 0.5.0 accepts a field as a key.
+    needed = {key for key, parameter in parameters.items() if "field" not in parameter}
+    return {
+        **policy,
+        **{option: f"needs-newer-magne-actors:{policy[option]}" for option in _KEYS if policy.get(option) in needed},
+    }
 
 
 def _parameters_of(function: Callable[..., Any]) -> Optional[List[inspect.Parameter]]:
@@ -154,7 +172,13 @@ def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
     if parameters is None:
         return
     where, _, name = key.partition(":")
-    mistake = _named_key_mistake(name, parameters) if where == "kwarg" else _positional_key_mistake(int(name), parameters) if where == "arg" else ""
+    mistake = (
+        _named_key_mistake(name, parameters)
+        if where == "kwarg"
+        else _positional_key_mistake(int(name), parameters)
+        if where == "arg"
+        else ""
+    )
     if mistake:
         raise ValueError(f"{option} {key!r}: {mistake}")
 
@@ -164,10 +188,18 @@ def _named_key_mistake(name: str, parameters: List[inspect.Parameter]) -> str:
     if p is not None and p.kind is p.POSITIONAL_ONLY:
         return f'{name} is positional-only; write "arg:{parameters.index(p)}"'
     if p is not None:
-        return f"{name} collects several arguments; name one of them" if p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD) else ""
+        return (
+            f"{name} collects several arguments; name one of them"
+            if p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD)
+            else ""
+        )
     if any(p.kind is p.VAR_KEYWORD for p in parameters):
         return ""
-    if len(parameters) == 1 and parameters[0].kind is not inspect.Parameter.KEYWORD_ONLY and parameters[0].annotation not in (int, str, "int", "str"):
+    if (
+        len(parameters) == 1
+        and parameters[0].kind is not inspect.Parameter.KEYWORD_ONLY
+        and parameters[0].annotation not in (int, str, "int", "str")
+    ):
         return ""  # the key may be a field of the only argument
     return f"the task has no parameter {name}"
 

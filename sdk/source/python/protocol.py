@@ -55,7 +55,8 @@ class _Channel:
         self.after_write: Optional[Callable[[], None]] = None
         self._requests = itertools.count(1)
         self.running: Dict[int, Any] = {}  # the tasks of an event loop
-        self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None  # by request, if an event loop reads the frames
+        # The pending responses by request, if an event loop reads the frames.
+        self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None
         self.reading = threading.Lock()  # without that loop, it is held by a task that reads frames
         self.signalled = False  # SIGUSR1 has arrived, and its handler has not read the frames yet
         os.register_at_fork(after_in_child=self._after_fork)
@@ -77,7 +78,9 @@ class _Channel:
         if self.responses is None:
             return self._exchange(ctx, n, request)
         if blocking and threading.get_ident() == self._main:
-            raise StepError(f"{head['kind']} {head['name']!r} would block the event loop: in an async task, use astep, asleep, await_for and agather")
+            raise StepError(
+                f"{head['kind']} {head['name']!r} would block the event loop: in an async task, use astep, asleep, await_for and agather"
+            )
         if ctx._replied or self._ended:
             return _TASK_ENDED
         response = self.responses[n] = concurrent.futures.Future()
@@ -86,7 +89,10 @@ class _Channel:
         return response.result() if blocking else await asyncio.wrap_future(response)
 
     def _exchange(self, ctx: Context, n: int, request: bytes) -> Frame:
-        """Write a request, and read frames until its response. Tasks that were queued in the pipe go to other workers."""
+        """Write a request, and read frames until its response.
+
+        Tasks that were queued in the pipe go to other workers.
+        """
         try:
             with self.reading:
                 if ctx._replied:
@@ -166,7 +172,10 @@ class _Channel:
         return frame
 
     def take(self) -> Optional[Frame]:
-        """Return the next frame that has been read, if any. It answers pings, and applies the limits in the welcome frame."""
+        """Return the next frame that has been read, if any.
+
+        It answers pings, and applies the limits in the welcome frame.
+        """
         while self._frames:
             frame = head, _ = self._frames.popleft()
             if head["t"] == "welcome":
@@ -221,7 +230,10 @@ _ours: Optional[_Channel] = None  # this process's channel, shared by all Worker
 
 
 def _connect() -> Optional[_Channel]:
-    """Open the pipes to the supervisor, if it started this process. Remove MAGNE_PROTO so that children do not act as workers."""
+    """Open the pipes to the supervisor, if it started this process.
+
+    Remove MAGNE_PROTO so that children do not act as workers.
+    """
     global _ours
     if os.environ.pop("MAGNE_PROTO", None):
         _ours = _Channel(*_descriptors())
@@ -247,19 +259,32 @@ def _descriptors() -> Tuple[int, int]:
 
 
 def _hello(
-    channel: _Channel, tasks: List[str], concurrency: int, caps: List[str], schedules: Optional[List[str]] = None, policies: Optional[Dict[str, Any]] = None,
+    channel: _Channel,
+    tasks: List[str],
+    concurrency: int,
+    caps: List[str],
+    schedules: Optional[List[str]] = None,
+    policies: Optional[Dict[str, Any]] = None,
     parameters: Optional[Dict[str, Any]] = None,
-) -> None:  # fmt: skip
+) -> None:
     body = b""
     if policies:  # a supervisor that would ignore them cannot decode this body, and refuses the worker
         caps = [*caps, "schedules", "policies"]
         body = f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)},"parameters":{json.dumps(parameters or {})}}}'.encode()
     elif schedules:
         caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
-    channel.send({
-        "t": "hello", "proto": _PROTO, "tasks": tasks, "concurrency": concurrency,
-        "caps": caps, "sdk": f"py/{__version__}", "pid": os.getpid(),
-    }, body)  # fmt: skip
+    channel.send(
+        {
+            "t": "hello",
+            "proto": _PROTO,
+            "tasks": tasks,
+            "concurrency": concurrency,
+            "caps": caps,
+            "sdk": f"py/{__version__}",
+            "pid": os.getpid(),
+        },
+        body,
+    )
     channel.hello_sent = True
 
 

@@ -17,7 +17,13 @@ if TYPE_CHECKING:
     from .protocol import _Channel
 
 
-def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], encode: Optional[Callable[[Any], bytes]] = None) -> None:
+def _reply(
+    channel: _Channel,
+    ctx: Context,
+    result: Any,
+    error: Optional[BaseException],
+    encode: Optional[Callable[[Any], bytes]] = None,
+) -> None:
     """Send the one reply to a task."""
     ctx._replied, error = True, ctx._mistake if error is None else error
     if ctx._progress is not None:
@@ -36,7 +42,9 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
             channel.send({"t": "ok", "id": ctx.id, "msg": _text(e)})
         return
     if isinstance(error, (Retry, Suspended)):
-        channel.send({"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)})
+        channel.send(
+            {"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)}
+        )
         return
     message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}

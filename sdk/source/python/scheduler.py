@@ -44,7 +44,9 @@ class _Scheduler:
         self.stopped = steps.stopped
         self.branches = _Branches(self.notify, self.on_race)
         self.loop = asyncio.get_running_loop()
-        self.states: Dict[str, Dict[_Operation, None]] = {state: {} for state in (_HELD, _RUNNING, _OPEN, _READY, _STOPPED)}
+        self.states: Dict[str, Dict[_Operation, None]] = {
+            state: {} for state in (_HELD, _RUNNING, _OPEN, _READY, _STOPPED)
+        }
         self.latest: Dict[str, _Operation] = {}  # by title
         self.recorded: List[Tuple[int, int, _Operation]] = []  # a heap of the ready operations that have a position
         self.numbers = itertools.count()
@@ -93,7 +95,11 @@ class _Scheduler:
 
     def is_only_repeated(self, operation: _Operation) -> bool:
         """Whether a task without other branches has reached its next recorded result, which then needs no turn."""
-        if operation.key != self.history.expected() or self.history.values.get(operation.key, {}) == {} or self.stopped.recorded:
+        if (
+            operation.key != self.history.expected()
+            or self.history.values.get(operation.key, {}) == {}
+            or self.stopped.recorded
+        ):
             return False
         operation.task = asyncio.current_task()
         return operation.task is self.branches.root and not any(self.states.values()) and self.branches.is_settled()
@@ -112,18 +118,28 @@ class _Scheduler:
         if other.wakeup is not None and other.wakeup.cancelled():
             return
         if not self.history.has_order:
-            raise Retry(f"{other.title} is used by two branches, which this release of magne-actors does not support: upgrade it")
+            raise Retry(
+                f"{other.title} is used by two branches, which this release of magne-actors does not support: upgrade it"
+            )
         if not self.in_order and other.turn != self.turn:
-            raise StepError(f"{other.title} is used by two branches, in an order that depends on work outside steps: give each branch its own names")
-        if self.branches.shuffled.intersection(self.branches.path(operation.task)).difference(self.branches.path(other.task)):
+            raise StepError(
+                f"{other.title} is used by two branches, in an order that depends on work outside steps: give each branch its own names"
+            )
+        if self.branches.shuffled.intersection(self.branches.path(operation.task)).difference(
+            self.branches.path(other.task)
+        ):
             raise StepError(
                 f"{other.title} is used by two coroutines that asyncio starts in a random order: give each its own names, "
                 "or pass a variable with a list of tasks from asyncio.create_task"
             )
         if other.signals and any(race.waiter.done() for race in self.branches.races_of(other.task)):
-            raise StepError(f"an earlier wait for the {other.title} has lost a race, and would take the next value: cancel it, or use await_any")
+            raise StepError(
+                f"an earlier wait for the {other.title} has lost a race, and would take the next value: cancel it, or use await_any"
+            )
 
-    async def until_ended(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]) -> Tuple[Any, Optional[BaseException]]:
+    async def until_ended(
+        self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]
+    ) -> Tuple[Any, Optional[BaseException]]:
         while True:
             try:
                 return await attempt(operation), None
@@ -227,18 +243,28 @@ class _Scheduler:
     def reason_to_stop(self) -> Optional[BaseException]:
         root = self.branches.root
         if root.done():
-            forgotten = any(operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED))
+            forgotten = any(
+                operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED)
+            )
             if forgotten and root.result()[1] is None and not self.has_failed:
-                return StepError("the task has returned while one of its branches still waits: await that branch, or cancel it")
+                return StepError(
+                    "the task has returned while one of its branches still waits: await that branch, or cancel it"
+                )
             return None
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
-            return StepError(f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`")
+            return StepError(
+                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`"
+            )
         log = logging.getLogger("magne_worker")
         if not self.all_wait():
-            log.warning("the job is suspended although one of its branches is not at a step or a wait: put slow work into a step")
+            log.warning(
+                "the job is suspended although one of its branches is not at a step or a wait: put slow work into a step"
+            )
         if self.time_left(self.operations(_OPEN)) < math.inf:
-            log.warning("an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep")
+            log.warning(
+                "an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep"
+            )
         return Suspended("the job is suspended until its wait is over")
 
     async def take_turn(self) -> bool:
@@ -322,7 +348,9 @@ class _Scheduler:
         return self.history.has_order and self.loop.time() >= self.next_poll
 
     def may_poll(self) -> bool:
-        """The task gets all other outcomes first, because it may then cancel a wait, which must not have taken a signal."""
+        """The task gets all other outcomes first, because it may then cancel a wait, which must not have taken a
+        signal.
+        """
         return self.history.has_order and not self.queue and not self.is_ending() and self.has_caught_up()
 
     async def start_next(self) -> bool:
@@ -333,10 +361,12 @@ class _Scheduler:
         if polls and self.queue:  # new steps could keep the queue from ever being empty
             return False
         held = self.startable()
-        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):  # a task that is about to fail may cancel nothing in its retry
+        # A task that is about to fail may cancel nothing in its retry.
+        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):
             await self.stopped.save(self.steps, False)
             return True
-        polls = polls and all(operation.kind == "step" for operation in held)  # a new wait may have ended before the others
+        # A new wait may have ended before the others.
+        polls = polls and all(operation.kind == "step" for operation in held)
         if polls:
             await self.poll()
             held = [] if self.stopped.unsaved else self.startable()
@@ -378,7 +408,9 @@ class _Scheduler:
 
     def time_left(self, operations: List[_Operation]) -> float:
         """Return the seconds from the last change until a timeout cancels one of the operations."""
-        return min(self.branches.deadlines([operation.task for operation in operations]), default=math.inf) - self.active
+        return (
+            min(self.branches.deadlines([operation.task for operation in operations]), default=math.inf) - self.active
+        )
 
     def hand_over_urgent(self) -> bool:
         """A recorded outcome was in time, so it must not time out while it waits for its turn."""
@@ -413,7 +445,8 @@ class _Scheduler:
                 self.leave_order()
             return recheck
         backoffs = [wait for wait in self.states[_OPEN] if wait.kind == "step"]
-        may_retry = backoffs and self.time_left(backoffs) == math.inf  # a timeout around a step begins again in the next run
+        # A timeout around a step begins again in the next run.
+        may_retry = backoffs and self.time_left(backoffs) == math.inf
         seconds = await self.steps.until_retry(False) if may_retry else None
         if seconds is not None:
             self.next_poll = min(self.next_poll, self.loop.time() + seconds)
@@ -426,11 +459,15 @@ class _Scheduler:
     def stop_branches(self) -> bool:
         """Cancel the branches of the innermost gather that has failed, and return whether there was one."""
         for gather in sorted(self.branches.failing, key=lambda gather: -len(self.branches.path(gather))):
-            operations = [operation for operation in self.operations(*self.states) if gather in self.branches.path(operation.task)]
+            operations = [
+                operation for operation in self.operations(*self.states) if gather in self.branches.path(operation.task)
+            ]
             if self.has_caught_up():  # members must not run after the task has handled the failure
                 may_stop = all(operation.kind != "gather" or operation.state == _STOPPED for operation in operations)
             else:
-                may_stop = all(self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations)
+                may_stop = all(
+                    self.history.has_reached(self.stopped.recorded.get(operation.label, "")) for operation in operations
+                )
             if may_stop:
                 self.in_order = True
                 self.branches.stop(gather)
@@ -439,10 +476,20 @@ class _Scheduler:
         return False
 
     def leave_order(self) -> None:
-        """The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there."""
+        """The task has not reached the next recorded outcome.
+
+        Steps that were added to its code come first, and may lead there.
+        """
         recorded = self.first_recorded()
         renamed = next((held for held in self.states[_HELD] if self.history.adopt(held)), None)
-        added = next((ready for ready in self.states[_READY] if ready in self.queue or f"added {ready.label}" in self.stopped.recorded), None)
+        added = next(
+            (
+                ready
+                for ready in self.states[_READY]
+                if ready in self.queue or f"added {ready.label}" in self.stopped.recorded
+            ),
+            None,
+        )
         steps = [held for held in self.startable() if held.kind == "step"]
         if renamed is not None:
             self.wake(renamed)

@@ -12,7 +12,22 @@ import math
 import threading
 import time
 import zlib
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterator, List, NoReturn, Optional, Protocol, Sequence, Tuple, cast
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Dict,
+    Iterator,
+    List,
+    NoReturn,
+    Optional,
+    Protocol,
+    Sequence,
+    Tuple,
+    cast,
+)
 
 from .aliases import F, Frame, Seconds, T, T_co
 from .constants import _TEXT
@@ -27,8 +42,10 @@ if TYPE_CHECKING:
     from .tasks import _Task
 
 _numbering = threading.Lock()
-_step: contextvars.ContextVar[Optional[str]] = contextvars.ContextVar("magne_step", default=None)  # the step whose function is running
-_STEP_ERRORS = {"suspended": Suspended, "timeout": WaitTimeout, "refused": StepError, "retry": Retry}  # by the kind of a response
+# The step whose function is running.
+_step: contextvars.ContextVar[Optional[str]] = contextvars.ContextVar("magne_step", default=None)
+# The exception for each kind of response.
+_STEP_ERRORS = {"suspended": Suspended, "timeout": WaitTimeout, "refused": StepError, "retry": Retry}
 
 
 class _Member(Protocol[T_co]):
@@ -94,9 +111,14 @@ def _not_durable(what: str) -> StepError:
 
 
 class _Steps:
-    """Passes a task's durable steps on to magne-actors, which decides about each. With blocking, the coroutines never suspend."""
+    """Passes a task's durable steps on to magne-actors, which decides about each.
 
-    def __init__(self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]) -> None:
+    With blocking, the coroutines never suspend.
+    """
+
+    def __init__(
+        self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]
+    ) -> None:
         self.ctx, self.task, self.ask = ctx, task, ask
         self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
@@ -106,7 +128,9 @@ class _Steps:
         self.hashes[name] = self.hashes.get(name, zlib.crc32(ascii(name).encode())) + 1
         return self.hashes[name]
 
-    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = "") -> bytes:
+    async def request(
+        self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = ""
+    ) -> bytes:
         _check_outside_step(f"{kind} {name!r}")
         if self.ctx._mistake is not None and kind not in ("record", "fail", "suspend"):
             raise self.ctx._mistake
@@ -115,8 +139,17 @@ class _Steps:
         elif isinstance(timeout, datetime.datetime) and timeout.utcoffset() is not None:
             timeout = timeout.timestamp() - time.time()
         if not isinstance(name, str) or not isinstance(timeout, (int, float)) or not math.isfinite(timeout):
-            raise StepError(f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone")
-        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": message}
+            raise StepError(
+                f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone"
+            )
+        head = {
+            "t": "request",
+            "id": self.ctx.id,
+            "kind": kind,
+            "name": name[:_TEXT],
+            "timeout_ms": _milliseconds(timeout),
+            "msg": message,
+        }
         response, value = await self.ask(self.ctx, head, body, blocking)
         if response["kind"] == "ok":
             return value
@@ -124,7 +157,15 @@ class _Steps:
             raise Cancelled(self.ctx.cancelled)
         raise _STEP_ERRORS.get(response["kind"], RuntimeError)(response.get("msg", ""))
 
-    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
+    async def step(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        args: Any,
+        kwargs: Dict[str, Any],
+        blocking: bool,
+        retry: Any = None,
+    ) -> Any:
         _check_function(name, function)
         if retry is not None:
             raise _not_durable("with_retry")
@@ -146,7 +187,9 @@ class _Steps:
     async def record(self, name: str, value: bytes, problem: str, blocking: bool, checksum: str = "") -> bytes:
         value = await self.request("record", name, blocking, body=value, message=checksum)
         if problem:
-            raise StepError(f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job")
+            raise StepError(
+                f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job"
+            )
         return value
 
     async def call(self, name: str, function: Callable[[], Any], hint: Any, blocking: bool) -> Tuple[bytes, str]:
@@ -156,7 +199,9 @@ class _Steps:
             result = function()
             if inspect.isawaitable(result) and blocking:
                 getattr(result, "close", lambda: None)()
-                raise StepError(f"the function of the step {name!r} is async: use `await current().astep(...)` in an async task")
+                raise StepError(
+                    f"the function of the step {name!r} is async: use `await current().astep(...)` in an async task"
+                )
             while inspect.isawaitable(result):
                 result = await result
         finally:
@@ -199,7 +244,9 @@ class _Steps:
         return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
 
     async def gather(self, name: str, members: List[_Member[T]], timeout: Seconds, blocking: bool) -> List[T]:
-        return self.statuses(members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members)))
+        return self.statuses(
+            members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members))
+        )
 
     def encode_members(self, name: str, members: List[_Member[T]]) -> bytes:
         if not all(hasattr(member, "_member") for member in members):
@@ -222,7 +269,9 @@ class _Steps:
                     self.loop.call_soon_threadsafe(self.idle.set)
 
     async def finish(self) -> None:
-        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends the job."""
+        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends
+        the job.
+        """
         with _numbering:
             if not self.unfinished:
                 return

@@ -26,7 +26,9 @@ class _StoppedOperations:
         while (key := f"step:{_STOPPED_STEP}#{self.steps + 1}") in values:
             self.steps += 1
             self.recorded.update(dict.fromkeys(values[key], key))
-        self.longest_timeout = max((int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0)
+        self.longest_timeout = max(
+            (int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0
+        )
 
     def add(self, entry: str) -> None:
         if entry not in self.recorded:

@@ -18,9 +18,13 @@ class _Task:
     decodes = False
 
     def __init__(
-        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Union[Seconds, str, None] = None,
+        self,
+        function: Callable[..., Any],
+        name: str,
+        queue: Optional[str],
+        timeout: Union[Seconds, str, None] = None,
         policy: Optional[Dict[str, Any]] = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.function, self.name, self.queue = function, name, _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
         self.timeout = None if timeout is None else _period("timeout", timeout)
@@ -33,9 +37,14 @@ class _Task:
     def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
         """Return a JSON copy of a job's arguments. placeholder is the position or name of one that a chain replaces."""
         copies = _copies(args, kwargs, self)
-        for name, sent, copy in [*zip(range(1, len(args) + 1), args, copies[0]), *zip(kwargs, kwargs.values(), copies[1].values())]:
+        for name, sent, copy in [
+            *zip(range(1, len(args) + 1), args, copies[0]),
+            *zip(kwargs, kwargs.values(), copies[1].values()),
+        ]:
             if sent is not copy and not _has_string_keys(sent):
-                raise TypeError(f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)")
+                raise TypeError(
+                    f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)"
+                )
         return copies
 
     def encode_result(self, result: Any) -> bytes:
@@ -81,12 +90,16 @@ def _find(function: Any) -> _Task:
     """Return the task of a registered function, or of a decorator's wrapper around one."""
     task = _registry.get(_key(inspect.unwrap(function, stop=lambda f: _key(f) in _registry)))
     if task is None:
-        raise ValueError(f"{getattr(function, '__qualname__', 'the function')} is not a task: add @worker.task to it, or send the job by name")
+        raise ValueError(
+            f"{getattr(function, '__qualname__', 'the function')} is not a task: add @worker.task to it, or send the job by name"
+        )
     return task
 
 
 def _copies(args: Any, kwargs: Dict[str, Any], task: Optional[_Task]) -> Tuple[List[Any], Dict[str, Any]]:
-    return [_copy(i, value, task) for i, value in enumerate(args, 1)], {key: _copy(key, value, task) for key, value in kwargs.items()}
+    return [_copy(i, value, task) for i, value in enumerate(args, 1)], {
+        key: _copy(key, value, task) for key, value in kwargs.items()
+    }
 
 
 def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Dict[str, Any]:

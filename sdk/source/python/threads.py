@@ -29,15 +29,20 @@ class _Threads:
         """Whether the caller is the thread that has called the task."""
         return threading.get_ident() == self.own
 
-    async def carry_out(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]], may_wait: bool) -> Any:
+    async def carry_out(
+        self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]], may_wait: bool
+    ) -> Any:
         history = self.steps.history
         with _numbering:
             if operation.title in self.in_use:
-                raise StepError(f"{operation.title} is used by two threads at the same time: give each thread its own names")
+                raise StepError(
+                    f"{operation.title} is used by two threads at the same time: give each thread its own names"
+                )
             self.in_use.add(operation.title)
         try:
             if self.is_own() and history.earlier_key(operation):
-                time.sleep(max(0, self.began + 5 * _RECHECK - time.monotonic()))  # that wait may be one of another thread
+                # That wait may belong to another thread.
+                time.sleep(max(0, self.began + 5 * _RECHECK - time.monotonic()))
                 history.adopt(operation)
             history.passed.add(operation.key)
             self.expect_others()

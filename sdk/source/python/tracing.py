@@ -22,14 +22,19 @@ def _propagator() -> Any:
 def _w3c() -> Any:
     from importlib import import_module
 
-    return import_module("opentelemetry.propagators.composite").CompositePropagator([
-        import_module("opentelemetry.trace.propagation.tracecontext").TraceContextTextMapPropagator(),
-        import_module("opentelemetry.baggage.propagation").W3CBaggagePropagator(),
-    ])  # fmt: skip
+    return import_module("opentelemetry.propagators.composite").CompositePropagator(
+        [
+            import_module("opentelemetry.trace.propagation.tracecontext").TraceContextTextMapPropagator(),
+            import_module("opentelemetry.baggage.propagation").W3CBaggagePropagator(),
+        ]
+    )
 
 
 def _attach_trace(ctx: Context) -> Any:
-    """Make the job's trace context the current one. Return the token that detaches it, or None without OpenTelemetry."""
+    """Make the job's trace context the current one.
+
+    Return the token that detaches it, or None without OpenTelemetry.
+    """
     propagator = _propagator()
     if propagator is None:
         return None
@@ -46,7 +51,8 @@ def _flushing_spans() -> Iterator[None]:
         trace = sys.modules.get("opentelemetry.trace")
         provider: Any = trace and trace.get_tracer_provider()
         if hasattr(provider, "force_flush"):
-            thread = threading.Thread(target=provider.force_flush, daemon=True)  # the SDK ignores the timeout of force_flush
+            # OpenTelemetry's SDK ignores the timeout of force_flush.
+            thread = threading.Thread(target=provider.force_flush, daemon=True)
             thread.start()
             thread.join(2)
             if thread.is_alive():  # the collector is unreachable, and the SDK would wait for it again at exit

@@ -61,12 +61,23 @@ class Worker:
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None,
-        retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
-        max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
-    ) -> Callable[[F], F]: ...  # fmt: skip
+        self,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        timeout: Union[Seconds, str, None] = None,
+        retry: Union[int, RetryPolicy, None] = None,
+        unique: Optional[str] = None,
+        rate_limit: Optional[str] = None,
+        burst: Optional[int] = None,
+        max_running: Optional[int] = None,
+        per: Optional[str] = None,
+        durable: bool = False,
+    ) -> Callable[[F], F]: ...
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any) -> Any:
+    def task(
+        self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any
+    ) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
@@ -84,8 +95,14 @@ class Worker:
         return lambda function: self.add(function, name, queue=queue, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any,
-    ) -> F:  # fmt: skip
+        self,
+        function: F,
+        name: Optional[str] = None,
+        *,
+        queue: Optional[str] = None,
+        timeout: Union[Seconds, str, None] = None,
+        **policy: Any,
+    ) -> F:
         """Register a function as a task, like `task` but without a decorator."""
         self._register(_Task(function, name or function.__name__, queue, timeout, policy))
         return function
@@ -105,7 +122,8 @@ class Worker:
         self._tasks[task.name] = task
         _explain_celery_calls(task.function)
         first = _registry.get(_key(task.function))
-        if first is None or self._tasks.get(first.name) is not first:  # a function with two names is sent under the first
+        # A function with two names is sent under the first.
+        if first is None or self._tasks.get(first.name) is not first:
             _registry[_key(task.function)] = task
 
     def around(self, hook: Hook) -> Hook:
@@ -196,12 +214,24 @@ class Worker:
         if not isinstance(enabled, bool):
             raise TypeError(f"enabled {enabled!r}: want True or False")
         schedule = {
-            "task": task, "name": name, "queue": queue, "args": args, "kwargs": kwargs, "cron": cron, "timezone": timezone and str(timezone),
-            "every": _period("every", every or 0), "jitter": _period("jitter", jitter), "missed": missed,
-            "expires": _period("expires", expires or 0), "priority": priority, "headers": headers,
-        }  # fmt: skip
+            "task": task,
+            "name": name,
+            "queue": queue,
+            "args": args,
+            "kwargs": kwargs,
+            "cron": cron,
+            "timezone": timezone and str(timezone),
+            "every": _period("every", every or 0),
+            "jitter": _period("jitter", jitter),
+            "missed": missed,
+            "expires": _period("expires", expires or 0),
+            "priority": priority,
+            "headers": headers,
+        }
         given = {key: value for key, value in schedule.items() if value}
-        self._schedules.append(_json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False}))
+        self._schedules.append(
+            _json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False})
+        )
 
     def step(self, message: str) -> None:
         """Report the current startup stage, for `magne-actors tree` and crash reports."""
@@ -218,7 +248,9 @@ class Worker:
         channel = self._channel
         if channel is None:
             self._describe_if_asked()
-            sys.exit("This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool.")
+            sys.exit(
+                "This program is a worker of magne-actors: start it with `magne-actors run FILE`, or name it in the process.command of a pool."
+            )
         _console()
         _capture_logging(channel)
         with _flushing_spans(), self._started():
@@ -233,7 +265,9 @@ class Worker:
         gc.freeze()  # skips the garbage collection at exit, which takes longer than the rest of the shutdown
 
     def _describe_if_asked(self) -> None:
-        """Tell `magne-actors run FILE` which queues the tasks need, and exit without waiting for the application's threads."""
+        """Tell `magne-actors run FILE` which queues the tasks need, and exit without waiting for the application's
+        threads.
+        """
         path = os.environ.get("MAGNE_DESCRIBE")
         if path:
             with open(path, "w", encoding="utf-8") as file:
@@ -252,9 +286,19 @@ class Worker:
 
     def _ready(self, channel: _Channel, caps: List[str]) -> None:
         self._has_started = True
-        policies = {name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy}
+        policies = {
+            name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy
+        }
         parameters = {name: task.key_parameters for name, task in self._tasks.items() if task.key_parameters}
-        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies, parameters)
+        _hello(
+            channel,
+            sorted(self._tasks),
+            self.concurrency,
+            caps + (["beat"] if self.heartbeat else []),
+            self._schedules,
+            policies,
+            parameters,
+        )
         for mistake in _hook_mistakes(self._tasks):
             channel.send({"t": "log", "level": "warning", "msg": mistake[:_TEXT]})
 

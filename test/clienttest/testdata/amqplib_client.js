@@ -4,7 +4,7 @@ const amqp = require('amqplib')
 
 const [url, prefix] = process.argv.slice(2)
 
-async function main () {
+async function main() {
   const seen = {}
   const connection = await amqp.connect(url)
   const channel = await connection.createConfirmChannel()
@@ -15,16 +15,21 @@ async function main () {
     durable: true,
     maxPriority: 5,
     deadLetterExchange: prefix + '.dead',
-    deadLetterRoutingKey: 'gone'
+    deadLetterRoutingKey: 'gone',
   })
 
   for (let i = 0; i < 6; i++) {
-    channel.sendToQueue(prefix, Buffer.from(`m${i}`), { persistent: true, priority: i, messageId: `id${i}`, headers: { i } })
+    channel.sendToQueue(prefix, Buffer.from(`m${i}`), {
+      persistent: true,
+      priority: i,
+      messageId: `id${i}`,
+      headers: { i },
+    })
   }
   await channel.waitForConfirms()
   seen.ready = (await channel.checkQueue(prefix)).messageCount
 
-  const returned = new Promise(resolve => channel.once('return', resolve))
+  const returned = new Promise((resolve) => channel.once('return', resolve))
   channel.publish('', prefix + '.nowhere', Buffer.from('x'), { mandatory: true })
   seen.returned = (await returned).fields.replyCode
   await channel.waitForConfirms()
@@ -32,12 +37,23 @@ async function main () {
   await channel.prefetch(3)
   seen.consumed = []
   await new Promise((resolve, reject) => {
-    channel.consume(prefix, m => {
-      seen.consumed.push([m.content.toString(), m.properties.messageId, m.properties.headers.i, m.fields.redelivered])
-      if (m.content.toString() === 'm2') channel.nack(m, false, false)
-      else channel.ack(m)
-      if (seen.consumed.length === 6) resolve()
-    }, { consumerTag: 'c' }).catch(reject)
+    channel
+      .consume(
+        prefix,
+        (m) => {
+          seen.consumed.push([
+            m.content.toString(),
+            m.properties.messageId,
+            m.properties.headers.i,
+            m.fields.redelivered,
+          ])
+          if (m.content.toString() === 'm2') channel.nack(m, false, false)
+          else channel.ack(m)
+          if (seen.consumed.length === 6) resolve()
+        },
+        { consumerTag: 'c' },
+      )
+      .catch(reject)
   })
   await channel.cancel('c')
 
@@ -45,7 +61,13 @@ async function main () {
     const m = await channel.get(prefix + '.dead')
     if (!m) continue
     const death = m.properties.headers['x-death'][0]
-    seen.dead = [m.content.toString(), death.reason, death.count, death['routing-keys'][0].replace(prefix, 'Q'), m.fields.routingKey]
+    seen.dead = [
+      m.content.toString(),
+      death.reason,
+      death.count,
+      death['routing-keys'][0].replace(prefix, 'Q'),
+      m.fields.routingKey,
+    ]
     channel.ack(m)
     break
   }
@@ -69,4 +91,7 @@ async function main () {
   console.log(JSON.stringify(seen))
 }
 
-main().catch(e => { console.error(e); process.exit(1) })
+main().catch((e) => {
+  console.error(e)
+  process.exit(1)
+})

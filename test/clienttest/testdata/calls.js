@@ -7,10 +7,12 @@ const jobs = new Jobs(url, { queue }).options({ wait: 60 })
 
 const error = (jobs, task) => jobs.call(task).catch((e) => [e.name, e.kind ?? ''])
 
-async function main () {
+async function main() {
   const late = await error(jobs.options({ wait: 0.05 }), 'nap') // whose answer is nobody's
   const sums = await Promise.all(Array.from({ length: 20 }, async (_, i) => (await jobs.call('add', i, 1)).sum))
-  console.log(JSON.stringify({ sums, late, failed: await error(jobs, 'refuse'), nothing: await error(jobs, 'nap') ?? null }))
+  console.log(
+    JSON.stringify({ sums, late, failed: await error(jobs, 'refuse'), nothing: (await error(jobs, 'nap')) ?? null }),
+  )
   await jobs.close()
 }
 

@@ -1,4 +1,5 @@
 """A Celery application: a worker, or with "client" as argument its client."""
+
 import json
 import os
 import sys

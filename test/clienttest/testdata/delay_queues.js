@@ -4,7 +4,8 @@ const delayQueues = require(process.env.SDK + '/delay-queues')
 
 const lines = []
 const channel = {
-  assertExchange: (name, kind, { durable = true, arguments: args = {} } = {}) => lines.push(['exchange', name, kind, durable, args]),
+  assertExchange: (name, kind, { durable = true, arguments: args = {} } = {}) =>
+    lines.push(['exchange', name, kind, durable, args]),
   assertQueue: (name, { durable = true, arguments: args = {} } = {}) => lines.push(['queue', name, durable, args]),
   bindQueue: (to, exchange, key) => lines.push(['binding', exchange, key, to]),
   bindExchange: (to, exchange, key) => lines.push(['binding', exchange, key, to]),

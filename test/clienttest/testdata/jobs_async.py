@@ -53,7 +53,9 @@ async def calls():
         for properties, message in receive(1003):
             if properties.reply_to:
                 reply = json.dumps({"state": "done", "result": 2 * message["args"][0]})
-                channel.basic_publish("", properties.reply_to, reply, pika.BasicProperties(correlation_id=properties.correlation_id))
+                channel.basic_publish(
+                    "", properties.reply_to, reply, pika.BasicProperties(correlation_id=properties.correlation_id)
+                )
             elif "headers" in message:
                 seen["headers"] = message["headers"]
         return {**seen, "own replies": await asyncio.gather(*waiting) == list(range(0, 2000, 2))}
@@ -67,9 +69,18 @@ def partly():
     with contextlib.suppress(Unroutable):  # nothing is left to publish
         return jobs.options(queue=missing, delay=1).send("alone")
     try:
-        jobs.send_many([job("a").options(id="a"), job("b").options(queue=missing), job("c").options(queue=missing, delay=1), job("d").options(id="d")])
+        jobs.send_many(
+            [
+                job("a").options(id="a"),
+                job("b").options(queue=missing),
+                job("c").options(queue=missing, delay=1),
+                job("d").options(id="d"),
+            ]
+        )
     except PartlySent as e:
-        return [result if isinstance(result, str) else type(result).__name__ for result in e.results] + [message["id"] for _, message in receive(2)]
+        return [result if isinstance(result, str) else type(result).__name__ for result in e.results] + [
+            message["id"] for _, message in receive(2)
+        ]
 
 
 seen = {"delayed": asyncio.run(delayed()), "calls": asyncio.run(calls()), "partly": partly()}

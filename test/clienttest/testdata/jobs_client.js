@@ -8,14 +8,18 @@ const { Jobs } = require(process.env.SDK)
 const [url, queue] = process.argv.slice(2)
 
 /** A proxy whose connections can be cut. */
-async function proxy (host, port) {
+async function proxy(host, port) {
   const sockets = new Set()
   const server = net.createServer((near) => {
     const far = net.connect(port, host)
     for (const socket of [near, far]) {
       sockets.add(socket)
       socket.on('error', () => {})
-      socket.on('close', () => { near.destroy(); far.destroy(); sockets.delete(socket) })
+      socket.on('close', () => {
+        near.destroy()
+        far.destroy()
+        sockets.delete(socket)
+      })
     }
     near.pipe(far)
     far.pipe(near)
@@ -23,14 +27,21 @@ async function proxy (host, port) {
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   const address = /** @type {import('node:net').AddressInfo} */ (server.address())
-  return { port: String(address.port), close: () => server.close(), cut: () => sockets.forEach((socket) => socket.destroy()) }
+  return {
+    port: String(address.port),
+    close: () => server.close(),
+    cut: () => sockets.forEach((socket) => socket.destroy()),
+  }
 }
 
-async function error (jobs) {
-  return jobs.send('hello').then(() => 'sent', (e) => e.name)
+async function error(jobs) {
+  return jobs.send('hello').then(
+    () => 'sent',
+    (e) => e.name,
+  )
 }
 
-async function main () {
+async function main() {
   const connection = await amqp.connect(url)
   const channel = await connection.createChannel()
   await channel.assertQueue(queue, { arguments: { 'x-expires': 600_000 } })
@@ -54,15 +65,23 @@ async function main () {
   const seen = { ids: ids.size, missing: [await error(missing), await error(missing.options({ delay: 1 }))] }
 
   const arrived = new Set()
-  await new Promise((resolve) => channel.consume(queue, ({ properties, content }) => {
-    arrived.add(properties.messageId)
-    if (properties.messageId === 'later') {
-      seen.last = JSON.parse(content.toString())
-      seen.early = Date.now() < due
-      seen.headers = Object.keys(properties.headers).filter((name) => name.startsWith('x-magne-')).sort()
-    }
-    if (arrived.size === ids.size) resolve()
-  }, { noAck: true, consumerTag: 'last' }))
+  await new Promise((resolve) =>
+    channel.consume(
+      queue,
+      ({ properties, content }) => {
+        arrived.add(properties.messageId)
+        if (properties.messageId === 'later') {
+          seen.last = JSON.parse(content.toString())
+          seen.early = Date.now() < due
+          seen.headers = Object.keys(properties.headers)
+            .filter((name) => name.startsWith('x-magne-'))
+            .sort()
+        }
+        if (arrived.size === ids.size) resolve()
+      },
+      { noAck: true, consumerTag: 'last' },
+    ),
+  )
   seen.strangers = [...arrived].filter((id) => !ids.has(id))
   await jobs.close()
   way.close()

@@ -31,7 +31,9 @@ def main() -> None:
     seen: dict = {"children": [os.waitpid(child, 0)[1] for child in children]}
 
     due = time.time() + 0.5
-    seen["delayed"] = jobs.options(delay=datetime.timedelta(seconds=0.5), id="later", expires=60).send("nap", 1, how="deep")
+    seen["delayed"] = jobs.options(delay=datetime.timedelta(seconds=0.5), id="later", expires=60).send(
+        "nap", 1, how="deep"
+    )
     seen["missing"] = [error(queue=queue + ".none"), error(queue=queue + ".none", delay=1)]
 
     arrived: collections.Counter = collections.Counter()

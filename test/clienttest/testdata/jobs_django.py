@@ -10,7 +10,9 @@ from django.db import transaction
 from magne_actors import Jobs, job
 
 url, queue = sys.argv[1:]
-settings.configure(DATABASES={name: {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"} for name in ("default", "other")})
+settings.configure(
+    DATABASES={name: {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"} for name in ("default", "other")}
+)
 jobs = Jobs(url, queue=queue, timeout=60)
 channel = pika.BlockingConnection(pika.URLParameters(url)).channel()
 channel.queue_declare(queue)

@@ -6,7 +6,7 @@ const { Jobs } = require(process.env.SDK)
 const [url, queue] = process.argv.slice(2)
 const jobs = new Jobs(url, { queue, timeout: 1 })
 
-async function main () {
+async function main() {
   for await (const _ of createInterface(process.stdin)) {
     const begin = performance.now()
     let answer = 'sent'

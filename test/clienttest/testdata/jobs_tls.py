@@ -20,16 +20,26 @@ def outcome(query=None, use_asyncio=False, timeout=60, **tls):
     try:
         return asyncio.run(jobs.asend("a")) if use_asyncio else jobs.send("a")
     except SendError as e:
-        return type(e).__name__ + "".join(f": {cause}" for cause in ("certificate verify failed", "cannot read") if cause in str(e))
+        return type(e).__name__ + "".join(
+            f": {cause}" for cause in ("certificate verify failed", "cannot read") if cause in str(e)
+        )
 
 
-print(json.dumps({
-    "options": outcome(**good),
-    "asyncio": outcome(use_asyncio=True, **good),
-    "query": outcome({"cacertfile": pem, "certfile": pem, "keyfile": pem, "server_name_indication": "broker.test"}),
-    "other authority": outcome(**{**good, "ca_file": other}),
-    "other name": outcome(**{**good, "server_name": "other.test"}),
-    "other authority, pika's syntax": outcome({"ssl_options": {"ca_certs": other, "certfile": pem, "keyfile": pem, "server_hostname": "broker.test"}}),
-    "no client certificate": outcome(timeout=0.3, ca_file=pem, server_name="broker.test"),
-    "missing file": outcome(ca_file=pem + ".none"),
-}))
+print(
+    json.dumps(
+        {
+            "options": outcome(**good),
+            "asyncio": outcome(use_asyncio=True, **good),
+            "query": outcome(
+                {"cacertfile": pem, "certfile": pem, "keyfile": pem, "server_name_indication": "broker.test"}
+            ),
+            "other authority": outcome(**{**good, "ca_file": other}),
+            "other name": outcome(**{**good, "server_name": "other.test"}),
+            "other authority, pika's syntax": outcome(
+                {"ssl_options": {"ca_certs": other, "certfile": pem, "keyfile": pem, "server_hostname": "broker.test"}}
+            ),
+            "no client certificate": outcome(timeout=0.3, ca_file=pem, server_name="broker.test"),
+            "missing file": outcome(ca_file=pem + ".none"),
+        }
+    )
+)

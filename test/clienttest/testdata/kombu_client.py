@@ -1,4 +1,5 @@
 """Does with kombu what programs do, and prints what came of it as JSON."""
+
 import json
 import socket
 import sys

@@ -5,7 +5,8 @@ const { setTimeout: sleep } = require('node:timers/promises')
 const { Jobs, Worker } = require(process.env.SDK)
 
 const jobs = new Jobs(process.env.BROKER, { queue: process.env.CHILDREN, timeout: 1 })
-const patient = new Jobs(process.env.BROKER, { queue: process.env.CHILDREN, timeout: 60 }) // the second run must not depend on the load
+// The second run must not depend on the load.
+const patient = new Jobs(process.env.BROKER, { queue: process.env.CHILDREN, timeout: 60 })
 const worker = new Worker({ concurrency: 2 })
 
 async function step(name, gate) {

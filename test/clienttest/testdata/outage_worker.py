@@ -6,7 +6,8 @@ import time
 from magne_actors import Jobs, Worker
 
 jobs = Jobs(os.environ["BROKER"], queue=os.environ["CHILDREN"], timeout=1)
-patient = Jobs(os.environ["BROKER"], queue=os.environ["CHILDREN"], timeout=60)  # the second run must not depend on the load
+# The second run must not depend on the load.
+patient = Jobs(os.environ["BROKER"], queue=os.environ["CHILDREN"], timeout=60)
 worker = Worker(concurrency=2, jobs=jobs)
 
 

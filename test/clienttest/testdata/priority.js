@@ -2,7 +2,7 @@
 // Sends jobs with priorities, with and without a delay: URL QUEUE.
 const { Jobs } = require(process.env.SDK)
 
-async function main () {
+async function main() {
   const [url, queue] = process.argv.slice(2)
   const jobs = new Jobs(url, { queue, priorities: 9, timeout: 120 })
   await jobs.options({ id: 'later', priority: 8, delay: 0.1 }).send('nap')

@@ -16,7 +16,12 @@ const timeout = 60
 /** Declares a queue, and returns its name and a channel. */
 async function declare(t, args) {
   const { hostname, port, username, password } = new URL(BROKER)
-  const connection = await amqp.connect({ hostname, port: Number(port), username, password: decodeURIComponent(password) })
+  const connection = await amqp.connect({
+    hostname,
+    port: Number(port),
+    username,
+    password: decodeURIComponent(password),
+  })
   t.after(() => connection.close())
   const channel = await connection.createChannel()
   const { queue } = await channel.assertQueue(t.name.replace(/\W+/g, '-'), { arguments: args })
@@ -32,12 +37,20 @@ function open(t, url, options) {
 test('a burst of delayed jobs', async (t) => {
   const { queue, channel } = await declare(t)
   const jobs = open(t, BROKER, { queue, timeout: Number(process.env.TIMEOUT ?? timeout) })
-  const ids = new Set(await Promise.all(Array.from({ length: Number(BURST) }, (_, i) => jobs.options({ delay: 1 }).send('remind', i))))
+  const ids = new Set(
+    await Promise.all(Array.from({ length: Number(BURST) }, (_, i) => jobs.options({ delay: 1 }).send('remind', i))),
+  )
   assert.equal(ids.size, Number(BURST))
-  await new Promise((resolve) => channel.consume(queue, ({ properties }) => {
-    ids.delete(properties.messageId)
-    if (!ids.size) resolve()
-  }, { noAck: true }))
+  await new Promise((resolve) =>
+    channel.consume(
+      queue,
+      ({ properties }) => {
+        ids.delete(properties.messageId)
+        if (!ids.size) resolve()
+      },
+      { noAck: true },
+    ),
+  )
 })
 
 test('at and headers', async (t) => {
@@ -63,28 +76,52 @@ test('sendMany tells which jobs were sent', async (t) => {
   assert.deepEqual([e.results[7] instanceof Unroutable, e.results.filter(Boolean).length], [true, batch.length])
   assert.ok(inspect(e).length < 2000, 'the error is short in a log')
   const arrived = []
-  await new Promise((resolve) => channel.consume(queue, (m) => arrived.push(m.properties.messageId) === sent.length && resolve(), { noAck: true }))
+  await new Promise((resolve) =>
+    channel.consume(queue, (m) => arrived.push(m.properties.messageId) === sent.length && resolve(), { noAck: true }),
+  )
   assert.deepEqual([arrived, (await channel.checkQueue(queue)).messageCount], [sent, 0])
 })
 
 test('a call may wait longer than one timer can', async (t) => {
   const { queue, channel } = await declare(t)
   const noDelay = t.mock.method(net.Socket.prototype, 'setNoDelay')
-  await channel.consume(queue, ({ properties: { replyTo, correlationId } }) => {
-    setTimeout(() => channel.sendToQueue(replyTo, Buffer.from('{"state":"done","result":1}'), { correlationId }), 100)
-  }, { noAck: true })
-  assert.equal(await open(t, BROKER, { queue, timeout }).options({ wait: 30 * 86400 }).call('slow'), 1)
+  await channel.consume(
+    queue,
+    ({ properties: { replyTo, correlationId } }) => {
+      setTimeout(() => channel.sendToQueue(replyTo, Buffer.from('{"state":"done","result":1}'), { correlationId }), 100)
+    },
+    { noAck: true },
+  )
+  assert.equal(
+    await open(t, BROKER, { queue, timeout })
+      .options({ wait: 30 * 86400 })
+      .call('slow'),
+    1,
+  )
   assert.deepEqual(noDelay.mock.calls.at(-1).arguments, [true], "Nagle's algorithm is off")
 })
 
 test('TLS', async (t) => {
   const { queue } = await declare(t)
   const [caFile, certFile, keyFile] = ['cert', 'cert', 'key'].map((name) => `${CERTS}/${name}.pem`)
-  const send = (tls, query = '', seconds = timeout) => open(t, TLS_BROKER + query, { queue, tls, timeout: seconds }).send('hello')
+  const send = (tls, query = '', seconds = timeout) =>
+    open(t, TLS_BROKER + query, { queue, tls, timeout: seconds }).send('hello')
   await send({ caFile, certFile, keyFile, serverName: 'broker' })
-  await send(undefined, '?' + new URLSearchParams({ cacertfile: caFile, certfile: certFile, keyfile: keyFile, server_name_indication: 'broker' }))
+  await send(
+    undefined,
+    '?' +
+      new URLSearchParams({
+        cacertfile: caFile,
+        certfile: certFile,
+        keyfile: keyFile,
+        server_name_indication: 'broker',
+      }),
+  )
   await assert.rejects(send({ certFile, keyFile, serverName: 'broker' }), { name: 'Unsent', message: /self.signed/ })
-  await assert.rejects(send({ caFile, certFile, keyFile, serverName: 'other' }), { name: 'Unsent', message: /does not match/ })
+  await assert.rejects(send({ caFile, certFile, keyFile, serverName: 'other' }), {
+    name: 'Unsent',
+    message: /does not match/,
+  })
   await assert.rejects(send({ caFile, serverName: 'broker' }, '', 0.5), { name: 'Unsent' })
   await assert.rejects(send({ caFile: keyFile }), { name: 'Unsent', message: /no certificate in/ })
 })
@@ -98,8 +135,11 @@ test('the program ends after close', async (t) => {
     const far = net.connect(Number(port), hostname)
     for (const socket of [near, far]) socket.on('error', () => {})
     far.pipe(near)
-    near.on('data', (data) => /freeze|Cheers/.test(data.toString()) ? near.pause() : far.write(data))
-    t.after(() => { near.destroy(); far.destroy() })
+    near.on('data', (data) => (/freeze|Cheers/.test(data.toString()) ? near.pause() : far.write(data)))
+    t.after(() => {
+      near.destroy()
+      far.destroy()
+    })
   })
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   t.after(() => proxy.close())
@@ -111,7 +151,11 @@ test('the program ends after close', async (t) => {
   const [frozen, unconfirmed, pending] = await Promise.all([
     run(broker, timeout, "await jobs.send('a'); await jobs.close(); console.log('closed')"),
     run(broker, 1, "console.log(await jobs.send('freeze').catch((e) => e.name)); await jobs.close()"),
-    run(BROKER, timeout, "const sent = jobs.options({ id: 'sent' }).send('a'); await jobs.close(); console.log(await sent)"),
+    run(
+      BROKER,
+      timeout,
+      "const sent = jobs.options({ id: 'sent' }).send('a'); await jobs.close(); console.log(await sent)",
+    ),
   ])
   assert.deepEqual([frozen, pending], ['closed', 'sent'])
   assert.match(unconfirmed, /^(Unknown|Unsent)$/) // Unsent if a busy machine has not even connected in time

@@ -7,7 +7,10 @@ import { exportCsv, mail } from './tasks.js'
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 declare function is<Want>(): <Got>(value: Got, ...mismatch: Same<Got, Want> extends true ? [] : [never]) => void
 
-const count = define('count', { input: z.string().transform(Number), output: z.iso.datetime().transform((text) => new Date(text)) })
+const count = define('count', {
+  input: z.string().transform(Number),
+  output: z.iso.datetime().transform((text) => new Date(text)),
+})
 const remind = define<[when: Date, note?: string]>('remind').returns<{ next: Date }>()
 const tick = define('tick', { queue: 'clock' })
 const request = { account: 'a', since: new Date() }
@@ -16,20 +19,39 @@ await using jobs = new Jobs('amqps://mq', { queue: 'work', tls: { caFile: 'ca.pe
 const worker = new Worker()
 
 is<string>()(await jobs.send(exportCsv, request))
-is<string[]>()(await jobs.options({ at: new Date(), headers: { a: 'b' } }).sendMany(mail, ['a'].map((to) => [to, 'text'])))
+is<string[]>()(
+  await jobs.options({ at: new Date(), headers: { a: 'b' } }).sendMany(
+    mail,
+    ['a'].map((to) => [to, 'text']),
+  ),
+)
 is<{ url: string }>()(await jobs.call(exportCsv, request))
 is<string[]>()(await jobs.sendMany([job(tick).options({ id: 'a' }), job(count, '1')]))
 is<Date>()(await jobs.call(count, '1'))
 is<{ next: string }>()(await jobs.call(remind, new Date()))
-is<{ url: string }>()(await jobs.chain(job(tick), job(mail, RESULT, 'text'), job(exportCsv, request).options({ delay: 1 })).call())
+is<{ url: string }>()(
+  await jobs.chain(job(tick), job(mail, RESULT, 'text'), job(exportCsv, request).options({ delay: 1 })).call(),
+)
 is<number>()(await jobs.call<number>('by.name', 1, 2))
 is<string>()(await jobs.chain(...[job('a'), job('b')]).send())
-worker.task(exportCsv, async ({ since }) => { is<Date>()(since); return { url: '' } })
-worker.task(count, (n) => { is<number>()(n); return '' })
-worker.task(remind, (when) => { is<string>()(when); return { next: new Date() } })
+worker.task(exportCsv, async ({ since }) => {
+  is<Date>()(since)
+  return { url: '' }
+})
+worker.task(count, (n) => {
+  is<number>()(n)
+  return ''
+})
+worker.task(remind, (when) => {
+  is<string>()(when)
+  return { next: new Date() }
+})
 worker.task(tick, () => current().options({ delay: 1 }).send(mail, 'a', 'text'))
 worker.task('by.name', (a: number) => a)
-worker.use(async (task, run) => { is<string>()(task.jobId); return await run() })
+worker.use(async (task, run) => {
+  is<string>()(task.jobId)
+  return await run()
+})
 worker.schedule(tick, { every: '1h' })
 worker.schedule(mail, { every: '1h', args: ['a', 'text'] })
 is<string>()((await Jobs.fake({ worker }).drain())[0].task)
@@ -43,11 +65,20 @@ is<number>()(await current().waitFor('a', 60, z.string().transform(Number)))
 is<'a' | 'b'>()((await current().waitAny(['a', 'b'], 60)).name)
 is<number>()(await current().step('a', () => 1, { retry: { maxAttempts: 3 } }))
 is<Date | undefined>()((await current().gather('a', [job(tick), job(count, '1')], 60))[1].result)
-is<(Date | undefined)[]>()((await current().gather('a', ['1'].map((n) => job(count, n)), 60)).map(({ result }) => result))
+is<(Date | undefined)[]>()(
+  (
+    await current().gather(
+      'a',
+      ['1'].map((n) => job(count, n)),
+      60,
+    )
+  ).map(({ result }) => result),
+)
 is<boolean>()((await jobs.signal('id', 'approved', { by: 'ada' })).finished)
 const client = { query: async (_sql: string, _values?: unknown[]) => ({ rows: [] }) }
 is<string>()(await jobs.within(client).send(exportCsv, request))
-export const unsent = (e: unknown) => e instanceof PartlySent && e.results.flatMap((result) => typeof result === 'string' ? [] : result.id)
+export const unsent = (e: unknown) =>
+  e instanceof PartlySent && e.results.flatMap((result) => (typeof result === 'string' ? [] : result.id))
 
 // @ts-expect-error: a pool is not a transaction
 jobs.within({ ...client, idleCount: 0 })

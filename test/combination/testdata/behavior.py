@@ -29,26 +29,45 @@ def create(path: str) -> bool:
 class Run:
     """Writes a start event to the journal when it is created, and an end event in end()."""
 
-    def __init__(self, spec: Dict[str, Any], padding: str, previous: Any, headers: Mapping[str, Any], attempt: int) -> None:
+    def __init__(
+        self, spec: Dict[str, Any], padding: str, previous: Any, headers: Mapping[str, Any], attempt: int
+    ) -> None:
         self.spec, self.attempt, self.key = spec, attempt, spec["key"]
         self.round = 1  # all rounds have the same message, so files count them
         while self.round < spec.get("rounds", 1) and os.path.exists(marker("round", self.key)):
             self.round += 1
             self.key = f"{spec['key']}~{self.round}"
         self.action: str = spec["plan"][min(attempt, len(spec["plan"])) - 1]
-        self.note("start", body=len(padding), header=len(headers.get("padding", "")), tenant=headers.get("tenant", ""), input=previous)
+        self.note(
+            "start",
+            body=len(padding),
+            header=len(headers.get("padding", "")),
+            tenant=headers.get("tenant", ""),
+            input=previous,
+        )
         if self.action.endswith("-once"):
             self.action = self.action[: -len("-once")] if create(marker("once", self.key)) else "ok"
 
     def note(self, kind: str, **fields: Any) -> None:
-        fields.update(kind=kind, time=time.time_ns() // 1000, key=self.key, attempt=self.attempt, pid=os.getpid(), instance=int(os.environ["INSTANCE"]))
+        fields.update(
+            kind=kind,
+            time=time.time_ns() // 1000,
+            key=self.key,
+            attempt=self.attempt,
+            pid=os.getpid(),
+            instance=int(os.environ["INSTANCE"]),
+        )
         os.write(JOURNAL, json.dumps(fields).encode() + b"\n")
 
     def sleeps(self) -> Iterator[float]:
         """The seconds that the run has to sleep, one after the other."""
         if self.spec.get("ms"):
             yield self.spec["ms"] / 1000
-        while self.action in ("hang", "ignore-cancel") or self.action == "wait" and not os.path.exists(marker("release", self.key)):
+        while (
+            self.action in ("hang", "ignore-cancel")
+            or self.action == "wait"
+            and not os.path.exists(marker("release", self.key))
+        ):
             yield 0.02
 
     def interrupted(self) -> bool:

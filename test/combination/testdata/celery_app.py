@@ -21,7 +21,9 @@ app.conf.update(
 
 @app.task(name="run", bind=True, max_retries=int(os.environ["MAX_ATTEMPTS"]) - 1)
 def run_task(self: Any, spec: Any, padding: str, previous: Any, **_: Any) -> str:
-    headers = {name: self.request.get(name) or (self.request.headers or {}).get(name, "") for name in ("padding", "tenant")}
+    headers = {
+        name: self.request.get(name) or (self.request.headers or {}).get(name, "") for name in ("padding", "tenant")
+    }
     run = Run(spec, padding, previous, headers, self.request.retries + 1)
     try:
         while True:
@@ -38,5 +40,9 @@ def run_task(self: Any, spec: Any, padding: str, previous: Any, **_: Any) -> str
     if run.action == "discard":
         raise Failure(run.key)
     for child in spec.get("children", []):
-        run_task.apply_async((child, "x" * child.get("body", 0), None), task_id=child["key"], countdown=child.get("delay_ms", 0) / 1000 or None)
+        run_task.apply_async(
+            (child, "x" * child.get("body", 0), None),
+            task_id=child["key"],
+            countdown=child.get("delay_ms", 0) / 1000 or None,
+        )
     return run.key

@@ -23,5 +23,10 @@ def run_task(spec: Any, padding: str, previous: Any) -> None:
 
 
 actor: Any = dramatiq.actor(
-    run_task, actor_name="run", queue_name=os.environ["QUEUE"], max_retries=int(os.environ["MAX_ATTEMPTS"]) - 1, min_backoff=50, max_backoff=100
+    run_task,
+    actor_name="run",
+    queue_name=os.environ["QUEUE"],
+    max_retries=int(os.environ["MAX_ATTEMPTS"]) - 1,
+    min_backoff=50,
+    max_backoff=100,
 )

@@ -23,8 +23,10 @@ async function step(name) {
 worker.task('order', async (n, timeout) => {
   const t = current()
   await step('charge')
-  await t.sleep('pause', n % 10 / 10)
-  const by = await t.waitFor('approved', timeout).catch((e) => e instanceof WaitTimeout ? 'nobody' : Promise.reject(e))
+  await t.sleep('pause', (n % 10) / 10)
+  const by = await t
+    .waitFor('approved', timeout)
+    .catch((e) => (e instanceof WaitTimeout ? 'nobody' : Promise.reject(e)))
   const labels = await t.gather('labels', [job('label', n), job('label', n + 1)], 3600)
   await step('ship')
   return [by, ...labels.map(({ result }) => result)]
@@ -36,7 +38,13 @@ worker.task('label', async (n) => {
 // Files count the failures, because the next attempt may run in another process.
 programs.register(sdk, worker, (name, failures = 0, error = undefined) => {
   for (let n = 0; n < failures; n++) {
-    if (fs.mkdirSync(`${process.env.SCENARIO_DIR}/${current().jobId.replaceAll('/', '-')}-${name}-${n}`, { recursive: true })) throw error
+    if (
+      fs.mkdirSync(`${process.env.SCENARIO_DIR}/${current().jobId.replaceAll('/', '-')}-${name}-${n}`, {
+        recursive: true,
+      })
+    ) {
+      throw error
+    }
   }
   return sleep(15, note('ran', name, randomBytes(6).toString('hex')))
 })

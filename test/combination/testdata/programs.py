@@ -1,4 +1,5 @@
-"""Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/python/test_durable.py with the fake.
+"""Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/python/test_durable.py with the
+fake.
 
 call(name, failures, error) stands for a request to another service, which fails that often before it succeeds.
 programs.js has the same tasks.

@@ -26,10 +26,23 @@ async function run(spec, padding, input) {
   while (round < (spec.rounds ?? 1) && fs.existsSync(marker('round', key))) key = `${spec.key}~${++round}`
   /** @param {string} kind @param {object} fields */
   const note = (kind, fields) => {
-    const event = { kind, time: Date.now() * 1000, key, attempt: task.attempt, pid: process.pid, instance: Number(process.env.INSTANCE), ...fields }
+    const event = {
+      kind,
+      time: Date.now() * 1000,
+      key,
+      attempt: task.attempt,
+      pid: process.pid,
+      instance: Number(process.env.INSTANCE),
+      ...fields,
+    }
     fs.writeSync(journal, JSON.stringify(event) + '\n')
   }
-  note('start', { body: padding.length, header: (task.headers.padding ?? '').length, tenant: task.headers.tenant, input })
+  note('start', {
+    body: padding.length,
+    header: (task.headers.padding ?? '').length,
+    tenant: task.headers.tenant,
+    input,
+  })
   let action = spec.plan[Math.min(task.attempt, spec.plan.length) - 1]
   if (action.endsWith('-once')) action = create(marker('once', key)) ? action.replace('-once', '') : 'ok'
 
@@ -43,7 +56,13 @@ async function run(spec, padding, input) {
   const options = action === 'ignore-cancel' ? {} : { signal: task.signal }
   try {
     if (spec.ms) await sleep(spec.ms, null, options)
-    while (action === 'hang' || action === 'ignore-cancel' || (action === 'wait' && !fs.existsSync(marker('release', key)))) await sleep(20, null, options)
+    while (
+      action === 'hang' ||
+      action === 'ignore-cancel' ||
+      (action === 'wait' && !fs.existsSync(marker('release', key)))
+    ) {
+      await sleep(20, null, options)
+    }
   } catch {
     note('end', { result: 'interrupted' })
     throw task.signal.reason
@@ -55,7 +74,9 @@ async function run(spec, padding, input) {
   if (action === 'discard') throw new Discard(key)
   if (action === 'snooze') throw new Retry(key, { after: 0.05 })
   if (spec.rounds) create(marker('round', key))
-  for (const child of spec.children ?? []) task.options({ delay: (child.delay_ms ?? 0) / 1000 }).send('run', child, 'x'.repeat(child.body ?? 0), null)
+  for (const child of spec.children ?? []) {
+    task.options({ delay: (child.delay_ms ?? 0) / 1000 }).send('run', child, 'x'.repeat(child.body ?? 0), null)
+  }
   if (round < (spec.rounds ?? 1)) task.options({ id: spec.key }).send('run', spec, '', null)
   return key
 }

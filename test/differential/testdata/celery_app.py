@@ -27,17 +27,29 @@ app.conf.update(
     worker_lost_wait=0.5,
 )
 if SESSION == "work":
-    app.conf.task_queues = [Queue(PREFIX, queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.rejected"})]
+    app.conf.task_queues = [
+        Queue(PREFIX, queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.rejected"})
+    ]
 
 QUEUES = {
     "transient-exchange": Queue(f"{PREFIX}.t", Exchange(f"{PREFIX}.t", durable=False), "key"),
-    "alternate-exchange": Queue(f"{PREFIX}.a", Exchange(f"{PREFIX}.a", arguments={"alternate-exchange": f"{PREFIX}.other"}), "key"),
-    "headers-exchange": Queue(f"{PREFIX}.h", Exchange(f"{PREFIX}.h", "headers"), binding_arguments={"x-match": "all", "region": "north"}),
-    "several-bindings": Queue(f"{PREFIX}.b", bindings=[binding(Exchange(f"{PREFIX}.b", "topic"), key) for key in ("other.#", "key")]),
+    "alternate-exchange": Queue(
+        f"{PREFIX}.a", Exchange(f"{PREFIX}.a", arguments={"alternate-exchange": f"{PREFIX}.other"}), "key"
+    ),
+    "headers-exchange": Queue(
+        f"{PREFIX}.h", Exchange(f"{PREFIX}.h", "headers"), binding_arguments={"x-match": "all", "region": "north"}
+    ),
+    "several-bindings": Queue(
+        f"{PREFIX}.b", bindings=[binding(Exchange(f"{PREFIX}.b", "topic"), key) for key in ("other.#", "key")]
+    ),
     "no-declare": Queue(f"{PREFIX}.n", no_declare=True),
 }
 if SESSION == "topology":
-    looping = Queue(f"{PREFIX}.l", routing_key="l", queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.wait"})
+    looping = Queue(
+        f"{PREFIX}.l",
+        routing_key="l",
+        queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.wait"},
+    )
     app.conf.task_queues = [Queue(PREFIX, max_priority=5), looping, *QUEUES.values()]
 
     @signals.worker_shutting_down.connect
@@ -48,10 +60,16 @@ if SESSION == "topology":
     def shut_down(**_):
         time.sleep(8)  # longer than other worker programs get to exit
         note("signal worker_shutdown")
+
+
 if SESSION == "delays":
     app.conf.update(task_queue_max_priority=10, task_default_priority=5)
 if SESSION == "temporary":
-    app.conf.task_queues = [Queue(PREFIX), Queue(f"{PREFIX}.auto", routing_key="auto", auto_delete=True), Broadcast(f"{PREFIX}.all")]
+    app.conf.task_queues = [
+        Queue(PREFIX),
+        Queue(f"{PREFIX}.auto", routing_key="auto", auto_delete=True),
+        Broadcast(f"{PREFIX}.all"),
+    ]
 
 memory: Dict[str, Any] = {"entries": []}  # what the tasks and the handlers of worker signals share
 if SESSION in ("solo", "threads", "gevent"):

@@ -7,7 +7,20 @@ import time
 from datetime import datetime, timedelta, timezone
 
 import pika
-from celery_app import QUEUES, app, backlog, dies_early, dies_late, early, expects, fails, late, limited, logs, logs_itself
+from celery_app import (
+    QUEUES,
+    app,
+    backlog,
+    dies_early,
+    dies_late,
+    early,
+    expects,
+    fails,
+    late,
+    limited,
+    logs,
+    logs_itself,
+)
 from celery_app import rejects_once, release, remembers, reminds, retries, say
 from harness import channel, consumers, counted, length, main, session, take, wait, wait_for, wait_for_consumers
 from notes import HERE, PREFIX, noted, open_gate
@@ -15,7 +28,8 @@ from notes import HERE, PREFIX, noted, open_gate
 
 def start(w, *flags, ours=None, **env):
     arguments = ["-A", "celery_app", "worker", "--without-mingle", "--without-gossip", "--without-heartbeat", *flags]
-    script = os.path.join(os.path.dirname(sys.executable), "celery")  # `python3 -m celery` cannot restart itself at SIGHUP
+    # `python3 -m celery` cannot restart itself at SIGHUP.
+    script = os.path.join(os.path.dirname(sys.executable), "celery")
     w.start([script, *arguments], ours or ["celery", *arguments], **env)
 
 
@@ -24,7 +38,8 @@ def dead_letters():
 
 
 def outcome(id):
-    result = app.AsyncResult(id)  # it keeps what it has read once it is ready; the file is empty while a worker writes it again
+    # AsyncResult caches a result that is ready. That matters because the file is empty while a worker rewrites it.
+    result = app.AsyncResult(id)
     wait(f"the result of {id}", result.ready)
     return {"state": result.state, "result": type(result.result).__name__, "runs": len(noted(f"began {id}"))}
 
@@ -44,7 +59,10 @@ def wait_until_active(*ids):
 
 
 def wait_until_idle():
-    """Wait until the worker has acked its jobs. Celery's main process does that in its event loop, which SIGTERM ends."""
+    """Wait until the worker has acked its jobs.
+
+    Celery's main process does that in its event loop, which SIGTERM ends.
+    """
 
     def has_none(kind):
         replies = getattr(app.control.inspect(timeout=5, limit=1), kind)()
@@ -117,7 +135,8 @@ def work(w):
         early.apply_async(("", "expired"), task_id="blocking")
         wait_for("began blocking")
         for id, seconds in ("expired", -1), ("expires-waiting", 0.5), ("expires-later", 3600):
-            expires = datetime.now(timezone.utc) + timedelta(seconds=seconds)  # as a header only, or the broker might drop the message
+            # Send the expiry only as a header, or the broker might drop the message.
+            expires = datetime.now(timezone.utc) + timedelta(seconds=seconds)
             say.apply_async((f"began {id}",), task_id=id, headers={"expires": expires.isoformat()})
         time.sleep(0.6)
         open_gate("expired")
@@ -133,7 +152,12 @@ def work(w):
     with w.scenario("sigterm-during-shutdown") as seen:
         seen.update(sigterm_during_shutdown(w, app.control.shutdown))  # as after a preStop hook
     with w.scenario("task-signals") as seen:
-        seen.update({id: counted(f"sent {id} ") for id in ("long", "retries", "fail", "reject", "unknown", "killed", "terminated")})
+        seen.update(
+            {
+                id: counted(f"sent {id} ")
+                for id in ("long", "retries", "fail", "reject", "unknown", "killed", "terminated")
+            }
+        )
     with w.scenario("discarded-signals") as seen:
         seen.update({id: sorted(counted(f"sent {id} ")) for id in ("revoked", "expired")})
 
@@ -159,7 +183,9 @@ def signed(w):
         limited.delay("within the limit")
         wait_for("within the limit")
         wait("four refusals", lambda: max(len(noted("refused")), w.log().count("Can't decode message body")) >= 4)
-        seen.update(runs=noted("unsigned ran"), scheduled=list(app.control.inspect(timeout=60, limit=1).scheduled().values()))
+        seen.update(
+            runs=noted("unsigned ran"), scheduled=list(app.control.inspect(timeout=60, limit=1).scheduled().values())
+        )
     with w.scenario("signed-eta") as seen:
         due = time.time() + 0.5
         say.apply_async(("signed and due",), countdown=0.5)
@@ -300,7 +326,16 @@ def cold(w):
 def replicas(w):
     pool = {"queue": PREFIX, "codec": "celery", "app": "celery_app"}
     with open(f"{HERE}/magne.yaml", "w") as f:
-        json.dump({"version": 1, "processes": 2, "shutdown": "1h", "broker": {"url": w.network.url}, "pools": {"celery": pool}}, f)
+        json.dump(
+            {
+                "version": 1,
+                "processes": 2,
+                "shutdown": "1h",
+                "broker": {"url": w.network.url},
+                "pools": {"celery": pool},
+            },
+            f,
+        )
     start(w, "-c", "1", ours=["run"])
     with w.scenario("replicas-log-handlers") as seen:
         logs_itself.delay()
@@ -326,8 +361,11 @@ def topology(w):
             wait_for_consumers(queue.name)
             exchange, key = ("", queue.name) if queue.no_declare else (queue.name, "key")
             headers = {"task": say.name, "id": name, "region": "north"}
-            properties = pika.BasicProperties(content_type="application/json", content_encoding="utf-8", headers=headers)
-            c.basic_publish(exchange, key, json.dumps([[f"began {name}"], {}, {}]), properties)  # only the worker has bound the queue
+            properties = pika.BasicProperties(
+                content_type="application/json", content_encoding="utf-8", headers=headers
+            )
+            # Only the worker has bound the queue.
+            c.basic_publish(exchange, key, json.dumps([[f"began {name}"], {}, {}]), properties)
             seen.update(outcome(name))
             with app.connection_for_write() as connection:
                 queue(connection.default_channel).declare()  # as every sender does

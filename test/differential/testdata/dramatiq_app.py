@@ -56,12 +56,25 @@ def recorder(hook):
     return lambda self, broker, message, *_, **__: note(f"hook {message.actor_name} {hook}")
 
 
-NAMES = [f"{when}_{what}" for when in ("before", "after") for what in ("process_message", "ack", "nack")] + ["after_skip_message"]
+NAMES = [f"{when}_{what}" for when in ("before", "after") for what in ("process_message", "ack", "nack")] + [
+    "after_skip_message"
+]
 Recorder = type("Recorder", (middleware.Middleware,), {name: recorder(name) for name in NAMES})
 
-usual = middleware.AgeLimit, middleware.TimeLimit, middleware.ShutdownNotifications, middleware.Callbacks, middleware.Pipelines, middleware.Retries
+usual = (
+    middleware.AgeLimit,
+    middleware.TimeLimit,
+    middleware.ShutdownNotifications,
+    middleware.Callbacks,
+    middleware.Pipelines,
+    middleware.Retries,
+)
 kind = OwnDeadLetters if SESSION == "topology" else RabbitmqBroker
-broker = kind(url=os.environ["BROKER"], middleware=[each() for each in (*usual, Hooks, Recorder)], max_priority={"work": 5, "delays": 10}.get(SESSION))
+broker = kind(
+    url=os.environ["BROKER"],
+    middleware=[each() for each in (*usual, Hooks, Recorder)],
+    max_priority={"work": 5, "delays": 10}.get(SESSION),
+)
 if SESSION == "encoder":
     dramatiq.set_encoder(dramatiq.PickleEncoder())
 dramatiq.set_broker(broker)

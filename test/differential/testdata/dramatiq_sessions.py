@@ -28,7 +28,8 @@ def work(w):
         seen["order"] = noted("priority")
     with w.scenario("queue-of-a-boot-hook") as seen:
         wait_for_consumers(f"{PREFIX}.boot")
-        broker.enqueue(say.message().copy(actor_name="booted", queue_name=f"{PREFIX}.boot"))  # declares it with dramatiq_dead_message_ttl
+        # This declares the queue with dramatiq_dead_message_ttl.
+        broker.enqueue(say.message().copy(actor_name="booted", queue_name=f"{PREFIX}.boot"))
         seen["runs"] = wait("the actor", lambda: noted("booted"))
     with w.scenario("retries") as seen:
         app.fails.send("retries")
@@ -60,7 +61,9 @@ def work(w):
     with w.scenario("sighup") as seen:
         open_gate("release")
         app.asks_for_new_processes.send()
-        seen["new_code"] = wait("the new code", lambda: app.release.send() and time.sleep(0.3) or bool(noted("release 2")))
+        seen["new_code"] = wait(
+            "the new code", lambda: app.release.send() and time.sleep(0.3) or bool(noted("release 2"))
+        )
     with w.scenario("sighup-new-queue") as seen:
         warning = f"the queue {PREFIX}.added was not declared"
         wait("a consumer or the warning", lambda: consumers(f"{PREFIX}.added") or warning in w.log())
@@ -74,7 +77,9 @@ def work(w):
     with w.scenario("delayed-after-stop") as seen:
         seen["counts"] = broker.get_queue_message_counts(PREFIX)[1:]
     with w.scenario("hooks") as seen:
-        seen.update({name: [line.split()[-1] for line in noted(f"hook {name} ")] for name in ("logs_itself", "expires")})
+        seen.update(
+            {name: [line.split()[-1] for line in noted(f"hook {name} ")] for name in ("logs_itself", "expires")}
+        )
     with w.scenario("delayed-hooks") as seen:
         seen.update(counted("hook fails "))
     with w.scenario("default-log-format") as seen:
@@ -175,7 +180,14 @@ def outage(w):
     wait_for("ended outage-", times=6)
     w.network.restore()
 
-    names = "unconfirmed-child", "outage-retry", "outage-child", "outage-last-attempt", "outage-pipeline", "outage-callback"
+    names = (
+        "unconfirmed-child",
+        "outage-retry",
+        "outage-child",
+        "outage-last-attempt",
+        "outage-pipeline",
+        "outage-callback",
+    )
     wait_for(*(f"followed {name}" for name in names))
     say.send("last")
     wait_for("last")

@@ -44,7 +44,7 @@ def wait_for(*prefixes, times=1):
 
 def counted(prefix):
     """Return how often each note with the prefix was written."""
-    return dict(collections.Counter(line[len(prefix):].strip() for line in noted(prefix)))
+    return dict(collections.Counter(line[len(prefix) :].strip() for line in noted(prefix)))
 
 
 @contextlib.contextmanager
@@ -149,13 +149,22 @@ class Worker:
         """Start the framework's worker with the Python arguments own, or magne-actors with the arguments ours."""
         here = os.path.dirname(os.path.abspath(__file__))
         env = {
-            **os.environ, **env, "BROKER": self.network.url, "PYTHONPATH": os.pathsep.join(filter(None, [here, os.environ.get("PYTHONPATH")])),
-            "PYTHONDONTWRITEBYTECODE": "1", "XDG_CACHE_HOME": HERE, "MAGNE_CONTROL_SOCKET": f"{HERE}/magne.sock", "C_FORCE_ROOT": "1",
-            "MAGNE_BROKER_RECONNECT_MAX": "500ms", "GORACE": "atexit_sleep_ms=0",
-        }  # fmt: skip
+            **os.environ,
+            **env,
+            "BROKER": self.network.url,
+            "PYTHONPATH": os.pathsep.join(filter(None, [here, os.environ.get("PYTHONPATH")])),
+            "PYTHONDONTWRITEBYTECODE": "1",
+            "XDG_CACHE_HOME": HERE,
+            "MAGNE_CONTROL_SOCKET": f"{HERE}/magne.sock",
+            "C_FORCE_ROOT": "1",
+            "MAGNE_BROKER_RECONNECT_MAX": "500ms",
+            "GORACE": "atexit_sleep_ms=0",
+        }
         command = [self._program, *ours] if self._program else [sys.executable, *own]
         with open(f"{HERE}/stdout", "a") as out, open(f"{HERE}/stderr", "a") as err:
-            self.process = subprocess.Popen(command, cwd=HERE, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True)
+            self.process = subprocess.Popen(
+                command, cwd=HERE, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True
+            )
 
     def output(self, stream):
         """Return what the worker has written to "stdout" or "stderr"."""
@@ -168,7 +177,10 @@ class Worker:
     def own_lines(self):
         """Return what the worker has made of the lines of notes.log_own_lines, by stream."""
         wait("the application's log lines", lambda: self.log().count("own-line") >= 3)
-        return {stream: [line.replace(PADDING, "...") for line in self.output(stream).splitlines() if "own-line" in line] for stream in ("stdout", "stderr")}
+        return {
+            stream: [line.replace(PADDING, "...") for line in self.output(stream).splitlines() if "own-line" in line]
+            for stream in ("stdout", "stderr")
+        }
 
     def signal(self, name):
         self.process.send_signal(getattr(signal, name))
@@ -189,7 +201,15 @@ def main():
         if "DATA RACE" in w.log():
             raise AssertionError("the worker has reported a data race")
     except BaseException:
-        print("seen:", w.seen, "\nnotes:", noted()[-60:], "\nthe worker's log:\n", w.process and w.log()[-6000:], file=sys.stderr)
+        print(
+            "seen:",
+            w.seen,
+            "\nnotes:",
+            noted()[-60:],
+            "\nthe worker's log:\n",
+            w.process and w.log()[-6000:],
+            file=sys.stderr,
+        )
         raise
     finally:
         if w.process is not None:

@@ -10,60 +10,72 @@ const log = (path, ...words) => fs.appendFileSync(path, `${words.join(' ')}\n`)
 
 worker.task('child', ([path, token]) => log(path, 'child', token))
 worker.task('unique', (c) => log(c.log, 'child', 'unique'), { unique: 'task' })
-worker.task('interpret', async (c) => {
-  const t = current()
-  const trace = []
-  const calls = {}
-  const count = (text) => fs.readFileSync(c.log, 'utf8').split(text).length - 1
-  const sequence = async (ops, prefix) => {
-    for (const op of ops) await operations[op.op](op, prefix + (op.id ?? op.name ?? ''))
-  }
-  const operations = {
-    async step({ name, ms, until, fails, size, slow, attempts }, token) {
-      const before = [...trace]
-      const backoff = slow ? isFake ? 10 : 0.2 : 0.01
-      calls[token] = trace.length
-      const result = await t.step(name, async () => {
-        log(c.log, 'attempt', token)
-        if (ms) await pause(ms)
-        while (until && !count(`/${until}\n`)) await pause(10)
-        const attempt = count(`attempt ${token}\n`)
-        if (attempt <= fails) throw new Error(`attempt ${attempt}`)
-        log(c.log, 'effect', token, ...before)
-        return token.padEnd(size)
-      }, { retry: { maxAttempts: attempts, initial: backoff, max: backoff } })
-      if (result.trim() !== token) throw new Discard(`${token} has got the result of ${result.trim()}`)
-      log(c.log, 'saw', token)
-      trace.push(token)
-    },
-    sleep: ({ name, ms = 0 }, token) => t.sleep(name, ms / 1000).then(() => trace.push(token)),
-    wait: ({ names, ms = 0 }, token) => t.waitAny(names, ms / 1000).then(({ value }) => trace.push(`${token}=${value}`)),
-    gather: ({ name, n }, token) => t.gather(name, Array(n).fill(job('child', [c.log, token])), 3600).then(() => trace.push(token)),
-    send: ({ random }, token) => t.send('child', [c.log, token, String(random && Math.random())]),
-    async loop({ n, body }, token) {
-      for (let i = 0; i < n; i++) await sequence(body, `${token}-${i}/`)
-    },
-    async try(op, token) {
-      try {
-        await sequence(op.body, `${token}?/`)
-      } catch (e) {
-        if (!(e instanceof StepFailed || e instanceof WaitTimeout)) throw e
+worker.task(
+  'interpret',
+  async (c) => {
+    const t = current()
+    const trace = []
+    const calls = {}
+    const count = (text) => fs.readFileSync(c.log, 'utf8').split(text).length - 1
+    const sequence = async (ops, prefix) => {
+      for (const op of ops) await operations[op.op](op, prefix + (op.id ?? op.name ?? ''))
+    }
+    const operations = {
+      async step({ name, ms, until, fails, size, slow, attempts }, token) {
+        const before = [...trace]
+        const backoff = slow ? (isFake ? 10 : 0.2) : 0.01
+        calls[token] = trace.length
+        const result = await t.step(
+          name,
+          async () => {
+            log(c.log, 'attempt', token)
+            if (ms) await pause(ms)
+            while (until && !count(`/${until}\n`)) await pause(10)
+            const attempt = count(`attempt ${token}\n`)
+            if (attempt <= fails) throw new Error(`attempt ${attempt}`)
+            log(c.log, 'effect', token, ...before)
+            return token.padEnd(size)
+          },
+          { retry: { maxAttempts: attempts, initial: backoff, max: backoff } },
+        )
+        if (result.trim() !== token) throw new Discard(`${token} has got the result of ${result.trim()}`)
+        log(c.log, 'saw', token)
         trace.push(token)
-        await sequence(op.catch, `${token}!/`)
-      }
-    },
-    all: ({ branches }, token) => Promise.all(branches.map((ops) => sequence(ops, `${token}/`))),
-    race: ({ branches }, token) => Promise.race(branches.map((ops) => sequence(ops, `${token}/`))),
-  }
-  log(c.log, 'run')
-  await sequence(count('effect /deploy') ? c.changed : c.ops, '/')
-  return { trace: [...trace], calls: { ...calls } }
-}, { durable: true })
+      },
+      sleep: ({ name, ms = 0 }, token) => t.sleep(name, ms / 1000).then(() => trace.push(token)),
+      wait: ({ names, ms = 0 }, token) =>
+        t.waitAny(names, ms / 1000).then(({ value }) => trace.push(`${token}=${value}`)),
+      gather: ({ name, n }, token) =>
+        t.gather(name, Array(n).fill(job('child', [c.log, token])), 3600).then(() => trace.push(token)),
+      send: ({ random }, token) => t.send('child', [c.log, token, String(random && Math.random())]),
+      async loop({ n, body }, token) {
+        for (let i = 0; i < n; i++) await sequence(body, `${token}-${i}/`)
+      },
+      async try(op, token) {
+        try {
+          await sequence(op.body, `${token}?/`)
+        } catch (e) {
+          if (!(e instanceof StepFailed || e instanceof WaitTimeout)) throw e
+          trace.push(token)
+          await sequence(op.catch, `${token}!/`)
+        }
+      },
+      all: ({ branches }, token) => Promise.all(branches.map((ops) => sequence(ops, `${token}/`))),
+      race: ({ branches }, token) => Promise.race(branches.map((ops) => sequence(ops, `${token}/`))),
+    }
+    log(c.log, 'run')
+    await sequence(count('effect /deploy') ? c.changed : c.ops, '/')
+    return { trace: [...trace], calls: { ...calls } }
+  },
+  { durable: true },
+)
 
 async function runOnFake(cases) {
   for (const c of cases) {
     const fake = Jobs.fake({ queue: 'work', worker })
-    for (let i = 0; i < (c.sends ?? 1); i++) await fake.options(c.unique ? { delay: 5 } : { id: 'job' }).send(c.unique ? 'unique' : 'interpret', c)
+    for (let i = 0; i < (c.sends ?? 1); i++) {
+      await fake.options(c.unique ? { delay: 5 } : { id: 'job' }).send(c.unique ? 'unique' : 'interpret', c)
+    }
     try {
       for (const [i, { name, ms = 0, on }] of (c.signals ?? []).entries()) {
         if (ms || on) await fake.advance(ms / 1000)

@@ -137,7 +137,10 @@ class BlockingRun(Run):
 
     async def do_all(self, op, token):
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            futures = [pool.submit(contextvars.copy_context().run, block, self.sequence(ops, token + "/")) for ops in op["branches"]]
+            futures = [
+                pool.submit(contextvars.copy_context().run, block, self.sequence(ops, token + "/"))
+                for ops in op["branches"]
+            ]
         for future in futures:
             future.result()
 
@@ -171,7 +174,9 @@ def run_on_fake(case):
         log(case["log"], "error", str(e))
 
 
-worker.task(name="interpret", durable=True)(interpret if os.environ["STYLE"] == "asyncio" else lambda case: block(BlockingRun(case).run()))
+worker.task(name="interpret", durable=True)(
+    interpret if os.environ["STYLE"] == "asyncio" else lambda case: block(BlockingRun(case).run())
+)
 if IS_FAKE:
     with open(sys.argv[1]) as cases, concurrent.futures.ThreadPoolExecutor(8) as threads:
         list(threads.map(run_on_fake, json.load(cases)))

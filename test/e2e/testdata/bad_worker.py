@@ -1,4 +1,5 @@
 """A worker that does to the protocol and to its host what the names of its tasks say."""
+
 import json
 import os
 import random
@@ -36,7 +37,9 @@ def family():
     """Children in sessions of their own, with children of theirs, that heed no TERM."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     for _ in range(5):
-        subprocess.Popen(["setsid", "sh", "-c", "trap '' TERM; setsid sleep 1000 & (setsid sleep 1000 &); sleep 1000; sleep 1"])
+        subprocess.Popen(
+            ["setsid", "sh", "-c", "trap '' TERM; setsid sleep 1000 & (setsid sleep 1000 &); sleep 1000; sleep 1"]
+        )
     hang()
 
 

@@ -1,4 +1,5 @@
 """A Celery application. As a program it is somebody who looks at its worker, and interferes."""
+
 import collections
 import json
 import os
@@ -30,10 +31,16 @@ def until(look):
 
 def unknown_to_flower(inspect, node):
     """What Flower's page of a worker reads, and the answers do not have."""
-    said = {name: getattr(inspect, name)()[node] for name in ("stats", "active_queues", "registered", "scheduled", "active", "reserved", "conf")}
+    said = {
+        name: getattr(inspect, name)()[node]
+        for name in ("stats", "active_queues", "registered", "scheduled", "active", "reserved", "conf")
+    }
     wanted = [
         (said["stats"], "pool pid prefetch_count broker total rusage"),
-        (said["active_queues"][0], "name exclusive exchange durable routing_key no_ack alias queue_arguments binding_arguments auto_delete"),
+        (
+            said["active_queues"][0],
+            "name exclusive exchange durable routing_key no_ack alias queue_arguments binding_arguments auto_delete",
+        ),
         (said["active"][0], "name id acknowledged worker_pid args kwargs"),
         (said["registered"], "nap"),
         (said["conf"], "result_backend"),
@@ -58,7 +65,7 @@ def main():
         running, waiting = nap.delay(3600), nap.delay(3600)
         until(lambda: running.state == "STARTED")
         waiting.revoke()
-        (node, active), = inspect.active().items()
+        ((node, active),) = inspect.active().items()
         found = {
             "ping": inspect.ping()[node],
             "active": [t["args"] for t in active],

@@ -2,6 +2,7 @@
 
 As a program it uses the remote control, or with the argument `leave` it leaves a mailbox behind, as a worker does.
 """
+
 import json
 import os
 import socket

@@ -11,7 +11,9 @@ from celery import Celery, bootsteps, signals
 
 app = Celery("deployed", backend="rpc://")
 app.conf.update(worker_soft_shutdown_timeout=600, task_annotations={"limited": {"rate_limit": "1/h"}})
-app.conf.beat_schedule = {"tick": {"task": "tick", "schedule": 0.2, "args": [os.environ.get("INSTANCE")], "options": {"queue": "ticks"}}}
+app.conf.beat_schedule = {
+    "tick": {"task": "tick", "schedule": 0.2, "args": [os.environ.get("INSTANCE")], "options": {"queue": "ticks"}}
+}
 notes = pathlib.Path(os.environ["NOTES"])
 ready = prometheus_client.Gauge("worker_is_ready", "Whether worker_ready has been sent.")
 context = []

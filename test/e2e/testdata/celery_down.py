@@ -1,4 +1,5 @@
 """A Celery application whose downstream service is down. Run as a script, it sends five tasks."""
+
 from celery import Celery
 
 app = Celery("celery_down")

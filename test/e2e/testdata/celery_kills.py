@@ -51,7 +51,9 @@ def main() -> None:
                 os.kill(int(dict(notes([f"late{first}"]))[f"late{first}"]), signal.SIGKILL)
     runs = collections.Counter(name for name, _ in notes([f"late{i}" for i in range(ROUNDS * EACH)]))
     counts = [n for name, n in runs.items() if name.startswith("early")]
-    print("all late ones ran; early ones at most", max(counts), "time; most of them:", len(counts) > (ROUNDS - 1) * EACH)
+    print(
+        "all late ones ran; early ones at most", max(counts), "time; most of them:", len(counts) > (ROUNDS - 1) * EACH
+    )
 
 
 if __name__ == "__main__":

@@ -15,7 +15,11 @@ if "SENTRY_DSN" in os.environ and __name__ != "__main__":
     import sentry_sdk
     from sentry_sdk.integrations.celery import CeleryIntegration
 
-    sentry_sdk.init(integrations=[CeleryIntegration()], auto_enabling_integrations=False, _experiments={"transport_compression_level": 0})
+    sentry_sdk.init(
+        integrations=[CeleryIntegration()],
+        auto_enabling_integrations=False,
+        _experiments={"transport_compression_level": 0},
+    )
 
 
 def until(check: Callable[[], object]) -> None:

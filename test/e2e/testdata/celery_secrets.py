@@ -16,7 +16,11 @@ if __name__ != "__main__":
     import sentry_sdk
     from sentry_sdk.integrations.celery import CeleryIntegration
 
-    sentry_sdk.init(integrations=[CeleryIntegration()], auto_enabling_integrations=False, _experiments={"transport_compression_level": 0})
+    sentry_sdk.init(
+        integrations=[CeleryIntegration()],
+        auto_enabling_integrations=False,
+        _experiments={"transport_compression_level": 0},
+    )
 
 
 class JSONFormatter(logging.Formatter):
@@ -43,7 +47,15 @@ def login(token: str, password: str, outcome: str) -> None:
 
 def send(id: str, **options: Any) -> None:
     secret = os.environ["SECRET"]
-    app.send_task("login", (secret,), {"password": secret, "outcome": id}, task_id=id, argsrepr="(masked,)", kwargsrepr="masked", **options)
+    app.send_task(
+        "login",
+        (secret,),
+        {"password": secret, "outcome": id},
+        task_id=id,
+        argsrepr="(masked,)",
+        kwargsrepr="masked",
+        **options,
+    )
 
 
 def inspect_jobs() -> None:

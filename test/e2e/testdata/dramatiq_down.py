@@ -1,4 +1,5 @@
 """A Dramatiq application whose downstream service is down. Run as a script, it sends five tasks."""
+
 import os
 
 import dramatiq

@@ -1,4 +1,5 @@
 """A worker with one task for each kind of incident."""
+
 import os
 import signal
 import sys

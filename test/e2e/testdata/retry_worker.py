@@ -1,4 +1,5 @@
 """A worker whose tasks fail as often as they are told to, and write down what they do."""
+
 import os
 import signal
 import sys

@@ -8,9 +8,15 @@ worker.step('importing')
 worker.task('nothing', () => {})
 worker.task('echo', (...args) => args)
 worker.task('raw', (body) => body)
-worker.task('fail', () => { throw new RangeError('no width') })
-worker.task('discard', () => { throw new Discard('no such user') })
-worker.task('retry', () => { throw new Retry('rate limited', { after: 5 }) })
+worker.task('fail', () => {
+  throw new RangeError('no width')
+})
+worker.task('discard', () => {
+  throw new Discard('no such user')
+})
+worker.task('retry', () => {
+  throw new Retry('rate limited', { after: 5 })
+})
 worker.task('talk', () => {
   process.stdout.write('{"t":"ok","id":1}\n')
   current().progress(40, 'page 4/10')

@@ -1,1 +1,4 @@
-"""The Django app of magne-actors. Its migration creates the outbox table, and its module `backend` runs django.tasks."""
+"""The Django app of magne-actors.
+
+Its migration creates the outbox table, and its module `backend` runs django.tasks.
+"""

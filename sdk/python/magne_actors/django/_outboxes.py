@@ -11,7 +11,21 @@ from django.apps import apps
 from django.db import DEFAULT_DB_ALIAS, Error, connections, router
 
 # The OPTIONS that say how to connect. The others configure psycopg.
-_OPTIONS = ("host", "port", "user", "password", "dbname", "service", "passfile", "options", "sslmode", "sslcert", "sslkey", "sslrootcert", "sslpassword")
+_OPTIONS = (
+    "host",
+    "port",
+    "user",
+    "password",
+    "dbname",
+    "service",
+    "passfile",
+    "options",
+    "sslmode",
+    "sslcert",
+    "sslkey",
+    "sslrootcert",
+    "sslpassword",
+)
 
 
 def outboxes() -> Dict[str, str]:
@@ -38,16 +52,21 @@ def url_of(vendor: str, settings: Dict[str, Any]) -> str:
     if vendor != "postgresql":
         return ""
     given = {key: str(value) for key, value in settings["OPTIONS"].items() if key in _OPTIONS}
-    given.update({key: str(settings[key.upper()]) for key in ("host", "port", "user", "password") if settings[key.upper()]})
+    given.update(
+        {key: str(settings[key.upper()]) for key in ("host", "port", "user", "password") if settings[key.upper()]}
+    )
     login = quote(given.pop("user", ""), safe="")
     if "password" in given:
         login += ":" + quote(given.pop("password"), safe="")
     address = ""
-    if given.get("host") and not set("/,:") & set(given["host"]):  # a socket, a list or an IPv6 address stays a parameter
+    # A socket, a list or an IPv6 address stays a parameter.
+    if given.get("host") and not set("/,:") & set(given["host"]):
         address = given.pop("host")
         if "port" in given:
             address += ":" + given.pop("port")
-    return f"postgres://{login and login + '@'}{address}/{quote(name, safe='')}?{urlencode(given, quote_via=quote)}".rstrip("?")
+    return f"postgres://{login and login + '@'}{address}/{quote(name, safe='')}?{urlencode(given, quote_via=quote)}".rstrip(
+        "?"
+    )
 
 
 def _has_own_table(connection: Any) -> bool:
@@ -64,8 +83,13 @@ def _has_own_table(connection: Any) -> bool:
                 return False
             if connection.vendor == "sqlite":
                 return True
-            cursor.execute("SELECT current_setting('transaction_read_only') = 'off' AND has_table_privilege('magne_outbox', 'DELETE')")
+            cursor.execute(
+                "SELECT current_setting('transaction_read_only') = 'off' AND has_table_privilege('magne_outbox', 'DELETE')"
+            )
             return bool(cursor.fetchone()[0])
     except Error as e:
-        print(f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay: {type(e).__name__} (warning)", file=sys.stderr)
+        print(
+            f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay: {type(e).__name__} (warning)",
+            file=sys.stderr,
+        )
         return True

@@ -60,8 +60,14 @@ def description(worker: Worker) -> Dict[str, Any]:
     if not backends:
         return {}
     described = JobsWorker(jobs=backends[0].jobs)._description()
-    queues = [task.queue for task in worker._tasks.values()] + [queue for backend in backends for queue in backend.queues]
-    return {"queues": queues, "default_queue": "default", **{key: described[key] for key in ("priorities", "max_body", "other_broker")}}
+    queues = [task.queue for task in worker._tasks.values()] + [
+        queue for backend in backends for queue in backend.queues
+    ]
+    return {
+        "queues": queues,
+        "default_queue": "default",
+        **{key: described[key] for key in ("priorities", "max_body", "other_broker")},
+    }
 
 
 class _DjangoTask(_Task):
@@ -81,7 +87,8 @@ def _function(backend: Backend, task: Any) -> Any:
             attempt.failed(e)
             task_finished.send_robust(type(backend), task_result=attempt.result)
             raise
-        task_finished.send_robust(type(backend), task_result=attempt.result)  # a receiver's error must not repeat the task
+        # A receiver's error must not repeat the task.
+        task_finished.send_robust(type(backend), task_result=attempt.result)
         return attempt.returned
 
     async def run_async(*args: Any, **kwargs: Any) -> Any:
@@ -106,7 +113,14 @@ class _Attempt:
 
     def __init__(self, backend: Backend, task: Any, args: Any, kwargs: Dict[str, Any]) -> None:
         job, now = current(), datetime.datetime.now(datetime.timezone.utc)
-        status: Status[Any] = Status(job.job_id, "running", queue=job.headers.get("magne-queue"), attempt=job.attempt, node=socket.gethostname(), started=now)
+        status: Status[Any] = Status(
+            job.job_id,
+            "running",
+            queue=job.headers.get("magne-queue"),
+            attempt=job.attempt,
+            node=socket.gethostname(),
+            started=now,
+        )
         self.result = backend.to_result(task, status, args, kwargs)
 
     def call(self) -> Any:
@@ -125,7 +139,12 @@ class _Attempt:
 
     def failed(self, error: BaseException) -> None:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
-        self.result.errors.append(TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(type(error), error, error.__traceback__))))
+        self.result.errors.append(
+            TaskError(
+                exception_class_path=path,
+                traceback="".join(traceback.format_exception(type(error), error, error.__traceback__)),
+            )
+        )
         self._finish(TaskResultStatus.FAILED)
         current()._described = error, _describe(path, error)
 

@@ -1,6 +1,6 @@
 """A backend for django.tasks (Django 6), which sends tasks as jobs and reads their results from the job store.
 
-    TASKS = {"default": {"BACKEND": "magne_actors.django.backend.Backend", "OPTIONS": {"url": "amqp://..."}}}
+TASKS = {"default": {"BACKEND": "magne_actors.django.backend.Backend", "OPTIONS": {"url": "amqp://..."}}}
 """
 
 from __future__ import annotations
@@ -29,7 +29,12 @@ from .._status import Failure, Status
 
 # A queued job has no record yet, so its id holds a hash of the task's path, and the time in milliseconds.
 _ID = re.compile(r"(?P<task>[0-9a-f]{12})-(?P<time>[0-9a-f]{11})-[0-9a-f]{32}")
-_STATES = {"unknown": TaskResultStatus.READY, "waiting": TaskResultStatus.READY, "running": TaskResultStatus.RUNNING, "done": TaskResultStatus.SUCCESSFUL}
+_STATES = {
+    "unknown": TaskResultStatus.READY,
+    "waiting": TaskResultStatus.READY,
+    "running": TaskResultStatus.RUNNING,
+    "done": TaskResultStatus.SUCCESSFUL,
+}
 _FRAME = '\n  File "'  # in an error's message, it separates the exception from the frames of its traceback
 
 _clients: Dict[str, Jobs] = {}  # by their options; Django creates a backend for each thread and each async request
@@ -37,7 +42,9 @@ _tasks: Dict[str, Any] = {}  # by the hash of their path
 
 
 class Backend(BaseTaskBackend):
-    """OPTIONS has the arguments of Jobs, such as url and priorities. outbox names a database whose transactions enqueue the tasks."""
+    """OPTIONS has the arguments of Jobs, such as url and priorities. outbox names a database whose transactions enqueue
+    the tasks.
+    """
 
     supports_defer = True
     supports_async_task = True
@@ -49,7 +56,9 @@ class Backend(BaseTaskBackend):
         self._outbox, self._priorities = options.pop("outbox", None), options.get("priorities", 0)
         try:
             if self._priorities not in (0, *range(2, 256)):
-                raise ValueError(f"priorities {self._priorities!r}: want 2 to 255, so that there are levels below and above the default")
+                raise ValueError(
+                    f"priorities {self._priorities!r}: want 2 to 255, so that there are levels below and above the default"
+                )
             self.jobs = _clients.get(repr(options)) or _clients.setdefault(repr(options), Jobs(**options))
         except (TypeError, ValueError) as e:
             raise InvalidTaskBackend(f"TASKS[{alias!r}]['OPTIONS']: {e}") from None
@@ -83,9 +92,16 @@ class Backend(BaseTaskBackend):
         if at is not None and timezone.is_naive(at):  # USE_TZ is off
             at = timezone.make_aware(at)
         jobs = self.jobs if self._outbox is None else self.jobs.within(self._outbox)
-        return jobs.options(id=result.id, queue=task.queue_name, at=at, priority=_level(task.priority, self._priorities) if self._priorities else None)
+        return jobs.options(
+            id=result.id,
+            queue=task.queue_name,
+            at=at,
+            priority=_level(task.priority, self._priorities) if self._priorities else None,
+        )
 
-    def to_result(self, task: Any, status: Status[Any], args: Sequence[Any] = (), kwargs: Optional[Dict[str, Any]] = None) -> Any:
+    def to_result(
+        self, task: Any, status: Status[Any], args: Sequence[Any] = (), kwargs: Optional[Dict[str, Any]] = None
+    ) -> Any:
         """Convert a job's status to a TaskResult."""
         task = copy.copy(task)
         object.__setattr__(task, "backend", self.alias)  # refresh() asks the task's backend
@@ -96,18 +112,28 @@ class Backend(BaseTaskBackend):
         id = _ID.fullmatch(status.id)
         enqueued = datetime.datetime.fromtimestamp(int(id["time"], 16) / 1000, datetime.timezone.utc) if id else None
         result = TaskResult(
-            task=task, id=status.id, status=state, args=args, kwargs=kwargs or {}, backend=self.alias,
-            enqueued_at=_local(enqueued), started_at=_local(status.started), last_attempted_at=_local(status.started),
+            task=task,
+            id=status.id,
+            status=state,
+            args=args,
+            kwargs=kwargs or {},
+            backend=self.alias,
+            enqueued_at=_local(enqueued),
+            started_at=_local(status.started),
+            last_attempted_at=_local(status.started),
             finished_at=_local(status.updated) if status.finished else None,
-            errors=_errors(status, state == TaskResultStatus.FAILED), worker_ids=[status.node or ""] * status.attempt,
-        )  # fmt: skip
+            errors=_errors(status, state == TaskResultStatus.FAILED),
+            worker_ids=[status.node or ""] * status.attempt,
+        )
         object.__setattr__(result, "_return_value", status.result)
         return result
 
 
 def loaded_tasks() -> List[Any]:
     """Return the tasks in all imported modules. Django keeps no list of them."""
-    values = [value for module in list(sys.modules.values()) for value in list(getattr(module, "__dict__", {}).values())]
+    values = [
+        value for module in list(sys.modules.values()) for value in list(getattr(module, "__dict__", {}).values())
+    ]
     return [value for value in values if issubclass(type(value), Task)]  # isinstance would evaluate lazy objects
 
 
@@ -129,7 +155,9 @@ def _task_of(result_id: str) -> Any:
 def _level(priority: int, highest: int) -> int:
     """Map Django's priorities from -100 to 100 onto the queue's 0 to highest. Only 0 gets the middle level."""
     middle = highest // 2
-    return middle + (math.ceil(priority * (highest - middle) / 100) if priority > 0 else math.floor(priority * middle / 100))
+    return middle + (
+        math.ceil(priority * (highest - middle) / 100) if priority > 0 else math.floor(priority * middle / 100)
+    )
 
 
 def _local(at: Optional[datetime.datetime]) -> Any:
@@ -137,13 +165,21 @@ def _local(at: Optional[datetime.datetime]) -> Any:
 
 
 def _errors(status: Status[Any], failed: bool) -> List[Any]:
-    """Return the last error. The worker describes an exception as "module.Class: message", followed by its last frames."""
+    """Return the last error.
+
+    The worker describes an exception as "module.Class: message", followed by its last frames.
+    """
     if not status.error and not failed:
         return []
     error = status.error or Failure(status.state)
     exception, separator, frames = error.message.partition(_FRAME)
     path = exception.partition(": ")[0]
     if not path.endswith("." + error.kind):  # such as a crashed worker, or a cancelled job
-        return [TaskError(exception_class_path="magne_actors.JobFailed", traceback=f"magne_actors.JobFailed: {error.kind}: {error.message}\n")]
+        return [
+            TaskError(
+                exception_class_path="magne_actors.JobFailed",
+                traceback=f"magne_actors.JobFailed: {error.kind}: {error.message}\n",
+            )
+        ]
     text = f"Traceback (most recent call last):{separator}{frames}\n{exception.removeprefix('builtins.')}\n"
     return [TaskError(exception_class_path=path, traceback=text)]

@@ -19,7 +19,9 @@ async function check(jobs) {
   }
   assert.deepEqual(await jobs.counts(), { queued: 0, running: 0, waiting: 0, failed: 1 })
   assert.deepEqual(await jobs.counts('idle'), { queued: 2, running: 0, waiting: 0, failed: 0 })
-  for (const filters of [{ limit: 1001 }, { state: 'queued' }, { since: 3 }, { status: 'failed' }]) await assert.rejects(jobs.list(filters))
+  for (const filters of [{ limit: 1001 }, { state: 'queued' }, { since: 3 }, { status: 'failed' }]) {
+    await assert.rejects(jobs.list(filters))
+  }
   await jobs.close()
 }
 
@@ -30,7 +32,16 @@ async function main() {
     return 'sent'
   })
   const fake = Jobs.fake({ queue: 'mail', worker })
-  for (const [id, to] of [['a1', 'Ada'], ['a2', 'nobody'], ['b3', 'Bob']]) await fake.options({ id }).call('mail', to).catch(() => {})
+  for (const [id, to] of [
+    ['a1', 'Ada'],
+    ['a2', 'nobody'],
+    ['b3', 'Bob'],
+  ]) {
+    await fake
+      .options({ id })
+      .call('mail', to)
+      .catch(() => {})
+  }
   await fake.options({ queue: 'idle' }).sendMany('mail', [['x'], ['y']])
   await fake.options({ queue: 'idle', delay: 60 }).send('mail', 'z')
   await check(fake)

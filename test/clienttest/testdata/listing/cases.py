@@ -39,7 +39,9 @@ for jobs in fake, Jobs(os.environ["BROKER"], "mail"):
         ("a1", dict(after=jobs.list(limit=2).next)),
     ]:
         page = jobs.list(**filters)
-        t.assertEqual(([(s.id, s.result) for s in page.jobs], page.next), ([(id, None) for id in want.split()], None), filters)
+        t.assertEqual(
+            ([(s.id, s.result) for s in page.jobs], page.next), ([(id, None) for id in want.split()], None), filters
+        )
     t.assertIn("no address", str(asyncio.run(jobs.alist(state="failed")).jobs[0].error))
     t.assertEqual(jobs.counts(), Counts(0, 0, 0, 1))
     t.assertEqual(asyncio.run(jobs.acounts("idle")), Counts(2, 0, 0, 0))

@@ -31,13 +31,27 @@ test.describe('the job store and the outbox', () => {
     const id = await jobs.send(echo, new Date(5))
     assert.deepEqual(await jobs.wait(id, echo), new Date(5))
     const { state, finished, attempt, task, result, started } = await jobs.status(id, echo)
-    assert.deepEqual([state, finished, attempt, task, result, started instanceof Date], ['done', true, 1, 'echo', new Date(5), true])
+    assert.deepEqual(
+      [state, finished, attempt, task, result, started instanceof Date],
+      ['done', true, 1, 'echo', new Date(5), true],
+    )
     const chain = await jobs.chain(job('echo', 1), job('fail')).send()
-    await assert.rejects(jobs.wait(chain), { name: 'JobFailed', id: `${chain}.2`, state: 'failed', kind: 'Discard', message: /no such account/ })
+    await assert.rejects(jobs.wait(chain), {
+      name: 'JobFailed',
+      id: `${chain}.2`,
+      state: 'failed',
+      kind: 'Discard',
+      message: /no such account/,
+    })
     const { failures } = await jobs.status(chain)
-    assert.deepEqual(failures.map((f) => [f.attempt, f.kind, f.started instanceof Date, f.seconds > 0]), [[1, 'Discard', true, true]])
+    assert.deepEqual(
+      failures.map((f) => [f.attempt, f.kind, f.started instanceof Date, f.seconds > 0]),
+      [[1, 'Discard', true, true]],
+    )
     assert.equal((await jobs.status('never sent')).state, 'unknown')
-    for (const timeout of [0, 0.05]) await assert.rejects(jobs.wait('never sent', { timeout }), { name: 'TimeoutError', id: 'never sent' })
+    for (const timeout of [0, 0.05]) {
+      await assert.rejects(jobs.wait('never sent', { timeout }), { name: 'TimeoutError', id: 'never sent' })
+    }
   })
 
   test.it('replaces a job', async () => {
@@ -46,7 +60,10 @@ test.describe('the job store and the outbox', () => {
     for (const value of ['second', 'third']) {
       await jobs.options({ id: 'reminder', replace: true, headers: { tenant: 'acme' } }).send('echo', value)
       const result = await jobs.wait('reminder')
-      assert.deepEqual([result.value, result.headers.tenant, result.headers['x-magne-revision']], [value, 'acme', undefined])
+      assert.deepEqual(
+        [result.value, result.headers.tenant, result.headers['x-magne-revision']],
+        [value, 'acme', undefined],
+      )
     }
   })
 
@@ -68,7 +85,9 @@ test.describe('the job store and the outbox', () => {
   test.it('says why there is no store', async () => {
     const other = new Jobs(process.env.NO_STORE, { timeout: 60 })
     for (const method of ['status', 'wait', 'cancel']) {
-      await assert.rejects(other[method]('a'), { name: 'StoreUnavailable', message: /add `store: {}`/ }).finally(() => other.close())
+      await assert
+        .rejects(other[method]('a'), { name: 'StoreUnavailable', message: /add `store: {}`/ })
+        .finally(() => other.close())
     }
     await assert.rejects(offline.status('a'), StoreUnavailable)
   })
@@ -78,12 +97,17 @@ test.describe('the job store and the outbox', () => {
     const sendAll = async (tx) => [
       await tx.options({ headers: { user: 'ada' }, priority: 2, expires: 600, delay: 0.01 }).send('echo', text),
       await tx.chain(job('echo', 1), job('echo', RESULT)).send(),
-      ...await tx.options({ at: new Date(Date.now() + 200) }).sendMany('echo', [[2], [3]]),
-      ...await tx.sendMany([]),
+      ...(await tx.options({ at: new Date(Date.now() + 200) }).sendMany('echo', [[2], [3]])),
+      ...(await tx.sendMany([])),
     ]
     const rolledBack = await transaction('ROLLBACK', sendAll)
-    const [single, chain, ...many] = await Promise.all((await transaction('COMMIT', sendAll)).map((id) => jobs.wait(id)))
-    assert.deepEqual([single.value, single.headers.user, chain.value.value, many.map(({ value }) => value)], [text, 'ada', 1, [2, 3]])
+    const [single, chain, ...many] = await Promise.all(
+      (await transaction('COMMIT', sendAll)).map((id) => jobs.wait(id)),
+    )
+    assert.deepEqual(
+      [single.value, single.headers.user, chain.value.value, many.map(({ value }) => value)],
+      [text, 'ada', 1, [2, 3]],
+    )
     for (const id of rolledBack) assert.equal((await jobs.status(id)).state, 'unknown')
   })
 
@@ -92,7 +116,10 @@ test.describe('the job store and the outbox', () => {
       const at = new Date(Date.now() + 3_600_000)
       const sending = tx.options({ id: 'early', at }).send('echo', 1)
       const { rows } = await client.query("SELECT job FROM magne_outbox WHERE job LIKE '%early%'")
-      assert.deepEqual(rows.map((row) => JSON.parse(row.job)), [{ task: 'echo', id: await sending, args: [1], queue: 'work', at: at.toISOString() }])
+      assert.deepEqual(
+        rows.map((row) => JSON.parse(row.job)),
+        [{ task: 'echo', id: await sending, args: [1], queue: 'work', at: at.toISOString() }],
+      )
     })
   })
 

@@ -98,7 +98,9 @@ class Records(unittest.IsolatedAsyncioTestCase):
     def test_no_record(self):
         self.assertEqual(jobs.status("never sent").state, "unknown")
         self.assertRaisesRegex(StoreUnavailable, "cannot reach", offline.wait, "a")
-        self.assertRaisesRegex(StoreUnavailable, "add `store: {}`", Jobs(os.environ["NO_STORE_URL"], timeout=60).wait, "a")
+        self.assertRaisesRegex(
+            StoreUnavailable, "add `store: {}`", Jobs(os.environ["NO_STORE_URL"], timeout=60).wait, "a"
+        )
 
 
 class Outbox(unittest.IsolatedAsyncioTestCase):
@@ -133,7 +135,12 @@ class Outbox(unittest.IsolatedAsyncioTestCase):
         await tx.close()
 
     def test_django(self):
-        for alias, tx in ("default", "default"), ("default", connection), ("postgres", "postgres"), ("postgres", connections["postgres"]):
+        for alias, tx in (
+            ("default", "default"),
+            ("default", connection),
+            ("postgres", "postgres"),
+            ("postgres", connections["postgres"]),
+        ):
             for rollback in True, False:
                 with transaction.atomic(alias):
                     self.send(tx)
@@ -159,11 +166,18 @@ class Outbox(unittest.IsolatedAsyncioTestCase):
                 await tx.execute(end)
 
     async def test_sqlalchemy(self):
-        postgres, sqlite = settings.POSTGRES.replace("postgres:", "postgresql+psycopg:", 1), f":///{settings.SQLITE}?timeout=60"
+        postgres, sqlite = (
+            settings.POSTGRES.replace("postgres:", "postgresql+psycopg:", 1),
+            f":///{settings.SQLITE}?timeout=60",
+        )
         for url, async_url in (postgres, postgres), ("sqlite" + sqlite, "sqlite+aiosqlite" + sqlite):
             engine = sqlalchemy.create_engine(url, poolclass=sqlalchemy.NullPool)
             self.assertRaises(TypeError, offline.within, engine)
-            for tx in engine.connect(), sqlalchemy.orm.Session(engine), sqlalchemy.orm.scoped_session(sqlalchemy.orm.sessionmaker(engine)):
+            for tx in (
+                engine.connect(),
+                sqlalchemy.orm.Session(engine),
+                sqlalchemy.orm.scoped_session(sqlalchemy.orm.sessionmaker(engine)),
+            ):
                 self.roll_back_and_commit(tx)
             async_engine = sqlalchemy.ext.asyncio.create_async_engine(async_url, poolclass=sqlalchemy.NullPool)
             await self.aroll_back_and_commit(await async_engine.connect())
@@ -174,7 +188,9 @@ class Outbox(unittest.IsolatedAsyncioTestCase):
         with psycopg.connect(settings.POSTGRES) as tx:
             outbox = offline.within(tx)
             chain = outbox.chain(job(report, DAY), job(echo, RESULT).options(queue="other")).send()
-            batch = outbox.options(delay=0.1, expires=600, priority=3, headers={"tenant": "acme"}).send_many(echo, [(text,), (2,)])
+            batch = outbox.options(delay=0.1, expires=600, priority=3, headers={"tenant": "acme"}).send_many(
+                echo, [(text,), (2,)]
+            )
             later = outbox.options(at=at).send(echo, 3)
             self.assertRaisesRegex(ValueError, "before the commit", outbox.call, echo, 1)
         self.assertEqual([jobs.wait(id)[0] for id in (chain, *batch, later)], [{"day": "2030-01-02"}, text, 2, 3])
@@ -192,14 +208,27 @@ class Outbox(unittest.IsolatedAsyncioTestCase):
 
 class Tracing(unittest.TestCase):
     def test_send_spans(self):
-        with trace.get_tracer("app").start_as_current_span("request") as request, psycopg.connect(settings.POSTGRES) as tx:
-            ids = [jobs.send(echo, 1), asyncio.run(jobs.asend(echo, 2)), *jobs.send_many(echo, [(3,), (4,)]), offline.within(tx).send(echo, 5)]
+        with (
+            trace.get_tracer("app").start_as_current_span("request") as request,
+            psycopg.connect(settings.POSTGRES) as tx,
+        ):
+            ids = [
+                jobs.send(echo, 1),
+                asyncio.run(jobs.asend(echo, 2)),
+                *jobs.send_many(echo, [(3,), (4,)]),
+                offline.within(tx).send(echo, 5),
+            ]
             self.assertRaises(Unroutable, jobs.options(queue="missing", id="lost").send, echo, 6)
         spans = {span.attributes.get("messaging.message.id"): span for span in SPANS.get_finished_spans()}
         for id in ids:
             span = spans[id]
-            self.assertEqual([span.name, span.kind, span.parent], ["send default", trace.SpanKind.PRODUCER, request.get_span_context()])
-            self.assertEqual(jobs.wait(id)[1]["traceparent"][3:52], f"{span.context.trace_id:032x}-{span.context.span_id:016x}")
+            self.assertEqual(
+                [span.name, span.kind, span.parent],
+                ["send default", trace.SpanKind.PRODUCER, request.get_span_context()],
+            )
+            self.assertEqual(
+                jobs.wait(id)[1]["traceparent"][3:52], f"{span.context.trace_id:032x}-{span.context.span_id:016x}"
+            )
         self.assertEqual([spans["lost"].attributes["error.type"], spans["lost"].status.is_ok], ["not_sent", False])
 
 
@@ -211,7 +240,9 @@ class DjangoTasks(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(jobs.wait(result.id), 3)
         result.refresh()
         self.assertEqual([result.status, result.return_value, result.attempts, result.args], ["SUCCESSFUL", 3, 1, [1]])
-        self.assertTrue(max(result.enqueued_at, at - datetime.timedelta(milliseconds=2)) <= result.started_at <= result.finished_at)
+        self.assertTrue(
+            max(result.enqueued_at, at - datetime.timedelta(milliseconds=2)) <= result.started_at <= result.finished_at
+        )
         self.assertEqual(jobs.call(signals_of, result.id), ["RUNNING", "SUCCESSFUL"])
         self.assertRaises(TaskResultMismatch, refuse.get_result, result.id)
         for id in "123", "0" * 12 + result.id[12:], 123:
@@ -227,7 +258,10 @@ class DjangoTasks(unittest.IsolatedAsyncioTestCase):
         self.assertRaisesRegex(JobFailed, "not today", jobs.wait, result.id)
         result.refresh()
         self.assertEqual([result.status, result.errors[0].exception_class], ["FAILED", Refusal])
-        self.assertRegex(result.errors[0].traceback, r'in refuse\n    raise Refusal\("not today"\)\nstore_tasks.Refusal: not today\n$')
+        self.assertRegex(
+            result.errors[0].traceback,
+            r'in refuse\n    raise Refusal\("not today"\)\nstore_tasks.Refusal: not today\n$',
+        )
         self.assertEqual(jobs.call(signals_of, result.id), ["RUNNING", "FAILED"])
 
     def test_priorities(self):

@@ -9,14 +9,20 @@ _url = urllib.parse.urlsplit(POSTGRES)
 INSTALLED_APPS = ["magne_actors.django"]
 DATABASES = {
     "default": {
-        "ENGINE": "django.db.backends.sqlite3", "NAME": SQLITE,
+        "ENGINE": "django.db.backends.sqlite3",
+        "NAME": SQLITE,
         "OPTIONS": {"init_command": "PRAGMA journal_mode=WAL", "transaction_mode": "IMMEDIATE", "timeout": 60},
     },
     "postgres": {
-        "ENGINE": "django.db.backends.postgresql", "NAME": _url.path[1:], "USER": _url.username, "PASSWORD": _url.password,
-        "HOST": _url.hostname, "PORT": _url.port, "OPTIONS": dict(urllib.parse.parse_qsl(_url.query)),
+        "ENGINE": "django.db.backends.postgresql",
+        "NAME": _url.path[1:],
+        "USER": _url.username,
+        "PASSWORD": _url.password,
+        "HOST": _url.hostname,
+        "PORT": _url.port,
+        "OPTIONS": dict(urllib.parse.parse_qsl(_url.query)),
     },
-}  # fmt: skip
+}
 TASKS: dict[str, dict[str, Any]]  # docs/reference/python.md shows the next statement
 TASKS = {
     "default": {

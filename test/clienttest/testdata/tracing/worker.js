@@ -15,7 +15,10 @@ const atExit = {
   async shutdown() {},
 }
 new NodeTracerProvider({
-  spanProcessors: [new BatchSpanProcessor(atExit, { scheduledDelayMillis: 3_600_000 }), new BatchSpanProcessor(new OTLPTraceExporter())],
+  spanProcessors: [
+    new BatchSpanProcessor(atExit, { scheduledDelayMillis: 3_600_000 }),
+    new BatchSpanProcessor(new OTLPTraceExporter()),
+  ],
 }).register()
 const tracer = trace.getTracer('worker')
 const jobs = new Jobs(process.env.BROKER, { queue: 'builtin', timeout: 60 })
@@ -32,7 +35,10 @@ worker.task('crash', async () => {
     await jobs.options({ wait: 60 }).call('called')
     await jobs.sendMany('batch', [[1], [2]])
     await jobs.chain(job('first'), job('second')).send()
-    await jobs.options({ queue: 'missing' }).send('unroutable').catch(() => {})
+    await jobs
+      .options({ queue: 'missing' })
+      .send('unroutable')
+      .catch(() => {})
     const client = new Client({ connectionString: process.env.POSTGRES })
     await client.connect()
     await client.query('BEGIN')
@@ -42,5 +48,7 @@ worker.task('crash', async () => {
     span.end()
   })
 })
-worker.task('last', () => tracer.startSpan(`baggage of ${propagation.getActiveBaggage()?.getEntry('user')?.value}`).end())
+worker.task('last', () =>
+  tracer.startSpan(`baggage of ${propagation.getActiveBaggage()?.getEntry('user')?.value}`).end(),
+)
 worker.run({ close: () => jobs.close() })

@@ -5,7 +5,7 @@ const path = require('node:path')
 const { setTimeout } = require('node:timers/promises')
 const { Discard, Jobs, Worker } = require(path.resolve(process.env.SDK))
 
-async function send (url, queue, name) {
+async function send(url, queue, name) {
   const jobs = new Jobs(url, { queue, timeout: 60 }) // the first delayed job declares the delay queues
   if (name === 'refuse') {
     console.log(JSON.stringify(await jobs.send('refuse')))
@@ -24,6 +24,8 @@ if (process.argv.length > 2) {
     while (!fs.existsSync(process.env.DONE)) await setTimeout(20)
     fs.appendFileSync(process.env.DONE, name + '\n')
   })
-  worker.task('refuse', () => { throw new Discard('as asked') })
+  worker.task('refuse', () => {
+    throw new Discard('as asked')
+  })
   worker.run()
 }

@@ -1,20 +1,20 @@
 // Refreshes the view, opens confirmation forms and posts forms. The server renders all HTML: this
 // script is the same for all views, and never turns text into markup.
 
-const answerWithin = 8000; // milliseconds
-const retryAfter = 2000;
-const messageFor = 10000;
+const answerWithin = 8000 // milliseconds
+const retryAfter = 2000
+const messageFor = 10000
 
-let nextRefresh = 0;
-let forget = 0;
-let scanned = document.getElementById("read")?.dataset.version; // of the job's record
-let latest = 0; // the number of the newest refresh; responses to older ones are ignored
+let nextRefresh = 0
+let forget = 0
+let scanned = document.getElementById('read')?.dataset.version // of the job's record
+let latest = 0 // the number of the newest refresh; responses to older ones are ignored
 
 /** @param {string} id the id of an element that every view has */
-const part = (id, of = document) => /** @type {HTMLElement} */ (of.getElementById(id));
+const part = (id, of = document) => /** @type {HTMLElement} */ (of.getElementById(id))
 
 /** @param {Node} node */
-const identity = (node) => node.nodeName + (node instanceof Element ? node.getAttribute("id") : "");
+const identity = (node) => node.nodeName + (node instanceof Element ? node.getAttribute('id') : '')
 
 /**
  * Updates shown to match fresh. It reuses DOM nodes, which preserves focus, scrolling and selection.
@@ -22,104 +22,104 @@ const identity = (node) => node.nodeName + (node instanceof Element ? node.getAt
  * @param {Node} fresh
  */
 function patch(shown, fresh) {
-  if (shown.isEqualNode(fresh) || shown instanceof HTMLOutputElement) return;
+  if (shown.isEqualNode(fresh) || shown instanceof HTMLOutputElement) return
   if (!(shown instanceof Element && fresh instanceof Element)) {
-    shown.nodeValue = fresh.nodeValue;
-    return;
+    shown.nodeValue = fresh.nodeValue
+    return
   }
-  if (shown instanceof HTMLDetailsElement) fresh.toggleAttribute("open", shown.open);
+  if (shown instanceof HTMLDetailsElement) fresh.toggleAttribute('open', shown.open)
   for (const name of shown.getAttributeNames()) {
-    if (!fresh.hasAttribute(name)) shown.removeAttribute(name);
+    if (!fresh.hasAttribute(name)) shown.removeAttribute(name)
   }
   for (const { name, value } of fresh.attributes) {
-    if (shown.getAttribute(name) !== value) shown.setAttribute(name, value);
+    if (shown.getAttribute(name) !== value) shown.setAttribute(name, value)
   }
-  const unused = [...shown.childNodes];
-  [...fresh.childNodes].forEach((child, place) => {
-    const i = unused.findIndex((old) => identity(old) === identity(child));
-    const [kept = child] = i < 0 ? [] : unused.splice(i, 1);
-    if (kept !== child) patch(kept, child);
-    if (shown.childNodes[place] !== kept) shown.insertBefore(kept, shown.childNodes[place] ?? null);
-  });
-  for (const old of unused) old.remove();
+  const unused = [...shown.childNodes]
+  ;[...fresh.childNodes].forEach((child, place) => {
+    const i = unused.findIndex((old) => identity(old) === identity(child))
+    const [kept = child] = i < 0 ? [] : unused.splice(i, 1)
+    if (kept !== child) patch(kept, child)
+    if (shown.childNodes[place] !== kept) shown.insertBefore(kept, shown.childNodes[place] ?? null)
+  })
+  for (const old of unused) old.remove()
 }
 
 /** @param {boolean} lost */
 function setLost(lost) {
-  if (lost === document.body.classList.contains("lost")) return;
-  document.body.classList.toggle("lost", lost);
-  const since = `No answer since ${part("now").textContent}`;
-  part("lost").textContent = lost ? `${since}. These figures are old. Trying again…` : "";
-  if (lost) document.title = since;
-  for (const button of document.querySelectorAll("button:not([data-close], [data-copy])")) {
-    button.toggleAttribute("disabled", lost);
+  if (lost === document.body.classList.contains('lost')) return
+  document.body.classList.toggle('lost', lost)
+  const since = `No answer since ${part('now').textContent}`
+  part('lost').textContent = lost ? `${since}. These figures are old. Trying again…` : ''
+  if (lost) document.title = since
+  for (const button of document.querySelectorAll('button:not([data-close], [data-copy])')) {
+    button.toggleAttribute('disabled', lost)
   }
 }
 
 /** @param {Document} fresh */
 function show(fresh) {
-  const focused = document.activeElement;
-  document.title = fresh.title;
-  patch(part("top"), part("top", fresh));
+  const focused = document.activeElement
+  document.title = fresh.title
+  patch(part('top'), part('top', fresh))
   // An open confirmation must keep referring to what was shown when it was opened.
-  if (!document.querySelector(".question:not([hidden]), [aria-busy]")) patch(part("main"), part("main", fresh));
+  if (!document.querySelector('.question:not([hidden]), [aria-busy]')) patch(part('main'), part('main', fresh))
   if (focused instanceof HTMLElement && focused !== document.activeElement) {
-    (focused.isConnected ? focused : part("main")).focus({ preventScroll: true });
+    ;(focused.isConnected ? focused : part('main')).focus({ preventScroll: true })
   }
 }
 
 async function refresh() {
-  clearTimeout(nextRefresh);
-  if (document.hidden) return;
-  const mine = ++latest;
-  const answer = await fetch(location.href, { signal: AbortSignal.timeout(answerWithin) }).catch(() => undefined);
-  const html = await answer?.text().catch(() => "");
-  if (mine !== latest) return;
-  if (answer?.status === 401) location.reload();
-  const fresh = new DOMParser().parseFromString(html ?? "", "text/html");
-  const rest = Number(fresh.body.dataset.rest); // missing on a proxy's error page
-  nextRefresh = window.setTimeout(refresh, rest || retryAfter);
-  setLost(!rest);
-  if (rest) show(fresh);
-  if (rest) scanIfChanged();
+  clearTimeout(nextRefresh)
+  if (document.hidden) return
+  const mine = ++latest
+  const answer = await fetch(location.href, { signal: AbortSignal.timeout(answerWithin) }).catch(() => undefined)
+  const html = await answer?.text().catch(() => '')
+  if (mine !== latest) return
+  if (answer?.status === 401) location.reload()
+  const fresh = new DOMParser().parseFromString(html ?? '', 'text/html')
+  const rest = Number(fresh.body.dataset.rest) // missing on a proxy's error page
+  nextRefresh = window.setTimeout(refresh, rest || retryAfter)
+  setLost(!rest)
+  if (rest) show(fresh)
+  if (rest) scanIfChanged()
 }
 
 /** @param {string} text */
 function tell(text) {
-  part("done").textContent = text;
-  clearTimeout(forget);
-  forget = window.setTimeout(() => part("done").replaceChildren(), messageFor);
+  part('done').textContent = text
+  clearTimeout(forget)
+  forget = window.setTimeout(() => part('done').replaceChildren(), messageFor)
 }
 
 /** @param {Element} button */
-const questionOf = (button) => /** @type {HTMLFormElement} */ (part(button.getAttribute("aria-controls") ?? ""));
+const questionOf = (button) => /** @type {HTMLFormElement} */ (part(button.getAttribute('aria-controls') ?? ''))
 
 /** Closes the open confirmation form unless it is being submitted. Returns true if none is open now. */
 function closeQuestion() {
-  const button = document.querySelector("[aria-expanded=true]");
-  if (!(button instanceof HTMLElement)) return true;
-  const question = questionOf(button);
-  if (question.ariaBusy) return false;
-  question.hidden = true;
-  question.reset();
-  note(question, "");
-  button.ariaExpanded = "false";
-  button.focus();
-  return true;
+  const button = document.querySelector('[aria-expanded=true]')
+  if (!(button instanceof HTMLElement)) return true
+  const question = questionOf(button)
+  if (question.ariaBusy) return false
+  question.hidden = true
+  question.reset()
+  note(question, '')
+  button.ariaExpanded = 'false'
+  button.focus()
+  return true
 }
 
 /** @param {Element} button */
 function toggleQuestion(button) {
-  const wasOpen = button.ariaExpanded === "true";
-  if (!closeQuestion() || wasOpen) return;
-  const question = questionOf(button);
-  button.ariaExpanded = "true";
-  question.hidden = false;
+  const wasOpen = button.ariaExpanded === 'true'
+  if (!closeQuestion() || wasOpen) return
+  const question = questionOf(button)
+  button.ariaExpanded = 'true'
+  question.hidden = false
   // Focus the form, not its submit button, so that pressing Enter twice deletes nothing.
-  const heading = question.querySelector("h3") ?? question;
-  heading.tabIndex = -1;
-  heading.focus();
-  question.scrollIntoView({ block: "nearest" });
+  const heading = question.querySelector('h3') ?? question
+  heading.tabIndex = -1
+  heading.focus()
+  question.scrollIntoView({ block: 'nearest' })
 }
 
 /**
@@ -127,9 +127,9 @@ function toggleQuestion(button) {
  * @param {HTMLFormElement} form
  * @param {string} text
  */
-function note(form, text, tone = "second") {
-  const output = form.querySelector("output");
-  if (output) Object.assign(output, { textContent: text, className: tone });
+function note(form, text, tone = 'second') {
+  const output = form.querySelector('output')
+  if (output) Object.assign(output, { textContent: text, className: tone })
 }
 
 /**
@@ -137,10 +137,10 @@ function note(form, text, tone = "second") {
  * @param {string} name
  */
 function download(content, name) {
-  const href = URL.createObjectURL(content);
-  Object.assign(document.createElement("a"), { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60000);
-  return `Saved as ${name}.`;
+  const href = URL.createObjectURL(content)
+  Object.assign(document.createElement('a'), { href, download: name }).click()
+  setTimeout(() => URL.revokeObjectURL(href), 60000)
+  return `Saved as ${name}.`
 }
 
 /**
@@ -148,15 +148,15 @@ function download(content, name) {
  * @param {HTMLElement | null} button
  */
 async function send(form, button) {
-  const body = new URLSearchParams();
-  new FormData(form, button).forEach((value, name) => body.append(name, String(value)));
+  const body = new URLSearchParams()
+  new FormData(form, button).forEach((value, name) => body.append(name, String(value)))
   try {
-    const answer = await fetch(form.action, { method: "POST", body });
-    if (answer.status === 401) return { ok: false, text: "You are signed out, so nothing was done." };
-    const file = answer.ok && form.dataset.file;
-    return { ok: answer.ok, text: file ? download(await answer.blob(), file) : await answer.text() };
+    const answer = await fetch(form.action, { method: 'POST', body })
+    if (answer.status === 401) return { ok: false, text: 'You are signed out, so nothing was done.' }
+    const file = answer.ok && form.dataset.file
+    return { ok: answer.ok, text: file ? download(await answer.blob(), file) : await answer.text() }
   } catch {
-    return { ok: false, text: "The answer did not arrive. Look at what was done before you try again." };
+    return { ok: false, text: 'The answer did not arrive. Look at what was done before you try again.' }
   }
 }
 
@@ -165,66 +165,66 @@ async function send(form, button) {
  * @param {HTMLElement | null} button
  */
 async function post(form, button) {
-  if (form.ariaBusy) return;
-  if (!form.matches(".question")) closeQuestion();
-  form.ariaBusy = "true";
-  note(form, form.dataset.busy ?? "Working…");
-  const { ok, text } = await send(form, button);
-  form.ariaBusy = null;
-  note(form, ok ? "" : text, "bad");
-  if (!ok) return;
-  closeQuestion();
-  await refresh();
-  if (text) tell(text);
+  if (form.ariaBusy) return
+  if (!form.matches('.question')) closeQuestion()
+  form.ariaBusy = 'true'
+  note(form, form.dataset.busy ?? 'Working…')
+  const { ok, text } = await send(form, button)
+  form.ariaBusy = null
+  note(form, ok ? '' : text, 'bad')
+  if (!ok) return
+  closeQuestion()
+  await refresh()
+  if (text) tell(text)
 }
 
 /** @param {Element} button the Copy button above the text */
 function copy(button) {
-  navigator.clipboard.writeText(button.parentElement?.nextElementSibling?.textContent ?? "").then(
-    () => tell("Copied."),
-    () => tell("The browser does not let the page copy. Select the text instead."),
-  );
+  navigator.clipboard.writeText(button.parentElement?.nextElementSibling?.textContent ?? '').then(
+    () => tell('Copied.'),
+    () => tell('The browser does not let the page copy. Select the text instead.'),
+  )
 }
 
-document.addEventListener("click", (event) => {
-  const target = event.target instanceof Element && event.target.closest("button, a[href]");
-  if (!target) return;
-  if (target.matches("[aria-controls]")) toggleQuestion(target);
-  if (target.matches("[data-close]")) closeQuestion();
-  if (target.matches("[data-copy]")) copy(target);
-  if (target.matches("[data-stay]") && !event.ctrlKey && !event.metaKey && closeQuestion()) {
-    event.preventDefault();
-    history.replaceState(null, "", target.getAttribute("href"));
-    void refresh();
+document.addEventListener('click', (event) => {
+  const target = event.target instanceof Element && event.target.closest('button, a[href]')
+  if (!target) return
+  if (target.matches('[aria-controls]')) toggleQuestion(target)
+  if (target.matches('[data-close]')) closeQuestion()
+  if (target.matches('[data-copy]')) copy(target)
+  if (target.matches('[data-stay]') && !event.ctrlKey && !event.metaKey && closeQuestion()) {
+    event.preventDefault()
+    history.replaceState(null, '', target.getAttribute('href'))
+    void refresh()
   }
-});
+})
 
-document.addEventListener("submit", (event) => {
-  if (!(event.target instanceof HTMLFormElement) || event.target.matches("[data-leaves]")) return;
-  event.preventDefault();
-  void post(event.target, event.submitter);
-});
+document.addEventListener('submit', (event) => {
+  if (!(event.target instanceof HTMLFormElement) || event.target.matches('[data-leaves]')) return
+  event.preventDefault()
+  void post(event.target, event.submitter)
+})
 
-document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape") closeQuestion();
-});
+document.addEventListener('keydown', (event) => {
+  if (event.key === 'Escape') closeQuestion()
+})
 
-document.addEventListener("visibilitychange", refresh);
-nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest));
+document.addEventListener('visibilitychange', refresh)
+nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest))
 
 function scan() {
-  const form = document.querySelector("form[data-due]");
-  if (form instanceof HTMLFormElement) void post(form, null);
+  const form = document.querySelector('form[data-due]')
+  if (form instanceof HTMLFormElement) void post(form, null)
 }
 
 /** Fetches the traceback of a job that fails while its view is open. */
 function scanIfChanged() {
-  const version = document.getElementById("read")?.dataset.version;
-  if (version === scanned) return;
-  scanned = version;
-  scan();
+  const version = document.getElementById('read')?.dataset.version
+  if (version === scanned) return
+  scanned = version
+  scan()
 }
 
 // Messages are scanned when a view is opened, when its job has changed, and by the Read and Search
 // buttons. Any other refresh reads no message.
-scan();
+scan()

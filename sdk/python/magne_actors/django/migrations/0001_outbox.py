@@ -14,7 +14,8 @@ SCHEMAS = {
   due     BIGINT NOT NULL DEFAULT 0,
   error   TEXT
 );
-""" + _INDEX,
+"""
+    + _INDEX,
     "sqlite": """CREATE TABLE IF NOT EXISTS magne_outbox (
   seq     INTEGER PRIMARY KEY AUTOINCREMENT,
   job     TEXT NOT NULL,
@@ -23,7 +24,8 @@ SCHEMAS = {
   due     BIGINT NOT NULL DEFAULT 0,
   error   TEXT
 );
-""" + _INDEX,
+"""
+    + _INDEX,
 }
 
 

@@ -10,7 +10,8 @@ worker.task(hello, (name) => {
 })
 
 worker.task(nap, async (seconds) => {
-  if (!(seconds >= 0)) throw new Discard('seconds must be a non-negative number') // goes to the dead-letter queue without a retry
+  // Discard sends the job to the dead-letter queue without a retry.
+  if (!(seconds >= 0)) throw new Discard('seconds must be a non-negative number')
   await setTimeout(seconds * 1000, null, { signal: current().signal })
 })
 
