@@ -144,7 +144,10 @@ func (b *storedBacklog) moveAll(partition *namedPartition, q *waitQueue) {
 
 // isStored is false for a leased run if the limits have changed since it was stored.
 func (b *storedBacklog) isStored(x *run) bool {
-	return x.lease != nil && (x.lease.outOfTurn || x.lease.isFrom(x.unique) || x.lease.isFrom(b.pool.limitPartition(x)))
+	if x.lease == nil {
+		return false
+	}
+	return x.lease.outOfTurn || x.lease.isFrom(x.unique) || x.lease.isFrom(b.pool.limitPartition(x))
 }
 
 // moveTo makes a run that no worker holds wait in the store.

@@ -157,8 +157,9 @@ func (b *storedBacklog) searchPause() time.Duration {
 func (b *storedBacklog) nextBatch(now time.Time) *backlogBatch {
 	s := &b.sync
 	q := b.nextQuestions(now)
-	deletesDue := s.urgent || now.Sub(s.synced) >= deleteWithin
-	writesDue := len(s.adds)+len(s.next.released)+len(s.next.replaced) > 0 || len(s.next.deleted) > 0 && deletesDue
+	mayDelete := s.urgent || now.Sub(s.synced) >= deleteWithin
+	deletesDue := len(s.next.deleted) > 0 && mayDelete
+	writesDue := len(s.adds)+len(s.next.released)+len(s.next.replaced) > 0 || deletesDue
 	if !writesDue && q.empty() {
 		return nil
 	}
@@ -225,7 +226,8 @@ func (b *storedBacklog) followLimits() {
 		t.logExhausted()
 	}
 	resets := b.pool.records.system.fleet.resets.Load()
-	if s.limits != nil && (resets != s.resets || !maps.Equal(limits, s.limits)) {
+	changed := resets != s.resets || !maps.Equal(limits, s.limits)
+	if s.limits != nil && changed {
 		b.index.ResumeAll()
 	}
 	s.limits = limits

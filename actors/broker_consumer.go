@@ -85,7 +85,8 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 		return
 	}
 	held := m.pool.heldBy() != ""
-	if in.consumer != nil && (held || in.credit != m.pool.throttle.credit()) {
+	mustRetire := held || in.credit != m.pool.throttle.credit()
+	if in.consumer != nil && mustRetire {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
 		b.reconcile(in)
 		return

@@ -135,8 +135,10 @@ func (l consumerState) events(n consumerState, e liveEvent) []supervisor.EventTy
 		return nil // the initial state is not reported
 	}
 	var types []supervisor.EventType
-	fault := e.kind == liveRefused || e.kind == liveEnded
-	if fault && n.fault != broker.FaultNone && n.fault != broker.FaultLost && (n.fault != l.fault || n.state != l.state || e.kind == liveEnded) {
+	failed := e.kind == liveRefused || e.kind == liveEnded
+	hasSpecificFault := n.fault != broker.FaultNone && n.fault != broker.FaultLost
+	isNew := n.fault != l.fault || n.state != l.state || e.kind == liveEnded
+	if failed && hasSpecificFault && isNew {
 		types = append(types, supervisor.EventType(n.fault))
 	}
 	if l.nodeState() != n.nodeState() || l.cause != n.cause {

@@ -49,8 +49,11 @@ func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish)
 	}
 	last := b.unprepared.Load()
 	declares := m.pool.Queue.Declare == broker.DeclareCreate
-	if declares && last != nil && m.asked.Before(last.at) && (last.pool == m.pool || errors.Is(last.err, context.DeadlineExceeded)) {
-		return last.err
+	if declares && last != nil && m.asked.Before(last.at) {
+		affectsPool := last.pool == m.pool || errors.Is(last.err, context.DeadlineExceeded)
+		if affectsPool {
+			return last.err
+		}
 	}
 	err := m.pool.prepare(ctx, s, m.pool.queueAfterDelay(m.what[0].Priority), delayqueue.DelayOf(m.what[0]))
 	if err != nil {

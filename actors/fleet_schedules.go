@@ -148,7 +148,8 @@ func (m *mergedSchedules) add(t *scheduleSet) {
 			continue
 		}
 		m.defs[s.Name] = t.defs[s.Name]
-		if !s.Disabled && (s.Expires > 0 || s.Priority > 0 || len(s.Headers) > 0) {
+		hasOptions := s.Expires > 0 || s.Priority > 0 || len(s.Headers) > 0
+		if !s.Disabled && hasOptions {
 			m.withOptions = append(m.withOptions, s.Name)
 		}
 		for i, p := range m.pools {
@@ -201,7 +202,10 @@ func resolveQueue(s *task.Schedule, pools []*pool) (codecName string, err error)
 		if s.Queue != "" {
 			return p.Queue.Name != s.Queue
 		}
-		return p.Forward != "" || p.Mux != nil && !p.Mux.Has(s.Task)
+		if p.Forward != "" {
+			return true
+		}
+		return p.Mux != nil && !p.Mux.Has(s.Task)
 	})
 	switch {
 	case s.Queue == "" && len(pools) != 1:

@@ -244,7 +244,8 @@ func (t *poolThrottle) fit(begun int) {
 	}
 	limit := t.gate.Limit()
 	soon := max(limit.Burst, int(limit.Rate))
-	if limit.Running > 0 && (soon == 0 || limit.Running < soon) {
+	runningIsStricter := soon == 0 || limit.Running < soon
+	if limit.Running > 0 && runningIsStricter {
 		soon = limit.Running
 	}
 	need := int64(begun + max(soon, 1))

@@ -54,7 +54,8 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	if v.reason == reasonTurn {
 		c.Headers[delayqueue.HeaderDeferred] = c.Headers[delayqueue.HeaderCopies]
 	}
-	if (v.reason == reasonBusy || v.reason == reasonTurn) && mayHaveReturned(d) {
+	postponed := v.reason == reasonBusy || v.reason == reasonTurn
+	if postponed && mayHaveReturned(d) {
 		keepEvidence(c, d, v)
 	}
 	stillRepeats := job.Repeats(d) && v.err == nil // it has not run since
@@ -160,7 +161,13 @@ func strip(c *broker.Publication) bool {
 			size = n
 		}
 	}
-	maps.DeleteFunc(c.Headers, func(k string, _ any) bool { return !isOwnHeader(k) && (size == maxKeptHeader || k == longest) })
+	allShort := size == maxKeptHeader
+	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
+		if isOwnHeader(k) {
+			return false
+		}
+		return allShort || k == longest
+	})
 	if len(c.Headers) == before {
 		return false
 	}

@@ -131,8 +131,10 @@ func (k Key) whyMissing(m *task.Message) string {
 	isNamed := namedArgument(m, name) != nil
 	cause := "does not send it"
 	_, isHeader := m.Headers[name]
+	hasEmptyArgument := where == "kwarg" && isNamed
+	hasEmptyHeader := where == "header" && isHeader
 	switch {
-	case where == "kwarg" && isNamed, where == "header" && isHeader:
+	case hasEmptyArgument, hasEmptyHeader:
 		cause = "sends an empty value or null"
 	case where == "header" && isNamed:
 		cause = "sends it as a named argument (kwarg:" + name + "), not as a header"

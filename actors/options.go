@@ -444,21 +444,25 @@ func (p Pool) problems() []error {
 	check(p.Slots <= MaxHigh/max(p.Workers, 1), "Workers*Slots must be at most %d", MaxHigh)
 	check(p.Queue.Name != "", "Queue.Name is empty")
 	check(p.Queue.Dead != nil && p.Queue.Dead.Name != "", "Queue.Dead is missing: bad messages need a dead-letter queue")
-	check(len(p.Queue.Name) <= MaxName && (p.Queue.Dead == nil || len(p.Queue.Dead.Name) <= MaxName),
-		"Queue.Name or Queue.Dead.Name has more than %d bytes", MaxName)
+	deadNameFits := p.Queue.Dead == nil || len(p.Queue.Dead.Name) <= MaxName
+	check(len(p.Queue.Name) <= MaxName && deadNameFits, "Queue.Name or Queue.Dead.Name has more than %d bytes", MaxName)
 	check(p.Codec != nil, "Codec is missing")
 	check(p.Mode <= Oneshot, "Mode %d is unknown", p.Mode)
 	if p.Mode == Process || p.Mode == Oneshot {
 		check(p.Process != nil && len(p.Process.Spec.Command) > 0, "Process.Spec.Command is missing: with this mode a program runs the jobs")
 		check(p.Mux == nil, "Mux is set, but a program runs the jobs")
 	} else {
-		check(p.Forward != "" || p.Mux != nil && len(p.Mux.Names()) > 0, "Mux is missing or has no handler")
+		hasHandler := p.Mux != nil && len(p.Mux.Names()) > 0
+		check(p.Forward != "" || hasHandler, "Mux is missing or has no handler")
 		check(p.Process == nil, "Process is set, but the mode is not Process or Oneshot")
 	}
 	check(p.Size == nil || p.Mode == Process, "Size is for the mode Process only")
-	check(p.ProcessOf == "" || p.sharesSlots() && p.Size.Max == 1 && p.Size.Running == 1, "ProcessOf needs a Size with Max 1, a Share and Running 1")
+	sharesOneSlot := p.sharesSlots() && p.Size.Max == 1 && p.Size.Running == 1
+	check(p.ProcessOf == "" || sharesOneSlot, "ProcessOf needs a Size with Max 1, a Share and Running 1")
 	check(p.Companion == nil || p.Mode == Process, "Companion is for the mode Process only")
-	check(p.Size == nil || p.Size.Min >= 1 && p.Size.Spare >= 0, "Size.Min is at least 1 and Size.Spare at least 0")
+	if p.Size != nil {
+		check(p.Size.Min >= 1 && p.Size.Spare >= 0, "Size.Min is at least 1 and Size.Spare at least 0")
+	}
 	check(p.Mode != Thread || p.Slots == 1, "Slots is %d, but a thread runs one job at a time", p.Slots)
 	check(p.Workers > 0, "Workers is %d, it must be at least 1", p.Workers)
 	check(p.Slots > 0, "Slots is %d, it must be at least 1", p.Slots)

@@ -86,7 +86,8 @@ func (p *Pool) checkPolicy(name string, declared task.Policy) error {
 	if declared.Durable && !p.Store {
 		return fmt.Errorf("a durable task needs job records, which the pool %q does not keep: set store: true in the pool", p.Name)
 	}
-	if declared.Durable && (declared.Unique != "" || p.Unique[name] != "") {
+	isUnique := declared.Unique != "" || p.Unique[name] != ""
+	if declared.Durable && isUnique {
 		return errors.New("a durable task cannot be unique, because its last run would count as having done the work of newer jobs: " +
 			"give its jobs an id instead")
 	}

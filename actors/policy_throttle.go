@@ -271,7 +271,11 @@ func (p *pool) inspectTaskThrottles() *supervisor.Throttle {
 	}
 	var most *taskThrottle
 	for _, t := range p.policies.current.Load().throttles {
-		if n := t.waiting.Load(); n > 0 && (most == nil || n > most.waiting.Load()) {
+		n := t.waiting.Load()
+		if n <= 0 {
+			continue
+		}
+		if most == nil || n > most.waiting.Load() {
 			most = t
 		}
 	}

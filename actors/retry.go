@@ -128,7 +128,10 @@ func (r *Retry) retries(kind string, classes ...string) bool {
 	listed := func(patterns []string) bool {
 		return matches(patterns, kind) || slices.ContainsFunc(classes, func(c string) bool { return slices.Contains(patterns, c) })
 	}
-	return !listed(r.DiscardOn) && (len(r.RetryOn) == 0 || listed(r.RetryOn))
+	if listed(r.DiscardOn) {
+		return false
+	}
+	return len(r.RetryOn) == 0 || listed(r.RetryOn)
 }
 
 // matches reports whether kind matches one of the patterns. Unlike in path.Match, * also matches a
@@ -236,7 +239,8 @@ type poolDelays struct {
 // usable reports whether the pool may try the delay queues now.
 func (d *poolDelays) usable(now time.Time) bool {
 	pause := d.pause.Load()
-	return d.routes && (pause == nil || !now.Before(pause.until))
+	paused := pause != nil && now.Before(pause.until)
+	return d.routes && !paused
 }
 
 // place is where a retry waits.
@@ -259,11 +263,18 @@ type situation struct {
 
 // place returns where the retry waits. It has no side effects.
 func (s situation) place() place {
-	broker := s.delay == DelayDurable || s.delay == DelayAuto && s.usable
+	autoUsesBroker := s.delay == DelayAuto && s.usable
+	mayUseBroker := s.delay == DelayDurable || autoUsesBroker
+	short := s.wait <= s.hold
+	prefersProcess := short || !mayUseBroker
 	switch {
-	case s.wait <= 0, s.draining && (s.wait <= s.hold || !broker):
+	case s.wait <= 0:
+		return nowhere
+	case s.draining && prefersProcess:
 		return nowhere // publish now, so that a shutdown does not lose the count of attempts
-	case !broker, s.wait <= s.hold && s.held < s.room:
+	case !mayUseBroker:
+		return inProcess
+	case short && s.held < s.room:
 		return inProcess
 	default:
 		return onBroker
@@ -346,7 +357,8 @@ func (p *pool) prepare(ctx context.Context, s broker.Session, queue string, dela
 // may be new, or created by someone who did not add that binding. A missing exchange is not an error,
 // because the first delayed retry declares it.
 func (b *brokerActor) bindExit(p *pool) {
-	if !p.delays.routes || p.Retry.Delay == DelayMemory && !p.Retry.needsBroker() {
+	onlyInMemory := p.Retry.Delay == DelayMemory && !p.Retry.needsBroker()
+	if !p.delays.routes || onlyInMemory {
 		return
 	}
 	session := b.session

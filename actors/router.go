@@ -242,7 +242,8 @@ func (r *router) dispatch() {
 	if limited && !r.pool.noWorkers.Load() { // before that, the router may have no address to get its new limits
 		r.pool.lookAhead()
 	}
-	if (r.pool.Fair != "" || limited) && r.workers.fair != nil && r.takes() && !r.backlog.accepts() {
+	readsAhead := r.pool.Fair != "" || limited
+	if readsAhead && r.workers.fair != nil && r.takes() && !r.backlog.accepts() {
 		r.deferrer.deferExcess()
 	}
 	if r.pool.RateLimits != nil && r.takes() {

@@ -97,10 +97,13 @@ func (p *pool) inspectAbandoned(n *supervisor.Node) {
 
 // timeoutOf returns the timeout of a task, or 0 if it has none. m may be nil.
 func (p *pool) timeoutOf(m *task.Message) time.Duration {
-	if m != nil {
-		if own := p.Timeouts[m.Name]; own > 0 && (p.Timeout == 0 || own < p.Timeout) {
-			return own
-		}
+	if m == nil {
+		return p.Timeout
+	}
+	own := p.Timeouts[m.Name]
+	isStricter := p.Timeout == 0 || own < p.Timeout
+	if own > 0 && isStricter {
+		return own
 	}
 	return p.Timeout
 }

@@ -231,12 +231,15 @@ func (r *router) onRefused(m *published) {
 	x := m.run
 	e := m.run.end
 	undelivered := !x.early && len(x.deliveries) == 0
+	outOfTime := r.draining || time.Since(e.began) > undeliveredFor
+	stopsTrying := undelivered && outOfTime
+	delayRefused := e.delayed && cannotDelay(m.err)
 	switch {
-	case r.cancelled != nil, undelivered && (r.draining || time.Since(e.began) > undeliveredFor):
+	case r.cancelled != nil, stopsTrying:
 		m.resolve(x.early)
 		r.giveUp(x)
 		return
-	case x.verdict.reason == reasonSuspect && (!e.delayed || !cannotDelay(m.err)):
+	case x.verdict.reason == reasonSuspect && !delayRefused:
 		r.onMarkRefused(x, m.err)
 		return
 	case errors.Is(m.err, errNotStorable):

@@ -98,7 +98,10 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 // sum returns the hash of the content of x. If the task has finished, the worker has already computed
 // it.
 func (r *results) sum(x *run) uint64 {
-	if x.summed || x.key.ID != "" && x.state.Load() == stateDone {
+	if x.summed {
+		return x.sum
+	}
+	if x.key.ID != "" && x.state.Load() == stateDone {
 		return x.sum
 	}
 	return redelivery.Sum(r.seed, x.message)
@@ -138,7 +141,11 @@ func (r *results) lost(s *subscription) {
 
 // acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
 func (r *results) acked(x *run, s *subscription) {
-	if x.key.ID == "" || !x.early && x.verdict.unconfirmed && x.verdict.acksAtOnce() {
+	if x.key.ID == "" {
+		return
+	}
+	mustRunIfRedelivered := !x.early && x.verdict.unconfirmed && x.verdict.acksAtOnce()
+	if mustRunIfRedelivered {
 		return
 	}
 	var at time.Time

@@ -42,6 +42,14 @@ func (id subqueueID) wholeKey() subqueueID { return subqueueID{priority: id.prio
 // isLimited reports whether the throttle of their task holds the runs back. l must not be empty.
 func (l *subqueue) isLimited() bool { return l.head.limit != nil && l.head.limit.refused }
 
+// isLongerThan compares the backlogs of the two keys, and then the subqueues themselves.
+func (l *subqueue) isLongerThan(other *subqueue) bool {
+	if l.backlog != other.backlog {
+		return l.backlog > other.backlog
+	}
+	return l.n > other.n
+}
+
 // needsFairQueue returns false for a pool that starts its runs in order of arrival. Such a pool gets a
 // fair queue later if one of its tasks has a throttle.
 func (p *Pool) needsFairQueue() bool {
@@ -70,7 +78,9 @@ func (t *fairQueue) queueFor(x *run) *waitQueue {
 	if l == nil {
 		l = &subqueue{subqueueID: id}
 		t.subqueues[id] = l
-		t.split = t.split || t.keyed && x.limit != nil
+		if t.keyed && x.limit != nil {
+			t.split = true
+		}
 		l.place = t.rounds[id.priority].PushBack(l)
 	}
 	return &l.waitQueue
@@ -137,7 +147,7 @@ func (t *fairQueue) toDefer() (longest *subqueue, outranked bool) {
 		case longest != nil && l.priority < longest.priority:
 			longest = l
 			outranked = true
-		case longest == nil || l.backlog > longest.backlog || l.backlog == longest.backlog && l.n > longest.n:
+		case longest == nil || l.isLongerThan(longest):
 			longest = l
 		}
 	}
@@ -212,7 +222,8 @@ func (o *deferrer) deferOne(now time.Time) bool {
 		return false
 	}
 	id := l.subqueueID
-	if l.backlog > l.n && (l.n == 1 || !l.isLimited()) { // the run waits for its key's turn, not for its task's limit
+	waitsForTaskLimit := l.n != 1 && l.isLimited()
+	if l.backlog > l.n && !waitsForTaskLimit { // the run waits for its key's turn
 		id = id.wholeKey()
 	}
 	slots, gap := o.speed(id)
@@ -281,7 +292,8 @@ func (o *deferrer) done(x *run) {
 // the end of the queue. Otherwise a slow limit would make the pool replace its consumer before each ack
 // timeout.
 func (o *deferrer) refresh(old time.Duration) {
-	if o.pool.throttle.gate == nil && !o.pool.hasTaskThrottles() && !o.limited.isBottleneck() || o.pool.throttle.waiting.Load() == 0 {
+	hasLimit := o.pool.throttle.gate != nil || o.pool.hasTaskThrottles() || o.limited.isBottleneck()
+	if !hasLimit || o.pool.throttle.waiting.Load() == 0 {
 		return
 	}
 	o.workers.ledger.each(func(x *run) {

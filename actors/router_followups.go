@@ -64,7 +64,8 @@ func (c *republisher) undelivered(x *run, j *childJob, err error) {
 	j.dead = true
 	j.Headers[job.HeaderQueue] = j.queue
 	c.pool.counters.undelivered.Add(1)
-	if c.pool.Store && (j.MessageID == x.end.followUps.next || x.verdict.suspension != nil) {
+	isAwaited := j.MessageID == x.end.followUps.next || x.verdict.suspension != nil
+	if c.pool.Store && isAwaited {
 		c.pool.recordUndelivered(j, failureOf(&v))
 	}
 	if j.ReplyTo != "" {
@@ -80,6 +81,7 @@ func (c *republisher) refusedJobs(x *run, errs []error) error {
 	var left []childJob
 	var later error // why some jobs must be retried later
 	var waits broker.Publication
+	mayBeDeclaredSoon := func(queue string) bool { return x.end.tries < declareTries && c.pool.pools.reader(queue) != nil }
 	for i, err := range errs {
 		switch j := &s.jobs[i]; {
 		case err == nil:
@@ -87,7 +89,7 @@ func (c *republisher) refusedJobs(x *run, errs []error) error {
 			continue
 		case errors.Is(err, broker.ErrInvalid):
 			return fmt.Errorf("the job %q: %w", j.Type, err)
-		case !j.dead && isUndeliverable(err) && (x.end.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
+		case !j.dead && isUndeliverable(err) && !mayBeDeclaredSoon(j.queue):
 			c.undelivered(x, j, fmt.Errorf("the queue %q does not exist, or this user may not publish to it: %w", j.queue, err))
 		default:
 			later = fmt.Errorf("the job %q for the queue %q: %w", j.Type, j.queue, err)

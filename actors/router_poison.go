@@ -65,7 +65,13 @@ func (e *crashEvidence) open(dir string, pools []*pool, log *slog.Logger) {
 // mayHaveReturned reports whether the message, or the one that it is a copy of, has been delivered
 // before.
 func mayHaveReturned(d *broker.Delivery) bool {
-	return d.Redelivered || len(d.Headers) > 0 && (d.Headers[broker.HeaderSuspect] != nil || d.Headers[broker.HeaderReturns] != nil)
+	if d.Redelivered {
+		return true
+	}
+	if len(d.Headers) == 0 {
+		return false
+	}
+	return d.Headers[broker.HeaderSuspect] != nil || d.Headers[broker.HeaderReturns] != nil
 }
 
 // crashKey identifies a redelivered job in the crash log, and is 0 for any other. A retry and a replay

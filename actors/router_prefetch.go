@@ -111,7 +111,9 @@ func (c *adaptivePrefetch) checkSpeed() {
 	if c.workers.others() > int(c.pool.throttle.waiting.Load()) {
 		c.calm = idleChecks
 	}
-	if want := l.wanted(c.worth(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= idleChecks {
+	want := l.wanted(c.worth(fetchFor))
+	worthLowering := 2*want <= l.high || want == l.base
+	if worthLowering && c.calm >= idleChecks {
 		c.calm = 0
 		c.follow(want, l)
 	}

@@ -120,7 +120,11 @@ func (d *dispatcher) leaveQuarantine(x *run) {
 		if x.groupSize == 1 {
 			d.emit(EventCleared, d.pool.id(x), fmt.Sprintf("has succeeded, alone; its worker had died %s", times(max(x.deaths, 1))))
 		}
-	case v.action == deadLetterIt && v.reason == reasonLost && (v.deaths > 0 || x.message.Headers[job.HeaderLostAmong] == nil):
+	case v.action == deadLetterIt && v.reason == reasonLost:
+		crashedAlone := v.deaths > 0 || x.message.Headers[job.HeaderLostAmong] == nil
+		if !crashedAlone {
+			return
+		}
 		d.pool.counters.convicted.Add(1)
 		d.emit(EventConvicted, d.pool.id(x), fmt.Sprintf("is a dead letter: its worker died %s, the last time with nothing else in it", times(max(v.deaths, x.deaths))))
 	}
@@ -137,7 +141,10 @@ func (p *pool) quarantines() bool {
 		return false
 	}
 	o := p.processOptions.Load()
-	return o != nil && (o.Concurrency > 1 || p.announced.Load() > 1)
+	if o == nil {
+		return false
+	}
+	return o.Concurrency > 1 || p.announced.Load() > 1
 }
 
 // crashHistory returns the values of run.deaths and run.groupSize for a delivery.

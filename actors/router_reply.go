@@ -205,8 +205,9 @@ func (r *router) onReplied(m *published) {
 	if late {
 		r.replies.late = max(r.replies.late-1, 0)
 	}
+	returnedDirectReply := errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(queue, directReplies)
 	switch {
-	case err == nil, errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(queue, directReplies):
+	case err == nil, returnedDirectReply:
 		delete(r.replies.refusals, queue)
 		r.pool.counters.answered.Add(1)
 	case errors.Is(err, broker.ErrUnroutable):

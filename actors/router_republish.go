@@ -105,10 +105,12 @@ func (c *republisher) publish(x *run) {
 // refused handles a failed attempt to publish the retry or dead letter of x, and sets the backoff.
 func (c *republisher) refused(x *run, err error) {
 	e := x.end
+	mayBeCausedByHeaders := errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge)
+	removeHeaders := func() bool { return shorten(e.outgoing) || strip(e.outgoing) }
 	switch {
 	case e.delayed && cannotDelay(err):
 		c.undelayed(x, err)
-	case errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge) && (shorten(e.outgoing) || strip(e.outgoing)):
+	case mayBeCausedByHeaders && removeHeaders():
 		c.pool.log.Warn("the broker refused a retry or dead letter, publishing it with fewer headers", c.pool.logAttrs(x, "err", err)...)
 		e.after = 0
 	default:

@@ -94,8 +94,11 @@ func (r *router) maySchedule(x *run) bool {
 	if markOf(x.message) != 0 { // each crash would count against it while it waits
 		return false
 	}
-	_, renewable := x.deliveries[0].from.consumer.(renewer)
-	return renewable && (s.excludes(x) || len(s.sizes) < maxScheduled && s.bytes+len(x.message.Body) <= maxScheduledBytes)
+	if _, renewable := x.deliveries[0].from.consumer.(renewer); !renewable {
+		return false
+	}
+	hasRoom := len(s.sizes) < maxScheduled && s.bytes+len(x.message.Body) <= maxScheduledBytes
+	return s.excludes(x) || hasRoom
 }
 
 // scheduleRun makes x wait until it is due, and lets the pool receive another job in its place.

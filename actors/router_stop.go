@@ -57,11 +57,17 @@ func (r *router) onRequeueWaiting(m *requeueWaiting) {
 	}
 }
 
-// requeueWaiting requeues the runs that have not started and for which of returns true.
-func (r *router) requeueWaiting(of func(*run) bool) {
+// requeueWaiting requeues the runs that have not started and for which selected returns true.
+func (r *router) requeueWaiting(selected func(*run) bool) {
 	var list []*run
 	r.ledger.each(func(x *run) {
-		if of(x) && (x.stage == waiting || x.stage == scheduled || x.stage == assigned && r.workers.revoke(x)) {
+		if !selected(x) {
+			return
+		}
+		switch {
+		case x.stage == waiting, x.stage == scheduled:
+			list = append(list, x)
+		case x.stage == assigned && r.workers.revoke(x):
 			list = append(list, x)
 		}
 	})

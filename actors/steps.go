@@ -263,7 +263,12 @@ func (s *steps) nextNumber() int {
 
 // isSuspended reports whether the run ends with a suspension. A durable task says so itself, when all
 // its branches wait. The caller holds the mutex.
-func (s *steps) isSuspended() bool { return len(s.waits) > 0 && (s.suspending || !s.durable.Load()) }
+func (s *steps) isSuspended() bool {
+	if len(s.waits) == 0 {
+		return false
+	}
+	return s.suspending || !s.durable.Load()
+}
 
 // begin starts no function in a suspended run. The task may have caught the suspension, and must not do
 // now what belongs after its wait.

@@ -33,13 +33,14 @@ var (
 // That outcome is written just after the sending.
 const outcomeWait = 2 * time.Second
 
-// untilAnswered calls f until the store has answered, as the recording of a step waits during an outage.
+// untilAnswered calls f until the store has answered, so the task waits during an outage.
 // While f returns errOutcomePending, it is repeated only for outcomeWait.
 func (t *taskContext) untilAnswered(f func() error) error {
 	began := time.Now()
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, storeCheckEvery) {
 		err := f()
-		if err == nil || errors.Is(err, store.ErrNoStepTables) || errors.Is(err, errOutcomePending) && time.Since(began) > outcomeWait {
+		pendingTooLong := errors.Is(err, errOutcomePending) && time.Since(began) > outcomeWait
+		if err == nil || errors.Is(err, store.ErrNoStepTables) || pendingTooLong {
 			return err
 		}
 		select {
@@ -67,12 +68,13 @@ func (s *steps) loadKnown(declared, ordered bool) error {
 	})
 	s.loaded = time.Now()
 	began := slices.ContainsFunc(rows, func(r durable.Row) bool { return r.Kind == durable.KindRound })
+	beginsNow := !began && declared && !slices.ContainsFunc(rows, isRecordedByRun)
 	switch {
 	case err != nil:
 		return err
 	case began && !declared:
 		return errNotDurable
-	case began, declared && !slices.ContainsFunc(rows, isRecordedByRun):
+	case began, beginsNow:
 		s.durable.Store(true)
 		rows, err = s.loadDurable(rows, earlier)
 	case !declared:
@@ -103,7 +105,10 @@ func (s *steps) halfOfTimeLimit() time.Time {
 
 // isRecordedByRun is false for the rows that senders of signals and failure hooks write.
 func isRecordedByRun(r durable.Row) bool {
-	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook && (r.Kind != string(store.StepSignal) || r.Waited)
+	if r.Kind == string(store.StepSignal) {
+		return r.Waited
+	}
+	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook
 }
 
 func isSignalRow(r durable.Row) bool {
@@ -173,7 +178,11 @@ func (s *steps) loadDurable(rows, earlier []durable.Row) ([]durable.Row, error) 
 	}
 	if restarted := s.readRound(rows); restarted {
 		remove(func(r durable.Row) bool {
-			return r.Number == durable.Copy || !isSignalRow(r) && (r.Kind != durable.KindRound || r.Name != strconv.Itoa(s.round))
+			if r.Number == durable.Copy {
+				return true
+			}
+			marksCurrentRound := r.Kind == durable.KindRound && r.Name == strconv.Itoa(s.round)
+			return !isSignalRow(r) && !marksCurrentRound
 		})
 	}
 	if forgets, kept := s.replay().Forgets(rows); forgets != nil {
@@ -260,6 +269,7 @@ func (s *steps) start() (json.RawMessage, error) {
 		if r.Checksum != 0 {
 			start.Checksums[r.Name] = r.Checksum
 		}
+		tooLarge := len(r.Value) > maxStartValue || len(values) > maxStartBytes
 		switch {
 		case r.Kind == durable.KindSent:
 			start.Children = true
@@ -268,7 +278,7 @@ func (s *steps) start() (json.RawMessage, error) {
 		case r.Open && r.Kind == durable.KindWait:
 			start.Open = append(start.Open, durable.Operation(r.Kind, r.Name))
 		case r.Open:
-		case !durable.IsStoppedStep(k.Name) && (len(r.Value) > maxStartValue || len(values) > maxStartBytes):
+		case !durable.IsStoppedStep(k.Name) && tooLarge:
 			if !s.ordered && k.Kind == store.StepFunction {
 				start.Order = append(start.Order, durable.Operation(k.Kind, k.Name))
 			}

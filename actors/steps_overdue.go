@@ -126,7 +126,11 @@ func (u *unconsumed) update(ctx context.Context, r *resumer) {
 		return
 	}
 	counter, canCount := (*session).(queueCounter)
-	if readers := system.pools.readers.Load(); !canCount || readers != u.readers && !u.read(ctx, r) {
+	if !canCount {
+		return
+	}
+	poolsChanged := system.pools.readers.Load() != u.readers
+	if poolsChanged && !u.read(ctx, r) {
 		return
 	}
 	now := time.Now()

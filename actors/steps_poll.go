@@ -88,7 +88,8 @@ func (s *steps) planUpdate(waits []*openWait, now time.Time) (due []*openWait, m
 	if stale {
 		s.readBegan = now
 	}
-	return due, members, mustRead && (stale || len(due) > 0)
+	readIsDue := stale || len(due) > 0
+	return due, members, mustRead && readIsDue
 }
 
 func (s *steps) readArrivals(members []durable.Row) error {

@@ -188,7 +188,8 @@ func membershipOf(headers map[string]any) (m store.Membership) {
 // reportUnclaimedMember tells a member's parent about the verdict v, which writes no outcome: the member's
 // id is done already, or belongs to another job. It blocks until the store has answered.
 func (p *pool) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
-	if j.Member.Parent == "" || v.reason != reasonDuplicate && v.reason != reasonIDReused && v.reason != reasonReplaced {
+	writesNoOutcome := v.reason == reasonDuplicate || v.reason == reasonIDReused || v.reason == reasonReplaced
+	if j.Member.Parent == "" || !writesNoOutcome {
 		return
 	}
 	r := store.Record{ID: j.ID, State: store.Failed, Task: j.Task, Queue: j.Queue}

@@ -86,7 +86,8 @@ func (j *jobStore) requests() *pool {
 
 // checkStore returns an error if a pool needs a store that the System lacks.
 func (s *System) checkStore(p *Pool) error {
-	if (p.Store || p.RecordOnly) && s.records == nil {
+	keepsRecords := p.Store || p.RecordOnly
+	if keepsRecords && s.records == nil {
 		return fmt.Errorf("actors: pool %q keeps records, but the instance was started without a job store", p.Name)
 	}
 	return nil
@@ -194,7 +195,9 @@ func (j *jobStore) update() {
 	} else if other := member.OtherStore(id); other != "" {
 		next = &storeHold{warnStoreMismatch, fmt.Sprintf("the job store %s is not the one that the instance %s uses", j.name(), other), remedyStoreMismatch}
 	}
-	if old := j.hold.Swap(next); old == next || old != nil && next != nil && *old == *next {
+	old := j.hold.Swap(next)
+	sameCause := old != nil && next != nil && *old == *next
+	if old == next || sameCause {
 		return
 	}
 	for _, p := range j.system.pools.all() {
@@ -256,7 +259,10 @@ func (j *jobStore) holds(p *pool) string {
 		return ""
 	}
 	h := j.hold.Load()
-	if h == nil || !p.Store && h.kind == warnStoreUnavailable {
+	if h == nil {
+		return ""
+	}
+	if !p.Store && h.kind == warnStoreUnavailable {
 		return ""
 	}
 	return cmp.Or(h.cause, heldOpeningStore)

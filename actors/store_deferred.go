@@ -21,7 +21,9 @@ const maxListedBytes = 4 << 20
 func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) (out fleet.DeferredResult, err error) {
 	s := in.system
 	j := s.records
-	out.HasStore = j != nil && (j.ID() == "" || in.member.OtherStore(j.ID()) == "")
+	if j != nil {
+		out.HasStore = j.ID() == "" || in.member.OtherStore(j.ID()) == ""
+	}
 	switch {
 	case r.Pause != "":
 		out.Paused, err = s.pauseForPurge(ctx, r.Pause, r.Client)

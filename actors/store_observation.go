@@ -99,7 +99,8 @@ func shownArguments(args, kwargs []byte) string {
 
 // observe notes how a run has ended. It does not block.
 func (p *pool) observe(x *run, v *verdict, started bool) {
-	if !started && (v.action == reassignIt || v.action == requeueIt) {
+	returned := v.action == reassignIt || v.action == requeueIt
+	if !started && returned {
 		return
 	}
 	if started && x.context.settled.Load() && v.action != ackIt {
@@ -107,7 +108,8 @@ func (p *pool) observe(x *run, v *verdict, started bool) {
 	}
 	o := p.describe(x)
 	o.At = time.Now()
-	if started && (v.action != retryIt || v.err != nil) { // otherwise the worker has only said that the job is not due
+	onlyPostponed := v.action == retryIt && v.err == nil // the worker has only said that the job is not due
+	if started && !onlyPostponed {
 		o.Started = x.began
 	}
 	setOutcome(&o, v, x.context.retried.Load(), cmp.Or(x.context.result.Load(), new(result)).raw)
@@ -147,8 +149,9 @@ func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []dura
 // published, or nil, and body is that of the worker's ok frame.
 func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) {
 	o.State = string(store.Waiting)
+	ackedWithError := v.action == ackIt && v.err != nil
 	switch {
-	case v.action == deadLetterIt, v.action == ackIt && v.err != nil:
+	case v.action == deadLetterIt, ackedWithError:
 		o.State = stateOf(v)
 		setError(o, v)
 		o.Failed = o.State == string(store.Failed)

@@ -73,7 +73,10 @@ func (r *revoker) update(changes []durable.Cancellation) (added []string) {
 	}
 	changes = slices.DeleteFunc(slices.Clone(changes), func(c durable.Cancellation) bool {
 		at, known := old[c.ID]
-		return known == c.Pending && (!known || at.Equal(c.At))
+		if !c.Pending {
+			return !known
+		}
+		return known && at.Equal(c.At)
 	})
 	if len(changes) == 0 {
 		return nil

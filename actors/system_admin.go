@@ -57,7 +57,9 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	defer s.changes.unlock()
 	l := p.limits.Load()
 	each := p.workerSlots()
-	if slots := slotsOf(p); l.base == slots || l.rise > 0 && p.Fair == "" && l.base%slots == 0 {
+	slots := slotsOf(p)
+	isAdaptiveMultiple := l.rise > 0 && p.Fair == "" && l.base%slots == 0
+	if l.base == slots || isAdaptiveMultiple {
 		newLimits(min(l.base/slots*workers*each, MaxHigh), l.rise, workers*each).set(p)
 	}
 	if p.Size != nil {
@@ -90,12 +92,14 @@ func (p *pool) scale(ctx context.Context, workers int) error {
 
 // checkWorkers validates a number of workers against the limits for the pool's mode.
 func checkWorkers(p *Pool, workers int) error {
+	tooManyWorkers := p.Mode == Process && workers > MaxProcesses
+	tooManyOneshots := p.Mode == Oneshot && workers > MaxProcesses/p.Slots
 	switch {
 	case workers < 1:
 		return fmt.Errorf("%d workers: there must be at least 1; pause stops the intake", workers)
 	case p.Mode == Thread && workers > MaxThreads:
 		return fmt.Errorf("%d workers: with mode thread there may be %d", workers, MaxThreads)
-	case p.Mode == Process && workers > MaxProcesses, p.Mode == Oneshot && workers > MaxProcesses/p.Slots:
+	case tooManyWorkers, tooManyOneshots:
 		return fmt.Errorf("%d workers: there may be %d processes at once", workers, MaxProcesses)
 	case workers > MaxHigh/p.Slots:
 		return fmt.Errorf("%d workers with %d slots: there may be %d slots in all", workers, p.Slots, MaxHigh)
@@ -419,7 +423,8 @@ func (s *System) Recycle(ctx context.Context, id string) error {
 		return nil
 	}
 	n := s.system.Inspect(id)
-	if removed := n == nil || n.Scaling && n.State != treenode.Starting; removed {
+	beingRemoved := n != nil && n.Scaling && n.State != treenode.Starting
+	if n == nil || beingRemoved {
 		return fmt.Errorf("actors: %q: %w", id, supervisor.ErrNotFound)
 	}
 	return err

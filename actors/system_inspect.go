@@ -58,7 +58,10 @@ func (p *pool) running(visit func(*run, *task.Message)) {
 		return
 	}
 	l.inspect(func(x *run) {
-		if m, state := x.task.Load(), x.state.Load(); m != nil && (state == stateRunning || state == stateAbandoned) {
+		m := x.task.Load()
+		state := x.state.Load()
+		isRunning := state == stateRunning || state == stateAbandoned
+		if m != nil && isRunning {
 			visit(x, m)
 		}
 	})

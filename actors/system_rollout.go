@@ -111,7 +111,9 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 		}
 	}
 	want := p.configuredLimits(&limits{o.High, o.Low, o.High, o.Rise}, cmp.Or(o.Size, &Size{Max: o.Workers}).Max)
-	if l := p.limits.Load(); l.base != want.base || l.rise != want.rise || l.rise == 0 && l.low != want.low {
+	l := p.limits.Load()
+	fixedLowChanged := l.rise == 0 && l.low != want.low
+	if l.base != want.base || l.rise != want.rise || fixedLowChanged {
 		want.set(p)
 	}
 	p.sizing.Store(o.Size)

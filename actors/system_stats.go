@@ -322,7 +322,11 @@ func (v *verdict) failure() bool {
 	if v.action == deadLetterIt {
 		return job.IsFailure(v.reason)
 	}
-	return v.action == retryIt && v.err != nil && (!v.uncounted || v.deaths > 0 || v.lostAmong > 1)
+	if v.action != retryIt || v.err == nil {
+		return false
+	}
+	crashed := v.deaths > 0 || v.lostAmong > 1
+	return !v.uncounted || crashed
 }
 
 // noteOutcome records the end of an attempt whose task has returned.
@@ -426,7 +430,8 @@ func (o *outcomes) fill(s *PoolStats, now time.Time) {
 	s.Retrying = retries.Count + held.Count
 	s.RetryingHere = held.Count
 	s.NextRetry = retries.First
-	if held.Count > 0 && (retries.Count == 0 || held.First.Before(retries.First)) {
+	heldIsFirst := retries.Count == 0 || held.First.Before(retries.First)
+	if held.Count > 0 && heldIsFirst {
 		s.NextRetry = held.First
 	}
 	s.Waits = o.waits.read()

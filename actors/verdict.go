@@ -82,7 +82,10 @@ func (v *verdict) nextAttempt() int {
 // isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
 // is only requeued or reassigned, or if a message that its task has published may be lost.
 func (v *verdict) isResult() bool {
-	return !v.unconfirmed && (v.action == ackIt || v.action == retryIt || v.action == deadLetterIt)
+	if v.unconfirmed {
+		return false
+	}
+	return v.action == ackIt || v.action == retryIt || v.action == deadLetterIt
 }
 
 // flatten replaces the error with its text, on the task's goroutine. The Error method of a handler's
@@ -191,7 +194,8 @@ func overdue(limit, grace time.Duration) error {
 func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	before := x.history()
 	timedOutWaiting := errors.Is(err, process.ErrTakenBack) && errors.Is(cause, ErrTimeout)
-	if errors.Is(err, process.ErrNotStarted) && cause == nil || timedOutWaiting {
+	notStarted := errors.Is(err, process.ErrNotStarted) && cause == nil
+	if notStarted || timedOutWaiting {
 		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
 	}
 	v := judge(p.policyFor(x), before, err, cause, rand.Float64())
@@ -300,10 +304,11 @@ func (v verdict) afterEarlyAck(m *task.Message) *verdict {
 // together count as one. A worker program that is told about crashes would record a failure, so for it
 // they do not count at all.
 func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes bool) verdict {
-	inCompany := v.lostAmong > 1
+	alone := v.lostAmong <= 1
 	v.deaths = earlier + 1
 	v.uncounted = true
-	if inCompany && (reportsCrashes || earlier > 0) {
+	ignoresSharedCrash := reportsCrashes || earlier > 0
+	if !alone && ignoresSharedCrash {
 		v.deaths = earlier
 	}
 	most := process.DefaultMaxLost
@@ -313,14 +318,15 @@ func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes 
 	if reportsCrashes {
 		most++ // on the last delivery the worker only records the failure
 	}
-	if v.deaths >= most && !inCompany || matches(policy.DiscardOn, v.kind) {
+	crashedTooOften := alone && v.deaths >= most
+	if crashedTooOften || matches(policy.DiscardOn, v.kind) {
 		v.deadLetter(reasonLost)
 		return v
 	}
 	v.action = retryIt
 	v.reason = ""
 	v.after = 0
-	if !inCompany { // otherwise the task is probably innocent
+	if alone { // otherwise another task has probably caused the crash
 		v.after = restart.Backoff(policy.Backoff).Delay(v.deaths, rand.Float64())
 	}
 	return v

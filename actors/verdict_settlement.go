@@ -71,12 +71,18 @@ func failedToPublish(err error) bool {
 // dead-letter queue. A rejection would then put a second copy there.
 func deadLettersToUs(p *pool) bool {
 	dead := p.Queue.Dead
+	if p.Queue.Args["x-dead-letter-exchange"] != any(dead.Exchange) {
+		return false
+	}
 	key, hasKey := p.Queue.Args["x-dead-letter-routing-key"]
-	return p.Queue.Args["x-dead-letter-exchange"] == any(dead.Exchange) && (dead.Exchange != "" || !hasKey || key == any(dead.Name))
+	return dead.Exchange != "" || !hasKey || key == any(dead.Name)
 }
 
 // mustRunAgain reports whether the outcome of x is void, because the connection was lost while its task
 // had published a message without a confirm.
 func (r *router) mustRunAgain(x *run) bool {
-	return x.verdict.unconfirmed && (x.adopted || r.hasNoDelivery(x))
+	if !x.verdict.unconfirmed {
+		return false
+	}
+	return x.adopted || r.hasNoDelivery(x)
 }

@@ -329,7 +329,10 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 	if p.Store && v.reason == reasonExpired {
 		p.checkExpired(x, v)
 	}
-	if m == nil || p.Store && !p.claimWithinQuotas(x, m, v) {
+	if m == nil {
+		return false
+	}
+	if p.Store && !p.claimWithinQuotas(x, m, v) {
 		return false
 	}
 	if p.RecordOnly && !p.prepareObserved(x, m) {

@@ -101,13 +101,19 @@ func (t *taskContext) Err() error { return t.current().Err() }
 // Other keys go to the inner context, which context.Cause and derived contexts rely on.
 func (t *taskContext) Value(key any) any {
 	switch {
-	case key == (task.SettleKey{}), key == (task.SendKey{}), key == (task.ProgressKey{}), key == (task.StepsKey{}),
-		key == (task.ResultKey{}) && (t.run.isCall() || t.run.record.Load() != nil || t.run.generation.pool.RecordOnly || passesResult(t.run.task.Load())):
+	case key == (task.SettleKey{}), key == (task.SendKey{}), key == (task.ProgressKey{}), key == (task.StepsKey{}):
+		return t
+	case key == (task.ResultKey{}) && t.run.needsResult():
 		return t
 	case key == (task.CurrentKey{}):
 		return t.run.task.Load()
 	}
 	return t.current().Value(key)
+}
+
+// needsResult reports whether a caller, a job record or the next step of a chain takes the task's result.
+func (x *run) needsResult() bool {
+	return x.isCall() || x.record.Load() != nil || x.generation.pool.RecordOnly || passesResult(x.task.Load())
 }
 
 // Settle implements task.Settle.

@@ -60,13 +60,14 @@ func (s *sizer) next(l load, now time.Time) int {
 	}
 	waited := since(&s.waitingSince, l.waiting > 0)
 	idled := since(&s.idleSince, l.waiting == 0 && l.idle > s.Spare)
+	needsMore := waited >= s.ScaleUpAfter || l.idle < s.Spare
 	switch {
 	case l.workers < s.Min:
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
 	case now.Before(s.failed.Add(growthPause)):
-	case l.workers < s.Max && (waited >= s.ScaleUpAfter || l.idle < s.Spare):
+	case l.workers < s.Max && needsMore:
 		s.waitingSince = time.Time{}
 		if now.Before(s.started.Add(trustStartFor)) {
 			return min(l.workers+max(l.waiting, 1), s.Max)

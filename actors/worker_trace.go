@@ -29,8 +29,11 @@ func (p *pool) startSpan(x *run, m *task.Message) {
 
 // startsNewTrace reports whether a message is a replayed dead letter, or was due long after it was sent.
 func startsNewTrace(d *broker.Delivery) bool {
+	if d.Headers[job.HeaderReplays] != nil {
+		return true
+	}
 	due := headerTime(d, delayqueue.HeaderETA)
-	return d.Headers[job.HeaderReplays] != nil || !d.Timestamp.IsZero() && due.Sub(d.Timestamp) > longestTrace
+	return !d.Timestamp.IsZero() && due.Sub(d.Timestamp) > longestTrace
 }
 
 // endSpan ends the span of an attempt. The span of a task that never started is dropped, because the
@@ -46,7 +49,8 @@ func endSpan(x *run, v *verdict) {
 		first := v.suspension.Waits[0]
 		span.SetAttributes(attribute.String("magne.waits_for", string(first.Kind)+" "+first.Name))
 	}
-	if v.err != nil && (outcome == "retry" || outcome == "dead_letter") {
+	failed := outcome == "retry" || outcome == "dead_letter"
+	if v.err != nil && failed {
 		spans.Fail(span, cmp.Or(v.kind, v.reason, "error"), errorText(v.err))
 	}
 	span.End()

@@ -84,7 +84,8 @@ func chooseKeys(r durable.BacklogRead, oldest []string, held func(string) bool) 
 	for _, marked := range oldest {
 		key, leased := strings.CutSuffix(marked, "*")
 		switch {
-		case held(key), leased && !r.Exclusive:
+		case held(key):
+		case leased && !r.Exclusive:
 		case leased:
 			left++
 			blocked = true

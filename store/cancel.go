@@ -92,7 +92,8 @@ func (s *Store) handedOver(ctx context.Context, id string) (copies, error) {
 func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
 	var keys, ids []string
 	for _, r := range records {
-		if r.State == Cancelled || r.State == Running && r.CancelRequested {
+		beingCancelled := r.State == Running && r.CancelRequested
+		if r.State == Cancelled || beingCancelled {
 			keys = append(keys, r.key)
 			ids = append(ids, r.ID)
 		}

@@ -170,7 +170,8 @@ func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
 		r.addFailure(o)
 	}
 	// Only a first attempt replaces the arguments, because the observation of a Celery retry has none.
-	if r.Args == "" || o.Attempt == 1 && !o.Started.IsZero() {
+	isFirstAttempt := o.Attempt == 1 && !o.Started.IsZero()
+	if r.Args == "" || isFirstAttempt {
 		r.Args = clean(o.Args, maxArgs)
 	}
 	if r.isAhead(o, inDatabase(cmp.Or(o.Started, o.At))) {
@@ -199,13 +200,17 @@ func (r *row) isAhead(o *durable.Observation, began time.Time) bool {
 		return !began.After(r.Updated)
 	}
 	ended := r.State.Final() && r.Task != "" && !r.awaitsCancellation()
-	earlier := o.Attempt < r.Attempt || o.Attempt == r.Attempt && ended && !State(o.State).Final()
+	earlierInSameAttempt := o.Attempt == r.Attempt && ended && !State(o.State).Final()
+	earlier := o.Attempt < r.Attempt || earlierInSameAttempt
 	return earlier && !began.After(r.Updated)
 }
 
 // awaitsCancellation reports whether the job was cancelled while it was not running, and has not arrived since.
 func (r *row) awaitsCancellation() bool {
-	return r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled) || *r.Error == *notRunningWhenCancelled())
+	if r.State != Cancelled {
+		return false
+	}
+	return !r.hasCancellationError() || *r.Error == *notRunningWhenCancelled()
 }
 
 func (r *row) setObservedState(o *durable.Observation, at time.Time, lease time.Duration) {
@@ -225,7 +230,8 @@ func (r *row) setObservedState(o *durable.Observation, at time.Time, lease time.
 	default:
 		r.until = 0
 	}
-	if r.awaitsCancellation() || r.State.Final() && !state.Final() {
+	runsAgain := r.State.Final() && !state.Final()
+	if r.awaitsCancellation() || runsAgain {
 		r.Error = nil
 	}
 	r.State = state

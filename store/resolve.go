@@ -92,7 +92,8 @@ func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details,
 	if v.action == awaitAttempt {
 		// A dead letter and its failure hook are published before the outcome is written. So a replay, or a job
 		// that the hook has just sent, can find the failed attempt still running.
-		mayFollowFailure := r.leased && (j.origin.WasDead || j.origin.Direct)
+		replayedOrDirect := j.origin.WasDead || j.origin.Direct
+		mayFollowFailure := r.leased && replayedOrDirect
 		d.Repeats = !mayFollowFailure
 		if !r.leased && r.until <= r.now { // the retry may be lost, so this message becomes a copy of it
 			d.Attempt = r.awaitedAttempt()

@@ -67,9 +67,13 @@ func (r *row) derive() {
 	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" && hasDueTime { // without a queue and a task, only a signal has arrived
 		r.Due = time.UnixMilli(r.until).UTC()
 	}
-	if r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled)) { // its message has not arrived since
+	if r.State == Cancelled && !r.hasCancellationError() { // its message has not arrived since
 		r.Error = notRunningWhenCancelled()
 	}
+}
+
+func (r *row) hasCancellationError() bool {
+	return r.Error != nil && r.Error.Reason == string(Cancelled)
 }
 
 func notRunningWhenCancelled() *Failure {

@@ -48,7 +48,9 @@ func (c *session) open(ctx context.Context, db *pooler.DB, usual int, durable bo
 			return err
 		}
 		*c = session{keep: c.keep, conn: conn, prepared: map[string]*sql.Stmt{}, usual: usual}
-		if size := db.Stats().MaxOpenConnections; c.keep && (size == 0 || size > smallPool) {
+		size := db.Stats().MaxOpenConnections
+		hasSpareConnections := size == 0 || size > smallPool
+		if c.keep && hasSpareConnections {
 			c.ends = time.Now().Add(sessionLife)
 		}
 	}

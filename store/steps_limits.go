@@ -34,7 +34,8 @@ func (s *Store) usageOf(ctx context.Context, key string, k StepKey) (u usage, er
 // checkRoom returns an error that wraps ErrInvalid if a job has no room for another signal. A signal that
 // the job already has, or waits for, always fits.
 func (u usage) checkRoom(value string) error {
-	if !u.has && (u.count >= MaxJobSteps || u.bytes+len(value) > MaxStepBytes) {
+	full := u.count >= MaxJobSteps || u.bytes+len(value) > MaxStepBytes
+	if !u.has && full {
 		return fmt.Errorf("%w: the job has %d signals with %d bytes, and the limit is %d signals with %d MiB in all: "+
 			"keep large data elsewhere, and send a reference", ErrInvalid, u.count, u.bytes, MaxJobSteps, MaxStepBytes>>20)
 	}

@@ -83,10 +83,13 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 	isDue := func(r durable.Row) bool {
 		return r.Open && r.Due <= now && r.Kind != durable.KindWait && r.Kind != string(StepSleep)
 	}
-	for first := true; err == nil && (first || slices.ContainsFunc(all, isDue)); first = false {
+	for {
 		err = s.write(ctx, false, statement{sql: timeouts, args: []any{c.key}})
 		if err == nil {
 			all, now, err = s.readRows(ctx, "value", "job = $1 AND "+notReplaced, c.key)
+		}
+		if err != nil || !slices.ContainsFunc(all, isDue) {
+			break
 		}
 	}
 	if err != nil {

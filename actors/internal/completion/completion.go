@@ -88,8 +88,10 @@ func (s *State) next(e Event) Step {
 
 // advance handles an event that may end the step in progress.
 func (s *State) advance(e Event) Step {
+	waiting := s.Doing == Delay || s.Doing == Backoff
+	publishing := s.Doing == Publish || s.Doing == Reply
 	switch {
-	case e == Due && (s.Doing == Delay || s.Doing == Backoff):
+	case e == Due && waiting:
 		s.Delay = false
 	case e == Confirmed && s.Doing == Publish:
 		s.Publish = false
@@ -99,7 +101,7 @@ func (s *State) advance(e Event) Step {
 		s.Reply = false
 	case e == Blocked && s.Doing == Reply: // only consumers can end a broker's alarm, so they must not wait for it
 		s.Reply = false
-	case e == Refused && (s.Doing == Publish || s.Doing == Reply):
+	case e == Refused && publishing:
 		return Backoff
 	default:
 		return None
@@ -110,7 +112,11 @@ func (s *State) advance(e Event) Step {
 // continues reports whether the next step is taken even if the delivery is lost. Otherwise another
 // instance may get the redelivery and run the task again, which would publish everything twice.
 func (s *State) continues() bool {
-	return !s.lost || s.Record && (!s.Publish || s.Claimed)
+	if !s.lost {
+		return true
+	}
+	mayPublishTwice := s.Publish && !s.Claimed
+	return s.Record && !mayPublishTwice
 }
 
 func (s *State) proceed() Step {
@@ -131,10 +137,11 @@ func (s *State) proceed() Step {
 
 // giveUp acks a job that lacks only its reply, since its work is done.
 func (s *State) giveUp() Step {
+	lacksRecord := s.Record && !s.Acked
 	switch {
 	case s.lost:
 		return Remember
-	case s.Publish, s.Record && !s.Acked:
+	case s.Publish, lacksRecord:
 		return Return
 	}
 	return Ack

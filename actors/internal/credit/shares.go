@@ -29,11 +29,11 @@ type Claim struct {
 
 // claim is what Shares remembers about a pool's last Claim.
 type claim struct {
-	share   string
-	workers int  // the larger of the old and the new number of workers
-	hungry  bool // the pool wants another worker
-	giving  bool // the pool is giving up a worker
-	modest  bool // the pool needs only its minimum, which does not count towards the group's maximum
+	share     string
+	workers   int  // the larger of the old and the new number of workers
+	wantsMore bool // the pool wants another worker
+	giving    bool // the pool is giving up a worker
+	atMinimum bool // the pool needs only its minimum, which does not count towards the group's maximum
 }
 
 // Settle returns how many workers a pool should have now. When the group is at its maximum, a pool
@@ -58,33 +58,40 @@ func (s *Shares) Leave(pool string) {
 
 // settle computes the pool's next size and its new claim. It has no side effects.
 func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
-	m := claim{share: c.Share, workers: c.Workers, hungry: c.Next > c.Workers || claims[pool].hungry && c.Waiting}
+	stillWantsMore := claims[pool].wantsMore && c.Waiting
+	m := claim{share: c.Share, workers: c.Workers, wantsMore: c.Next > c.Workers || stillWantsMore}
+	hasSpare := c.Idle && !c.Waiting
 	all := c.Workers
 	first := true
 	largest := true
 	asked := false
 	giving := false
 	for other, o := range claims {
-		if other == pool || o.share != c.Share || o.modest {
+		if other == pool || o.share != c.Share || o.atMinimum {
 			continue
 		}
 		all = all + o.workers
 		giving = giving || o.giving
 		largest = largest && o.workers <= c.Workers
-		if o.hungry {
+		if o.wantsMore {
 			first = first && o.workers >= c.Workers
-			asked = asked || c.Idle && !c.Waiting || o.workers+1 < c.Workers
+			asked = asked || hasSpare || o.workers+1 < c.Workers
 		}
 	}
+	full := all >= c.Max
+	neededElsewhere := asked && full
+	hasExcess := largest && all > c.Max
+	shouldShrink := neededElsewhere || hasExcess
+	mayGrow := first && !full
 	next := c.Next
 	switch {
-	case (asked && all >= c.Max || largest && all > c.Max) && !giving && c.Workers > c.Min:
+	case shouldShrink && !giving && c.Workers > c.Min:
 		m.giving = true
 		next = c.Workers - 1
-	case next > max(c.Workers, c.Min) && (!first || all >= c.Max):
+	case next > max(c.Workers, c.Min) && !mayGrow:
 		next = c.Workers // it waits for its turn
 	}
 	m.workers = max(c.Workers, next)
-	m.modest = !m.hungry && m.workers <= c.Min
+	m.atMinimum = !m.wantsMore && m.workers <= c.Min
 	return next, m
 }

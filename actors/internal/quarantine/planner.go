@@ -87,7 +87,10 @@ func (p *Planner) Started(worker, size int) {
 func (p *Planner) Join(workers []Worker, size int) (worker int, ok bool) {
 	for i, g := range p.groups {
 		fits := g.running > 0 && g.admitted < min(g.size, size) && workers[i].Up && g.running < workers[i].Slots
-		if fits && (!ok || g.admitted < p.groups[worker].admitted) {
+		if !fits {
+			continue
+		}
+		if !ok || g.admitted < p.groups[worker].admitted {
 			worker = i
 			ok = true
 		}
@@ -180,7 +183,10 @@ func (p *Planner) keep(v View, n int) {
 	for ; n > 0; n-- {
 		best := -1
 		for i, o := range v.Workers {
-			if o.Up && p.states[i] == shared && (best < 0 || o.Busy < v.Workers[best].Busy) {
+			if !o.Up || p.states[i] != shared {
+				continue
+			}
+			if best < 0 || o.Busy < v.Workers[best].Busy {
 				best = i
 			}
 		}

@@ -158,7 +158,10 @@ func (m *Memory[R, C]) drop(r *result[R]) {
 
 // gone reports whether r is used up or too old.
 func (r *result[R]) gone(now time.Time) bool {
-	return r.n == 0 || !r.until.IsZero() && now.After(r.until)
+	if r.n == 0 {
+		return true
+	}
+	return !r.until.IsZero() && now.After(r.until)
 }
 
 func (r *result[R]) expire(now time.Time) {

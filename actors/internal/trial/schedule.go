@@ -96,7 +96,10 @@ func (s *Schedule) Advance(now time.Time, busy bool) {
 	}
 	for n := len(s.waiting); n > 0 && len(s.running) < max(s.passed, 1); n-- {
 		t := s.waiting[n-1]
-		if waited := now.Sub(s.since); s.passed == 0 && (waited < gather || busy && waited < t.Limit()) {
+		waited := now.Sub(s.since)
+		awaitsRunningJobs := busy && waited < t.Limit()
+		tooEarly := waited < gather || awaitsRunningJobs
+		if s.passed == 0 && tooEarly {
 			return
 		}
 		t.admitted = now
