@@ -34,7 +34,7 @@ func BenchmarkRoute(b *testing.B) {
 	b.Run("coroutine/high=1000/fair", func(b *testing.B) {
 		route(b, Pool{Workers: 1, High: 1000, Slots: 100, Fair: "header:tenant"}, bodies["json"])
 	})
-	// A policy that says everything and is not needed costs next to nothing.
+	// A complete policy should cost almost nothing while no job needs it.
 	b.Run("coroutine/high=1000/retry", func(b *testing.B) {
 		policy := Retry{RetryOn: []string{"http_5*", "timeout"}, DiscardOn: []string{"*Error"}, Delay: DelayDurable}
 		policy.Tasks = map[string]Retry{"t": {MaxAttempts: 9}, "u": policy}
@@ -88,7 +88,7 @@ func cpu() int64 {
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// firehose is a broker that delivers as fast as it can and forgets.
+// firehose is a broker that delivers as fast as it can and stores nothing.
 type firehose struct {
 	body       []byte
 	settled    func(int)

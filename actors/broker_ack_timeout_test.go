@@ -47,7 +47,7 @@ func TestGuardArithmetic(t *testing.T) {
 		if !g.on() || g.every() < minAgeTick || g.every() > maxAgeTick {
 			t.Errorf("every %v", g.every())
 		}
-		// Found one look too late, it still has a third of the limit left.
+		// A delivery that is found one check late must still have a third of the limit left.
 		if late := g.half() + g.every(); late > g.limit*2/3 {
 			t.Errorf("limit %v: kept apart after %v", g.limit, late)
 		}
@@ -57,8 +57,8 @@ func TestGuardArithmetic(t *testing.T) {
 	}
 }
 
-// A task that nears the broker's ack timeout is warned about, and when the broker
-// closes its channel, no other task is taken along.
+// A task that nears the broker's ack timeout causes a warning. When the broker closes its channel, no other
+// task is affected.
 func TestAckTimeoutOfOneTaskAffectsNoOtherTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var events eventLog
@@ -160,7 +160,7 @@ func TestUnreadDeliveriesAreRequeuedBeforeTheAckTimeout(t *testing.T) {
 	})
 }
 
-// What the broker says of a queue is evidence, and an event where it changes.
+// The broker's reports about a queue are recorded, and each change causes an event.
 func TestProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var events eventLog
@@ -179,8 +179,8 @@ func TestProbed(t *testing.T) {
 	})
 }
 
-// The faults of a connection and of a consumer are events by their own names, and
-// each is followed by another session, or consumer.
+// Each fault of a connection or consumer causes an event with the fault's name. A new session or consumer
+// follows.
 func TestEachFaultIsAnEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var events eventLog
@@ -204,7 +204,7 @@ func TestEachFaultIsAnEvent(t *testing.T) {
 		}
 		for _, err := range []error{broker.ErrSilent, broker.ErrUnreachable, errors.Join(broker.ErrDenied, broker.ErrVhost), broker.ErrDenied, errors.New("EOF")} {
 			before := events.count("broker", supervisor.EventType(broker.FaultOf(err)))
-			r.broker.Deny(err) // after it was connected, even this may pass
+			r.broker.Deny(err) // after a successful connection, even a denial may be temporary
 			r.broker.CutSessionsFor(err)
 			wait(100 * time.Millisecond)
 			if n := find(r.system.Tree(), "broker"); n.State != "connecting" || n.LastError == "" {

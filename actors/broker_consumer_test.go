@@ -31,8 +31,8 @@ func (s declaring) Declare(ctx context.Context, q broker.Queue) error {
 	return err
 }
 
-// A pool whose workers have never been up has a queue, so that what is published
-// waits for them and is not unroutable; also when it is parked, and on each session.
+// A pool declares its queue even if its workers have never started, so that published jobs are not unroutable.
+// It does so on each session, and also when it is parked.
 func TestAPoolWithoutWorkersHasAQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tried, done atomic.Int64
@@ -166,9 +166,9 @@ func TestADeletedDeadLetterQueueIsDeclaredAgain(t *testing.T) {
 	})
 }
 
-// A consumer that the broker has forgotten is given up, and another one gets what waits.
-// The next one is given up only after a rest, which is longer each time as long as nothing
-// comes. What runs meanwhile is settled on the channel that it came from.
+// A consumer that the broker has forgotten is replaced, and the new one gets the waiting messages. The pause
+// before the next replacement grows while nothing is delivered. Running jobs are settled on their original
+// channel.
 func TestAStarvingConsumerIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Pool{Slots: 20, High: 20, Mux: naps(10 * time.Second)})
@@ -196,7 +196,7 @@ func TestAStarvingConsumerIsReplaced(t *testing.T) {
 			wait(time.Second)
 		}
 		replaced(tag())
-		wait(time.Millisecond) // what comes must be later than the loss
+		wait(time.Millisecond) // the next deliveries must be later than the loss
 		r.put(5, "nap")
 		wait(replaceRest)
 		replaced(tag())

@@ -25,7 +25,7 @@ func (c lateCancel) Cancel(ctx context.Context) error {
 	return c.Consumer.Cancel(ctx)
 }
 
-// Settle takes a moment, or a message that goes to and fro would stop the clock of the test.
+// Settle takes a moment. Otherwise a message that is requeued in a loop would stop the test's clock.
 func (c lateCancel) Settle(tag uint64, v broker.Verdict) error {
 	wait(time.Millisecond)
 	return c.Consumer.Settle(tag, v)

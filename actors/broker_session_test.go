@@ -50,7 +50,7 @@ func TestBlockedPublisherDoesNotBlockTheBrokerActor(t *testing.T) {
 			r.broker.CutConsumers("work") // e.g. consumer_timeout after 30 min
 			wait(time.Minute)
 		}
-		r.broker.CutSessions() // even a new connection does not help: nobody hears of it
+		r.broker.CutSessions() // the pool must also notice the new connection
 		wait(time.Hour)
 		if r.broker.Consumers("work") == 0 {
 			t.Error("nobody consumes any more, for ever")
@@ -61,7 +61,7 @@ func TestBlockedPublisherDoesNotBlockTheBrokerActor(t *testing.T) {
 		if took := time.Since(begin); took > 2*time.Second {
 			t.Errorf("abort took %v", took)
 		}
-		wait(10 * time.Second) // for what Run did not wait for
+		wait(10 * time.Second) // lets the goroutines end that Run did not wait for
 	})
 }
 

@@ -89,8 +89,8 @@ func TestSpoolWhileBlocked(t *testing.T) {
 	})
 }
 
-// swallowing is a broker that takes copies while it blocks, and answers none of
-// them until it is told what.
+// swallowing is a broker that accepts copies while it blocks publishers, and confirms or refuses them only
+// when the test says so.
 type swallowing struct {
 	broker.Session
 	answers chan func(error)
@@ -111,12 +111,12 @@ func (s swallower) Dial(ctx context.Context) (broker.Session, error) {
 	return swallowing{session, s.answers}, err
 }
 
-// TestInsured: copies that the broker has taken and does not answer are insured by
-// the spool. What it confirms later is withdrawn there, what it loses is kept.
+// The spool stores copies that the broker has received but not confirmed. It withdraws those that the broker
+// confirms later, and keeps those that the broker loses.
 func TestInsured(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer    error
-		full      bool // the spool is
+		full      bool // the spool is full
 		withdrawn int64
 		waiting   int
 		acked     int
@@ -172,7 +172,7 @@ type noFlush struct{ broker.Spool }
 func (noFlush) Flush(context.Context, broker.Session)              {}
 func (noFlush) Drain(context.Context, broker.Session) (int, error) { return 0, nil }
 
-// fill has messages in the spool that nobody releases, until there is no room.
+// fill fills the spool with messages that are never released.
 func fill(t *testing.T, s *spool.Spool) {
 	t.Helper()
 	for full := false; !full; {
@@ -209,8 +209,7 @@ func TestSpoolFull(t *testing.T) {
 	})
 }
 
-// TestSpoolWithoutAck: the consumer dies before the ack. The copy is withdrawn:
-// the message is delivered again and makes its own.
+// If the consumer dies before the ack, the spool withdraws the copy, because the redelivery creates a new one.
 func TestSpoolWithoutAck(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -238,7 +237,7 @@ func TestSpoolWithoutAck(t *testing.T) {
 	})
 }
 
-// cutting calls before once, between the fsync of a copy and the news of it.
+// cutting calls before once, after the fsync of a copy and before the result is reported.
 type cutting struct {
 	broker.Spool
 	before func()

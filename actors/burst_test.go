@@ -61,8 +61,7 @@ func TestBurstOutlivesRestarts(t *testing.T) {
 	})
 }
 
-// A retry that could wait on the broker is waited for here: an empty queue would not
-// tell of it.
+// A burst keeps a retry in the process. If the retry waited on the broker, the queue would seem empty.
 func TestBurstWaitsForRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		retry := Retry{Backoff: supervisor.Backoff{Initial: time.Minute, Max: time.Minute}}
@@ -101,7 +100,7 @@ func TestBurstWithAPoolThatGivesUp(t *testing.T) {
 	})
 }
 
-// refusing is a session that has no consumer to give.
+// refusing is a session that refuses to create consumers.
 type refusing struct{ broker.Session }
 
 func (refusing) Consume(context.Context, broker.Source) (broker.Consumer, error) {

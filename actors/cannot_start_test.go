@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// notThere is a pool whose tasks find no program, and how often they looked for it.
+// notThere returns a pool whose program is missing, and a count of the attempts to start it.
 func notThere(p Pool) (Pool, *atomic.Int64) {
 	tries := new(atomic.Int64)
 	p.Mux = handlers(map[string]task.HandlerFunc{"nap": func(context.Context, *task.Message) error {
@@ -31,8 +31,8 @@ func notThere(p Pool) (Pool, *atomic.Int64) {
 	return p, tries
 }
 
-// TestAProgramThatIsNotThereParksItsPool: no task is to blame, so none has an attempt
-// less, and all are in the queue until the program is there.
+// A missing program is not a job's fault. No job uses up an attempt, and all stay in the queue until the
+// program exists.
 func TestAProgramThatIsNotThereParksItsPool(t *testing.T) {
 	where := testenv.Program(t, "true")
 	program := filepath.Join(t.TempDir(), "true")
@@ -62,8 +62,7 @@ func TestAProgramThatIsNotThereParksItsPool(t *testing.T) {
 	r.expect(r.finish())
 }
 
-// TestAWorkerThatCannotStartCountsOnce: all slots of a worker fail together, and what
-// comes meanwhile is not tried by a worker that is about to end.
+// All slots of a worker fail together. A worker that is about to exit does not try newly arrived jobs.
 func TestAWorkerThatCannotStartCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pool, tries := notThere(Pool{
@@ -73,7 +72,7 @@ func TestAWorkerThatCannotStartCountsOnce(t *testing.T) {
 		r := start(t, pool)
 		r.put(100, "nap")
 		wait(time.Minute)
-		// Six crashes, and the seventh of the other worker if that was there first.
+		// There are six crashes, or seven if the other worker starts before the pool is parked.
 		if n := tries.Load(); n < 6*4 || n > 7*4 {
 			t.Errorf("%d tries, want 4 for each of 6 or 7 workers", n)
 		}
@@ -84,8 +83,8 @@ func TestAWorkerThatCannotStartCountsOnce(t *testing.T) {
 	})
 }
 
-// TestAnotherFrameworksQueueParksItsPool: with the wrong codec all messages would become dead
-// letters. One that is among others of ours is a dead letter.
+// With the wrong codec, all messages would become dead letters, so the pool is parked. A single foreign
+// message among valid ones becomes a dead letter.
 func TestAnotherFrameworksQueueParksItsPool(t *testing.T) {
 	foreign := broker.Publication{
 		Properties: broker.Properties{ContentType: "application/json", Headers: map[string]any{"lang": "py", "task": "proj.add", "id": "1"}},
@@ -110,8 +109,7 @@ func TestAnotherFrameworksQueueParksItsPool(t *testing.T) {
 	}
 }
 
-// TestADrainEndsWithoutTheProgram, while its workers wait for their restart and when
-// they have just come back.
+// The drain must end both while the workers wait for their restart and just after it.
 func TestADrainEndsWithoutTheProgram(t *testing.T) {
 	for _, after := range []time.Duration{0, 500 * time.Millisecond, time.Second + time.Millisecond/2} {
 		synctest.Test(t, func(t *testing.T) {

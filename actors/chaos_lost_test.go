@@ -16,8 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TestLossesWithoutDuplicates: sessions and consumers are lost all the time, and acks
-// with them. Nothing is run twice for that, unless it is asked for.
+// Sessions, consumers and their acks are lost repeatedly. No job runs twice, unless deduplication is off.
 func TestLossesWithoutDuplicates(t *testing.T) {
 	n := 40_000
 	if testing.Short() {
@@ -95,7 +94,7 @@ type lateSessions struct {
 	cuts, swallowed atomic.Int64
 }
 
-// lose ends the sessions or the consumers 100 times, and goes deaf before.
+// lose ends the sessions or the consumers 100 times, and drops their settlements shortly before each time.
 func (l *lateSessions) lose(ctx context.Context, b *fakebroker.Broker) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

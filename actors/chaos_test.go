@@ -138,8 +138,8 @@ func chaos(t *testing.T, mode Mode, n int, delay time.Duration) {
 		b.Acked(), n, crashes.Load(), stops.Load(), panics.Load(), goexits.Load(), failures.Load(), b.Peak())
 }
 
-// awaitProgress waits until everything is settled, as long as the broker gets acks:
-// how many in a second depends on the machine.
+// awaitProgress waits until everything is settled. It keeps waiting while the broker gets acks, because their
+// rate depends on the machine.
 func awaitProgress(t *testing.T, b *fakebroker.Broker, settled func() bool, state func() string) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -156,12 +156,11 @@ func awaitProgress(t *testing.T, b *fakebroker.Broker, settled func() bool, stat
 	}
 }
 
-// breakings is how often breakThings breaks something: on a slow machine, more of
-// it would be all that there is time for.
+// breakings limits the faults of breakThings, so that jobs make progress on a slow machine too.
 const breakings = 400
 
-// breakThings loses consumers and sessions, until ctx ends at the latest, and
-// crashes the router and the broker actor as often as their supervisors stand it.
+// breakThings cuts consumers and sessions, at most until ctx ends. It also crashes the router and the broker
+// actor as often as their restart limits allow.
 func breakThings(ctx context.Context, b *fakebroker.Broker, p *pool) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()

@@ -33,7 +33,7 @@ func Example() {
 	mux := task.NewMux()
 	mux.Handle("greet", task.Func(func(_ context.Context, name string) error {
 		fmt.Println("hello,", name)
-		stop() // the end of ctx is the order to drain
+		stop() // cancelling ctx starts the graceful shutdown
 		return nil
 	}))
 	s, err := actors.New(actors.Options{

@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TestOnlyFailedAttemptsAreCounted: at a shutdown while the broker takes no copies,
-// what has failed is returned so that x-delivery-limit counts it, and nothing else is.
+// At a shutdown while the broker refuses copies, only failed jobs are returned in a way that counts towards
+// x-delivery-limit.
 func TestOnlyFailedAttemptsAreCounted(t *testing.T) {
 	for name, c := range map[string]struct {
 		handler task.HandlerFunc
@@ -29,7 +29,7 @@ func TestOnlyFailedAttemptsAreCounted(t *testing.T) {
 				r := start(t, Pool{Slots: 1, High: 3, Mux: handlers(map[string]task.HandlerFunc{"t": c.handler})})
 				r.broker.Refuse(broker.ErrRefused)
 				r.put(1, "t")
-				wait(10 * time.Second) // its copy was refused some times
+				wait(10 * time.Second) // the broker refuses the copy several times
 				if err := r.finish(); err != nil {
 					t.Error(err)
 				}
@@ -45,7 +45,7 @@ func TestOnlyFailedAttemptsAreCounted(t *testing.T) {
 				if s := r.stats(); s.Requeued != 1 {
 					t.Errorf("counted %d as returned, want 1", s.Requeued)
 				}
-				wait(2 * time.Hour) // the task that does not obey ends
+				wait(2 * time.Hour) // the task that ignores its context ends
 			})
 		})
 	}
@@ -63,8 +63,7 @@ func TestRequeuedJobsThatNeverStartedAreNotCountedAsFailed(t *testing.T) {
 	})
 }
 
-// TestCopiesThatWait: a pool says how many copies the broker has not confirmed, and since
-// when none was.
+// A pool reports how many copies are unconfirmed, and for how long it has had no confirm.
 func TestCopiesThatWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hopeless := func(context.Context, *task.Message) error { return task.Discard(errors.New("no")) }

@@ -118,8 +118,8 @@ func TestRunningTasksOfALostConsumerAreNotSettled(t *testing.T) {
 	})
 }
 
-// TestCrashes: after a crash of any actor everything is settled all the same, and
-// only what stands after it in its supervisor is restarted.
+// After a crash of any actor, all deliveries are still settled. Its supervisor restarts only that actor and
+// the children after it.
 func TestCrashes(t *testing.T) {
 	for _, c := range []struct {
 		name      string

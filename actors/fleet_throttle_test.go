@@ -94,7 +94,7 @@ func (f *throttled) put(queue, key string, n int) {
 	}
 }
 
-// after lets time pass, by when so many tasks of a key have begun.
+// after lets time pass, and checks how many tasks of a key have started.
 func (f *throttled) after(d time.Duration, key string, least int) {
 	f.Helper()
 	wait(d)

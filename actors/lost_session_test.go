@@ -28,8 +28,8 @@ func (s lateAnswer) Consume(ctx context.Context, src broker.Source) (broker.Cons
 	return c, err
 }
 
-// A subscription whose session is lost before its answer is heard is no crash of the
-// broker actor: it has none to bind the queue on.
+// The session is lost before the result of a subscription arrives. The broker actor then has no session to
+// bind the queue on, and must not crash.
 func TestASubscriptionOutlivesItsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cut atomic.Bool
@@ -69,8 +69,8 @@ func TestAssignedJobsDoNotStartAfterTheirRouterHasEnded(t *testing.T) {
 	})
 }
 
-// A drain ends when the session does, although the outbox had copies of it in line: they
-// are answered, and their deliveries are the next one's.
+// A drain ends when the session does, even if copies are waiting to be published. Those publications fail, and
+// the broker redelivers the originals.
 func TestShutdownDoesNotWaitForPublicationsOfALostSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Pool{Slots: 4, Mux: handlers(map[string]task.HandlerFunc{"ok": sleeper(0)})}, func(o *Options) {

@@ -57,8 +57,8 @@ type delayFaults struct {
 	applied atomic.Int64 // declarations of all delay queues
 	exits   atomic.Int64
 	refuse  atomic.Pointer[error] // what Apply answers
-	hangs   atomic.Bool           // Apply of all delay queues, for as long as it may
-	hung    atomic.Int64          // how often it did
+	hangs   atomic.Bool           // Apply of all delay queues blocks until its timeout
+	hung    atomic.Int64          // how often Apply has blocked
 	missing atomic.Bool           // the delay exchanges are missing until they are declared
 	exists  atomic.Bool           // the delay queues were declared before the start
 }
@@ -215,8 +215,7 @@ func TestEarlyMessageIsDelayedAgain(t *testing.T) {
 	}
 }
 
-// TestDelayQueuesThatAreSlowToDeclare holds up the copies that wait for it once, and not
-// each of them in turn, nor for as long each the dead letters behind them.
+// A slow declaration delays all waiting copies, and the dead letters behind them, only once.
 func TestDelayQueuesThatAreSlowToDeclare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var faults delayFaults
@@ -238,8 +237,8 @@ func TestDelayQueuesThatAreSlowToDeclare(t *testing.T) {
 	})
 }
 
-// TestADelayedCopy has the headers that its wait needs, and the next copy none of the
-// broker's.
+// A delayed copy has the headers for its delay. The next copy has none of the headers that the broker has
+// added.
 func TestADelayedCopy(t *testing.T) {
 	now := time.Date(2026, 11, 23, 8, 0, 0, 0, time.UTC)
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: broker.Queue{Name: "work"}}}}
@@ -314,7 +313,7 @@ func TestRetriesWaitInMemoryWithoutDelayQueues(t *testing.T) {
 					t.Error("something was declared")
 				}
 
-				// Somebody makes it: it is used and nothing is wrong any more.
+				// Once somebody else declares the delay queues, the pool uses them and reports no problem.
 				faults.refuse.Store(nil)
 				faults.missing.Store(declare == broker.DeclareCreate)
 				wait(time.Minute)
@@ -333,8 +332,7 @@ func TestRetriesWaitInMemoryWithoutDelayQueues(t *testing.T) {
 	}
 }
 
-// TestAPassiveQueueIsBoundToTheDelayQueues, or it is said, once, what becomes of retries
-// without that.
+// If the binding fails, the pool says once what that means for retries.
 func TestAPassiveQueueIsBoundToTheDelayQueues(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -397,8 +395,8 @@ func TestDurableInsists(t *testing.T) {
 	})
 }
 
-// TestDelayQueuesAreDeclaredAgain when the broker has lost it, and its end leads into the
-// queue again after the queue may have been made anew.
+// The delay queues are declared again when the broker has lost them. The pool's queue is bound again whenever
+// it may have been recreated.
 func TestDelayQueuesAreDeclaredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var faults delayFaults

@@ -96,7 +96,7 @@ func parseCause(t *testing.T, d *datadriven.TestData) error {
 	return map[string]error{"timeout": ErrTimeout, "shutdown": ErrShutdown, "cancelled": ErrCancelled}[word]
 }
 
-// describe is all that a verdict says, but the error.
+// describe formats all of a verdict except its error.
 func describe(v verdict) string {
 	s := words(v)
 	if v.action == retryIt {

@@ -13,7 +13,7 @@ type actorFunc func(actor.Context)
 // Receive calls f.
 func (f actorFunc) Receive(ctx actor.Context) { f(ctx) }
 
-// adopt adds a pool whose workers are what wrap makes of them.
+// adopt adds a pool whose workers are wrapped by wrap.
 func (r *rig) adopt(o Pool, wrap func(*worker) actorFunc) *pool {
 	r.t.Helper()
 	p, err := r.system.newPool(o.withDefaults())

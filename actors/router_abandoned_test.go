@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TestAbandonedTasksKeepSlots: as many as they are more than the worker has, also for a
-// router that begins while they run, and until they end.
+// Abandoned tasks beyond the worker's number of slots each occupy a slot until they end. That also holds for a
+// router that starts while they run.
 func TestAbandonedTasksKeepSlots(t *testing.T) {
 	p := newPool(Pool{Name: "p", Workers: 1, Slots: 2, High: 4, Low: 2}, slog.New(slog.DiscardHandler))
 	row := p.workers.all()[0]

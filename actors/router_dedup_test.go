@@ -49,12 +49,12 @@ func (r *rig) send(n int) {
 func (r *rig) quiet() {
 	r.t.Helper()
 	r.until("all is settled", func() bool {
-		synctest.Wait() // or a message is missed that moves from one to the other
+		synctest.Wait() // otherwise the sum can miss a message that is moving between queues
 		return r.broker.Len("work")+r.broker.Delayed()+r.broker.Unsettled() == 0 && r.stats().Running == 0 && r.stats().InFlight == 0
 	})
 }
 
-// books checks the figures that matter here.
+// books checks the counters of deduplication.
 func (r *rig) books(runs *atomic.Int64, wantRuns int64, want PoolStats) {
 	r.t.Helper()
 	s := r.stats()
@@ -99,8 +99,7 @@ var (
 	}
 )
 
-// TestARedeliveryOfARunningTaskIsAdopted: it is settled on the consumer that it came
-// to last, with what the first run comes to.
+// The redelivery is settled on the latest consumer, with the result of the first run.
 func TestARedeliveryOfARunningTaskIsAdopted(t *testing.T) {
 	for name, lose := range losses {
 		t.Run(name, func(t *testing.T) {
@@ -423,8 +422,7 @@ func TestAdoptionAcrossAPause(t *testing.T) {
 	})
 }
 
-// TestAdoptionAcrossALimit: the consumer was replaced, and dies when the new one is
-// there: nobody tells the router of it.
+// A replaced consumer dies after its successor has started, and the router is not notified.
 func TestAdoptionAcrossALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
@@ -433,7 +431,7 @@ func TestAdoptionAcrossALimit(t *testing.T) {
 		wait(time.Second)
 		r.expect(r.system.Limit(t.Context(), "work", 4, 2))
 		wait(time.Second)
-		r.broker.CutSessions() // the consumers one after the other: some move twice
+		r.broker.CutSessions() // ends the consumers one by one, so some jobs are adopted twice
 		r.quiet()
 		adopted := r.stats().Adopted
 		if adopted < 3 {
@@ -443,8 +441,7 @@ func TestAdoptionAcrossALimit(t *testing.T) {
 	})
 }
 
-// TestAdoptionAcrossARestartOfTheRouter: the tasks end after their contexts have, at
-// their leisure; one never does.
+// The tasks end some time after their contexts are cancelled, and one never ends.
 func TestAdoptionAcrossARestartOfTheRouter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
@@ -470,8 +467,8 @@ func TestAdoptionAcrossARestartOfTheRouter(t *testing.T) {
 	})
 }
 
-// TestTasksThatEndWithTheirRouter: those that obey the end of their context end when
-// there is no router to hear of it. Their messages are run again, and not waited for.
+// Tasks that stop when their context is cancelled end while there is no router. The next router must run their
+// messages again instead of waiting for them.
 func TestTasksThatEndWithTheirRouter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
@@ -516,9 +513,8 @@ func TestResultsAreKeptAcrossAReload(t *testing.T) {
 	})
 }
 
-// TestLateLoss: a message comes again before the router has heard of the death of the
-// consumer from which it came first, and its copy waits in the outbox of the session
-// that died with it. It must not wait for that copy.
+// A message is redelivered before the router learns that its first consumer has died. Its copy still waits to
+// be published on the lost session. The redelivery must not wait for that copy.
 func TestLateLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rig := start(t, Pool{Slots: 5, Mux: naps(time.Second)})

@@ -40,8 +40,8 @@ func early(t *testing.T, pool Pool) (r *rig, ends chan error, runs *atomic.Int64
 	return r, ends, runs
 }
 
-// TestSettledEarly: a task that wants its message acked first is run once, whatever comes of
-// it, and what was not done is a dead letter.
+// A task that acks its message early runs once, whatever its outcome. If it does not succeed, it becomes a
+// dead letter.
 func TestSettledEarly(t *testing.T) {
 	for name, tt := range map[string]struct {
 		end    error
@@ -86,8 +86,7 @@ func TestATaskThatAckedEarlyCanStillAskForARetry(t *testing.T) {
 	})
 }
 
-// TestSettledEarlyOutlivesItsConnection: the loss of it costs such a task nothing, not even
-// when its result is a dead letter.
+// A lost connection does not affect a task that has acked early, even if it ends as a dead letter.
 func TestSettledEarlyOutlivesItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, ends, runs := early(t, Pool{Retry: Retry{MaxAttempts: 5}})
@@ -102,8 +101,7 @@ func TestSettledEarlyOutlivesItsConnection(t *testing.T) {
 	})
 }
 
-// TestSettledEarlyWithoutADelivery: where the connection was lost before the ack, and the task
-// ends before its message comes again, that is not run a second time.
+// The connection is lost before the ack, and the task ends before the redelivery. The redelivery must not run.
 func TestSettledEarlyWithoutADelivery(t *testing.T) {
 	for name, end := range map[string]error{"done": nil, "failed": errors.New("no good")} {
 		t.Run(name, func(t *testing.T) {
@@ -131,8 +129,7 @@ func TestSettledEarlyWithoutADelivery(t *testing.T) {
 	}
 }
 
-// TestSettledEarlyAndStopped: what a stop interrupts is a dead letter, since nobody else has
-// the message.
+// A job that a shutdown interrupts becomes a dead letter, because the broker no longer has its message.
 func TestSettledEarlyAndStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _, runs := early(t, Pool{})
@@ -143,11 +140,11 @@ func TestSettledEarlyAndStopped(t *testing.T) {
 	})
 }
 
-// TestSettledEarlyAndRevoked: where the worker of a cancelled task had to be killed, the next
-// one hears of it, and notes for the framework of the task how that has ended.
+// If the worker of a cancelled task had to be killed, the next worker is told, and records the outcome in the
+// task's framework.
 func TestSettledEarlyAndRevoked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var seen []any // how many workers had died under it
+		var seen []any // how many workers had died while running the job
 		r := start(t, Pool{Codec: codec.Celery{App: true}, Mux: handlers(map[string]task.HandlerFunc{"deaf": func(ctx context.Context, m *task.Message) error {
 			if seen = append(seen, m.Published.Headers[job.HeaderLost]); len(seen) > 1 {
 				return nil

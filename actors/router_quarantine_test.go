@@ -15,9 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// A worker that runs 8 tasks at once and writes down which it begins. The poison
-// kills it the first time as soon as another task runs beside it, and then when there
-// is a file for its turn.
+// This worker runs 8 tasks at once and records each start. The poison message first kills it as soon as
+// another task is running. Each later kill waits for a file that the test creates.
 const crowdedWorker = `
 import asyncio, os, signal, sys
 import magne_worker
@@ -100,8 +99,8 @@ func (c *crowd) begun() map[string]int {
 	return n
 }
 
-// publish has all tasks in the queue before the first is delivered, so that the workers
-// are full whatever the machine does. The tasks at poisons are preceded by one.
+// publish queues all jobs before the first is delivered, so that the workers are full on any machine. It
+// inserts a poison message before each index in poisons.
 func (c *crowd) publish(good int, poisons ...int) {
 	c.expect(c.system.Pause(c.t.Context(), "work"))
 	for i := range good {
@@ -120,8 +119,7 @@ func (c *crowd) let(turn int) {
 	}
 }
 
-// alone waits until the poison runs alone after that many deaths, and looks at what
-// is told of it.
+// alone waits until the poison message runs alone after that many crashes, and checks what the pool reports.
 func (c *crowd) alone(lost int) {
 	var task Task
 	c.soon(fmt.Sprintf("the poison runs alone after %d deaths", lost), func() bool {
@@ -160,7 +158,7 @@ func TestOnlyThePoisonMessageAmongManyBecomesADeadLetter(t *testing.T) {
 			c.publish(good, 100)
 			c.alone(1)
 			c.soon("the others do not wait for it", func() bool { s := c.stats(); return s.Acked+s.Suspects == good && s.Suspects <= 7 })
-			last := max(maxLost, 2) // the first death convicts nobody
+			last := max(maxLost, 2) // the first crash makes no job a dead letter
 			for turn := 2; turn <= last; turn++ {
 				c.alone(turn - 1)
 				c.let(turn)
@@ -184,7 +182,7 @@ func TestOnlyThePoisonMessageAmongManyBecomesADeadLetter(t *testing.T) {
 	}
 }
 
-// checkRuns: the neighbours of the first death have run twice, the others once.
+// checkRuns checks that the jobs that were running at the first crash have run twice, and the others once.
 func (c *crowd) checkRuns(good, deaths int) {
 	begun := c.begun()
 	twice := 0
@@ -252,7 +250,7 @@ func TestASingleWorkerAlternatesBetweenSuspectsAndOtherJobs(t *testing.T) {
 	c.expect(c.finish())
 }
 
-// TestSuspectsOutliveTheirRouter: one that is restarted, or paused, gets them again.
+// A router gets its suspects again after a restart or a pause.
 func TestSuspectsOutliveTheirRouter(t *testing.T) {
 	c := newCrowd(t, func(p *Pool) { p.WorkerShutdown = 200 * time.Millisecond })
 	const good = 100

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// slowConfirm tells of a confirm some time after the broker has the message.
+// slowConfirm delays each confirm after the broker has received the message.
 type slowConfirm struct {
 	broker.Session
 	takes time.Duration
@@ -40,7 +40,7 @@ func TestARestartingRouterWaitsForTheConfirmsOfItsRetries(t *testing.T) {
 			o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return slowConfirm{s, 2 * time.Second} }}
 		})
 		r.put(20, "t")
-		wait(time.Second) // the copies are in the delay queues, and nobody knows it here
+		wait(time.Second) // the copies are in the delay queues, but their confirms have not arrived
 		begin := time.Now()
 		r.expect(r.system.Restart(t.Context(), "router:work"))
 		if took := time.Since(begin); took < time.Second || r.broker.Acked() != 20 {
@@ -54,8 +54,8 @@ func TestARestartingRouterWaitsForTheConfirmsOfItsRetries(t *testing.T) {
 	})
 }
 
-// TestARouterDoesNotWaitForEver for a broker that does not answer, nor at all for
-// deliveries that it has lost.
+// A router waits only for a limited time for a broker that does not answer, and not at all for lost
+// deliveries.
 func TestARouterDoesNotWaitForEver(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

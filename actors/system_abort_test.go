@@ -33,7 +33,7 @@ func TestAbortIsQuickWhileTheConnectionIsClosing(t *testing.T) {
 		if took := time.Since(begin); took > 2*time.Second {
 			t.Errorf("abort took %v, want at most 2 s", took)
 		}
-		wait(10 * time.Second) // for what Run did not wait for
+		wait(10 * time.Second) // lets the goroutines end that Run did not wait for
 	})
 }
 
@@ -56,7 +56,7 @@ func TestAbortAfterCutoff(t *testing.T) {
 			t.Errorf("abort took %v, want at most 2 s", took)
 		}
 		close(stuck)
-		wait(10 * time.Second) // for what Run did not wait for
+		wait(10 * time.Second) // lets the goroutines end that Run did not wait for
 	})
 }
 
@@ -72,6 +72,6 @@ func TestAbortWithASlowService(t *testing.T) {
 		if took := time.Since(begin); took > 2*time.Second {
 			t.Errorf("abort took %v, want at most 2 s", took)
 		}
-		wait(10 * time.Second) // for what Run did not wait for
+		wait(10 * time.Second) // lets the goroutines end that Run did not wait for
 	})
 }

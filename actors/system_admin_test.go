@@ -226,7 +226,7 @@ func (r *rig) stats2(pool string) PoolStats {
 	return PoolStats{}
 }
 
-// generations are when the nodes below an id came up, by id.
+// generations returns the start times of the workers below an id, by their ids.
 func generations(n *supervisor.Node, id string) map[string]time.Time {
 	all := map[string]time.Time{}
 	var visit func(n *supervisor.Node)
@@ -308,8 +308,8 @@ func TestAParkedPoolStopsConsuming(t *testing.T) {
 	})
 }
 
-// TestAPoolThatEscalatesEndsTheSystem with the defaults for all else, although each
-// time that it gives up takes seconds, because of the backoff of its workers.
+// The system must end with the default settings, although the workers' backoff makes each escalation take
+// seconds.
 func TestAPoolThatEscalatesEndsTheSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Pool{Name: "other", Mux: naps(time.Second)})
@@ -404,8 +404,8 @@ func TestSizer(t *testing.T) {
 	}
 }
 
-// TestAPanicMayCrashTheWorker: it is restarted with the stack of the handler to be
-// seen, what else it runs goes on, and the pool gives up in the end.
+// The worker is restarted and shows the handler's stack. Its other jobs continue, and the pool gives up in the
+// end.
 func TestAPanicMayCrashTheWorker(t *testing.T) {
 	for _, mode := range []Mode{Coroutine, Thread} {
 		synctest.Test(t, func(t *testing.T) {

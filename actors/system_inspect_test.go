@@ -92,8 +92,7 @@ func TestTakenListsRunningWaitingAndDelayedJobs(t *testing.T) {
 	})
 }
 
-// TestLogNamesTasks: who reads of a failed attempt wants to know of which task, by
-// the same attributes as in the lines of a worker process.
+// The log line of a failed attempt names the task, with the same attributes as the lines of a worker process.
 func TestLogNamesTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})

@@ -9,8 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TestWatch: who watches hears of what happens from then on, until it stops, beside who has
-// heard of everything.
+// A watcher gets the events from its start until it stops. The permanent observer still gets all events.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all, some, other atomic.Int64

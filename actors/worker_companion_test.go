@@ -31,7 +31,7 @@ func TestCompanion(t *testing.T) {
 	r.task("blocks", "gate", `"`+fifo+`"`)
 	r.task("waits", "double", "1")
 	first := pid()
-	for range 5 { // more than the pool would bear
+	for range 5 { // more than the pool's restart limit
 		if _, err := c.Call(t.Context(), "suicide", nil); err == nil {
 			t.Error("a call has succeeded that has killed the companion")
 		}

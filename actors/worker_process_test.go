@@ -88,7 +88,7 @@ func processRig(t *testing.T, change func(*Pool), more ...func(*Options)) (*rig,
 	return r, r.finish
 }
 
-// wallRig is a System with the pool that goes by the clock on the wall.
+// wallRig returns a System that runs the pool in real time.
 func wallRig(t *testing.T, pool Pool, more ...func(*Options)) *rig {
 	t.Helper()
 	r := &rig{t: t, broker: fakebroker.New(), result: make(chan error, 1)}
@@ -110,7 +110,7 @@ func (r *rig) task(id, name, args string) {
 	r.broker.Put("work", broker.Publication{Body: fmt.Appendf(nil, `{"task":%q,"id":%q,"args":[%s]}`, name, id, args)})
 }
 
-// soon waits for a condition by the clock on the wall.
+// soon waits for a condition in real time.
 func (r *rig) soon(what string, holds func() bool) {
 	r.t.Helper()
 	testenv.Eventually(r.t, what, func() (bool, any) { return holds(), r.stats() })
@@ -263,7 +263,7 @@ func TestWorkersAnswer(t *testing.T) {
 	r.expect(finish())
 }
 
-// TestOneshotAnswers: so is what a program writes to fd 4.
+// The caller's reply is what the program writes to fd 4.
 func TestOneshotAnswers(t *testing.T) {
 	r := wallRig(t, withQueue(Pool{Mode: Oneshot, Process: &process.Options{Spec: process.Spec{
 		Command: []string{"sh", "-c", `echo "hello $MAGNE_TASK" >&4; echo "no result"`},

@@ -25,7 +25,7 @@ func TestAnObserverSeesEachEvent(t *testing.T) {
 			if time.Since(e.Time) != 0 {
 				t.Errorf("%s at %v", e.Type, e.Time)
 			}
-			panic("an observer's mistake is its own")
+			panic("a panic in an observer must not affect the tree")
 		})
 		park := supervisor.Spec{OnExhausted: supervisor.Park, Backoff: supervisor.Backoff{Initial: time.Second}}
 		tr.run(supervisor.Spec{}, tr.sup("s", park, tr.child("a")))

@@ -229,7 +229,7 @@ func TestGenerationsGoOnWhenTheSupervisorIsRestarted(t *testing.T) {
 		for generation := 1; generation <= 3; generation++ {
 			tr.tell("a", crash{"x"})
 			tr.mu.Lock()
-			got := tr.exits[len(tr.exits)-2] // the supervisor's own is the last
+			got := tr.exits[len(tr.exits)-2] // the last exit is the supervisor's
 			tr.mu.Unlock()
 			if got.ID != "a" || got.Generation != generation {
 				t.Errorf("got %s#%d, want a#%d", got.ID, got.Generation, generation)

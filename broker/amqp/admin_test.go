@@ -55,7 +55,7 @@ func TestAdmin(t *testing.T) {
 			a, ctx, name := admin(t, amqp.Dialer{URL: url}), t.Context(), testenv.Name(t)
 			spec := amqp.QueueSpec{Name: name, Durable: true, Args: map[string]any{"x-queue-type": kind}}
 			if kind == "quorum" {
-				spec.Args["x-delivery-limit"] = int32(100) // or what is put back goes to the end
+				spec.Args["x-delivery-limit"] = int32(100) // otherwise requeued messages go to the end
 			}
 			if got, err := a.Declare(ctx, spec); err != nil || got != (amqp.Counts{Name: name}) {
 				t.Fatalf("declare: got %+v, %v", got, err)
@@ -71,9 +71,9 @@ func TestAdmin(t *testing.T) {
 			for i := range n {
 				want = append(want, strconv.Itoa(i))
 			}
-			counts := []int{100, n + 1, 1, n} // and nothing moves
+			counts := []int{100, n + 1, 1, n} // the order must not change
 			if kind == "quorum" {
-				counts = []int{100, 100, n + 1, n} // what has come back once goes behind what did so before
+				counts = []int{100, 100, n + 1, n} // a requeued message goes behind those that were requeued earlier
 			}
 			for _, count := range counts {
 				got, err := a.Peek(ctx, name, count)
@@ -179,9 +179,9 @@ func (c *stuckConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestProduct: the broker must be the one that is expected, where one is.
+// If the dialer names a product, the broker must be that product.
 func TestProduct(t *testing.T) {
-	url := testenv.SharedNode(t).URL // which is RabbitMQ, whatever others test against
+	url := testenv.SharedNode(t).URL // always RabbitMQ, even if other tests use another broker
 	if name, version := admin(t, amqp.Dialer{URL: url, Product: "RabbitMQ"}).Product(); name != "RabbitMQ" || version == "" {
 		t.Errorf("product: got %q %q", name, version)
 	}

@@ -12,8 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestCloseEndsWithItsContext although somebody else is ending the channels, and does not
-// get on with it.
+// Close must return although another goroutine is stuck closing the channels.
 func TestCloseEndsWithItsContext(t *testing.T) {
 	s := &session{d: Dialer{ChannelSpan: 1}, connection: &connection{Connection: new(amqp091.Connection)}, consumers: map[*consumer]struct{}{}}
 	c := newConsumer(s, broker.Source{Queue: broker.Queue{Name: "work"}, Credit: 1})

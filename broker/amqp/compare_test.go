@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestLook: what exists is compared, and what does not is not made.
+// Existing objects are compared, and missing ones are not created.
 func TestLook(t *testing.T) {
 	ctx, name := t.Context(), testenv.Name(t)
 	a := admin(t, amqp.Dialer{URL: testenv.RabbitMQ(t)})

@@ -10,9 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestChannelClosed lets the broker close one channel of a consumer that has three,
-// by an ack that nobody but a bug would send. The consumer must end whole, say
-// why, and give everything back; the session must live.
+// An invalid ack makes the broker close one of a consumer's three channels. The whole consumer must end,
+// report the cause and return its deliveries. The session must stay open.
 func TestChannelClosed(t *testing.T) {
 	s, err := Dialer{URL: testenv.RabbitMQ(t), ChannelSpan: 10}.Dial(t.Context())
 	if err != nil {

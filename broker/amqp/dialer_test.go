@@ -103,7 +103,7 @@ func TestDialNobodyListens(t *testing.T) {
 	wantNoSecret(t, err)
 }
 
-// TestDialSilentPeer connects to one who never says a word.
+// TestDialSilentPeer connects to a server that never sends anything.
 func TestDialSilentPeer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -118,8 +118,8 @@ func TestDialSilentPeer(t *testing.T) {
 	}
 }
 
-// TestDialDyingBroker: who hangs up during the login once, but cannot be reached
-// afterwards, has not denied anything.
+// If a broker disconnects during the login and is unreachable afterwards, that does not count as a denied
+// login.
 func TestDialDyingBroker(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

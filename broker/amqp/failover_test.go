@@ -46,8 +46,7 @@ func address(t *testing.T, s broker.Session) string {
 	return a.Address()
 }
 
-// TestFailover: whoever is down is passed over, whichever comes first, and the
-// session does all that it does with the broker that it has.
+// Brokers that are down are skipped, in any order. A session uses the same broker for all its work.
 func TestFailover(t *testing.T) {
 	live := testenv.RabbitMQ(t)
 	d := amqp.Dialer{URLs: []string{"amqp://guest:" + secret + "@" + nobody(t) + "/", live, "amqp://guest:" + secret + "@" + nobody(t) + "/"}}
@@ -96,7 +95,7 @@ func TestFailoverFails(t *testing.T) {
 	}
 	wantNoSecret(t, err)
 
-	// One that denies is no reason to give up as long as another one is only away.
+	// A denied login is not final while another broker is only unreachable.
 	denies := with(t, func(u *url.URL) { u.Path = "/no-such-vhost" })
 	_, err = amqp.Dialer{URLs: []string{denies, "amqp://" + one + "/"}}.Dial(t.Context())
 	if err == nil || errors.Is(err, broker.ErrDenied) {

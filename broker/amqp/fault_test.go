@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestChannelClosedError: what RabbitMQ 3.10 cannot be brought to say by a test.
+// TestChannelClosedError covers the errors that a test cannot provoke from RabbitMQ 3.10.
 func TestChannelClosedError(t *testing.T) {
 	for _, c := range []struct {
 		reply *amqp091.Error
@@ -62,7 +62,7 @@ func TestAckTimeout(t *testing.T) {
 	}
 }
 
-// TestUnknownTag settles behind the back of the settler, which would not do it.
+// TestUnknownTag bypasses the settler, which would never send an unknown tag.
 func TestUnknownTag(t *testing.T) {
 	s, c := subscribed(t, testenv.RabbitMQ(t))
 	if err := c.(*consumer).channels[0].ch.Ack(77, false); err != nil {

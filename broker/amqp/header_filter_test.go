@@ -240,7 +240,7 @@ func TestHeaderFilter(t *testing.T) {
 	}
 }
 
-// TestHeaderFilterHidesNothing: what has arrived is handed on, when nothing more comes.
+// The filter passes on the bytes that have arrived without waiting for more.
 func TestHeaderFilterHidesNothing(t *testing.T) {
 	ours, peer := net.Pipe()
 	defer ours.Close()
@@ -285,7 +285,7 @@ func corrected(stream []byte) (out []byte) {
 	}
 }
 
-// FuzzHeaderFilter: in whatever pieces a stream comes, the filter makes the same of it.
+// The filter's output must not depend on how the stream is split.
 func FuzzHeaderFilter(f *testing.F) {
 	good, bad := header([]byte("\x01aV\x01bL12345678")), header(cat("\x01a", nested('F', 33)))
 	f.Add(cat(rawFrame(1, []byte("method")), good, rawFrame(3, []byte("body")), bad, good), uint64(1))

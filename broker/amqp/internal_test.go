@@ -120,7 +120,7 @@ func TestPriorityFor(t *testing.T) {
 	}
 }
 
-// TestRefusalMatches: names are whatever people have called things.
+// The names in a refusal may contain any text.
 func TestRefusalMatches(t *testing.T) {
 	for reason, want := range map[string]bool{
 		"NOT_FOUND - no exchange 'x' in vhost '/'":                                                    true,

@@ -209,7 +209,7 @@ func TestOldTLS(t *testing.T) {
 			if err != nil {
 				return
 			}
-			_ = c.(*tls.Conn).HandshakeContext(t.Context()) // it is the client's word that counts
+			_ = c.(*tls.Conn).HandshakeContext(t.Context()) // the test checks only the client's error
 			_ = c.Close()
 		}
 	}()

@@ -10,9 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestLimitIsRemoved: RabbitMQ goes on refusing the publications of a channel that
-// it has refused, when the limit of the queue is removed; another channel is used
-// then, and what was refused is all that was not taken.
+// After a queue's limit is removed, RabbitMQ keeps refusing publications on a channel on which it has refused
+// one. The session then uses another channel. Only the refused messages are missing from the queue.
 func TestLimitIsRemoved(t *testing.T) {
 	n := testenv.SharedNode(t)
 	s := dial(t, amqp.Dialer{URL: n.URL})
@@ -59,8 +58,8 @@ func TestLimitIsRemoved(t *testing.T) {
 	}
 }
 
-// TestLimitsOfTheBroker: what it takes in no case is told from what may be lost with it,
-// and costs it one channel at most.
+// A message that the broker can never accept gets a different error from those that may be lost with it. At
+// most one channel is closed.
 func TestLimitsOfTheBroker(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -188,7 +188,7 @@ func TestPeerVanishes(t *testing.T) {
 	if err := c.Settle(got.Tag, broker.Ack); err != nil && !errors.Is(err, broker.ErrStale) {
 		t.Error(err)
 	}
-	// More than the buffers on the way take.
+	// More than the network buffers hold.
 	answers, accepted := make(chan error, 1000), 0
 	for range 1000 {
 		ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)

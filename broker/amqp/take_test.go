@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestTake: what is acked is gone when Close has returned, all at once or one by one,
-// and all else is in its order.
+// Acked messages are gone when Close returns, whether they were acked together or one by one. The others keep
+// their order.
 func TestTake(t *testing.T) {
 	url := testenv.RabbitMQ(t)
 	for _, kind := range []string{"classic", "quorum"} {
@@ -119,7 +119,7 @@ func TestTakeCut(t *testing.T) {
 	}
 }
 
-// TestTakeLost: a connection that is gone is told from what the broker refuses.
+// A lost connection and a refusal by the broker give different errors.
 func TestTakeLost(t *testing.T) {
 	url := testenv.RabbitMQ(t)
 	var peer net.Conn
@@ -156,8 +156,7 @@ func TestTakeLost(t *testing.T) {
 	}
 }
 
-// TestTakeWithoutLeader: a quorum queue that has no leader says that it is empty. Who looks
-// must not believe it.
+// A quorum queue without a leader reports that it is empty. A reader must not rely on that.
 func TestTakeWithoutLeader(t *testing.T) {
 	url, node := testenv.RabbitMQ(t), testenv.SharedNode(t)
 	a, name := admin(t, amqp.Dialer{URL: url}), testenv.Name(t)

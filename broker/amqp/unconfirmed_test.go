@@ -32,7 +32,7 @@ func TestConfirmIsMissing(t *testing.T) {
 			if lose.CompareAndSwap(1, 0) {
 				return nil
 			}
-			a.multiple = false // or the next one makes up for the one that is lost
+			a.multiple = false // otherwise the next confirm would cover the lost one
 			return a.frame(frame[1:3])
 		}), err
 	}})
@@ -125,7 +125,7 @@ func TestRefusedAmongConfirmed(t *testing.T) {
 		"refusals of some, acks of all": {{nack, 2, true}, {ack, messages, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			want := make([]bool, messages) // who is refused
+			want := make([]bool, messages) // which messages are refused
 			told := make([]bool, messages)
 			for _, a := range answers {
 				for i := range int(a.tag) {

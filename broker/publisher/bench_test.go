@@ -8,8 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 )
 
-// BenchmarkSession is what the Publisher's benchmarks are to be compared with: the
-// broker in memory is the same, and keeps all messages.
+// BenchmarkSession is the baseline for the Publisher's benchmarks. It uses the same in-memory broker, which
+// keeps all messages.
 func BenchmarkSession(b *testing.B) {
 	s, err := fakebroker.New().Dial(b.Context())
 	if err != nil {
@@ -49,7 +49,7 @@ func BenchmarkAsync(b *testing.B) {
 	}
 }
 
-// BenchmarkPublish waits for each, and BenchmarkPublishAndWait is its like on a session.
+// BenchmarkPublish waits for each confirm. BenchmarkPublishAndWait does the same on a session.
 func BenchmarkPublish(b *testing.B) {
 	p := benchPublisher(b)
 	for b.Loop() {

@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 )
 
-// TestChaos: whatever the broker does, each publication is answered once, what was
-// accepted is there, and what is said not to have been published is not.
+// Under any broker fault, each publication gets one result. Accepted messages are in the queue, and those
+// reported as unpublished are not.
 func TestChaos(t *testing.T) {
 	var sent, unsent, unknown int
 	dir := t.TempDir
@@ -66,7 +66,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// misbehave publishes while the broker does what it can.
+// misbehave publishes while the broker has random faults.
 func misbehave(t *testing.T, rt *rapid.T, s *stage, p *publisher.Publisher) (receipts []*publisher.Receipt) {
 	unblock := func() {}
 	defer func() { unblock() }()

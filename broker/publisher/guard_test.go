@@ -75,7 +75,7 @@ func (b blind) Dial(ctx context.Context) (broker.Session, error) {
 
 func (*blindSession) Blocked() (string, time.Time) { panic("blind") }
 
-// TestOwnerFails: whoever waits is answered.
+// Every waiting caller gets a result when the owner fails.
 func TestOwnerFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := blind{newStage()}

@@ -14,8 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 )
 
-// TestSessionLost: what was unanswered is published again, in its order and with the
-// ids that it had got, before what came meanwhile.
+// Unconfirmed messages are published again, in order, with the same ids, and before newer messages.
 func TestSessionLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage()
@@ -44,8 +43,8 @@ func TestSessionLost(t *testing.T) {
 	})
 }
 
-// TestConcurrentUse: many publish while sessions are lost. All of it arrives, and what
-// each has published in its order.
+// Many goroutines publish while sessions are lost. All messages arrive, and those of each goroutine keep their
+// order.
 func TestConcurrentUse(t *testing.T) {
 	const publishers, each = 8, 50
 	synctest.Test(t, func(t *testing.T) {
@@ -85,7 +84,7 @@ func TestConcurrentUse(t *testing.T) {
 	})
 }
 
-// TestFinal: what no other try can help is answered after the first.
+// A permanent error is returned after the first attempt.
 func TestFinal(t *testing.T) {
 	for name, answer := range map[string]error{
 		"unroutable": broker.ErrUnroutable,
@@ -160,7 +159,7 @@ func TestEndOfContext(t *testing.T) {
 	}
 }
 
-// TestRefused: a refusal is no last word.
+// A refused message is published again.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage()
@@ -243,7 +242,7 @@ func TestWindow(t *testing.T) {
 	})
 }
 
-// TestClose: what was taken is answered, at the end of the context with an error.
+// Every accepted publication gets a result, which is an error if the context ends first.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage()

@@ -61,8 +61,8 @@ func TestSpoolWhileAway(t *testing.T) {
 	})
 }
 
-// TestSpoolWhileBlocked: what the broker had read before it blocked is accepted by the
-// spool, and published by that only if the broker does not confirm it in the end.
+// The spool accepts messages that the broker had read before it blocked. It publishes them only if the broker
+// never confirms them.
 func TestSpoolWhileBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage()
@@ -135,8 +135,8 @@ func TestSpoolFull(t *testing.T) {
 	})
 }
 
-// TestSpoolAtClose: the end of the time for closing has the rest spooled, and the next
-// Publisher of the directory publishes it.
+// When Close times out, the remaining messages go to the spool. The next Publisher with that directory
+// publishes them.
 func TestSpoolAtClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newStage(), t.TempDir()

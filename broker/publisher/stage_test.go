@@ -102,7 +102,7 @@ func (a *actor) Close(ctx context.Context) error {
 	return err
 }
 
-// drop answers what can have no answer any more.
+// drop fails the publications that can no longer be confirmed.
 func (a *actor) drop() {
 	a.stage.mu.Lock()
 	delete(a.stage.sessions, a)
@@ -128,7 +128,7 @@ func (s *stage) release() {
 	for a := range s.sessions {
 		for _, h := range a.held {
 			list = append(list, held{h.p, func(error) {
-				if err := a.Session.Publish(context.Background(), h.p, h.done); err != nil { // it was cut while it was dialed
+				if err := a.Session.Publish(context.Background(), h.p, h.done); err != nil { // the session was cut during the dial
 					h.done(fmt.Errorf("%w: %w", broker.ErrUnknown, err))
 				}
 			}})
@@ -224,7 +224,7 @@ func async(t *testing.T, p *publisher.Publisher, n int) []*publisher.Receipt {
 	return list
 }
 
-// want wants that answer to each.
+// want checks that each publication has that result.
 func want(t *testing.T, list []*publisher.Receipt, outcome publisher.Outcome, errs ...error) {
 	t.Helper()
 	for i, r := range list {

@@ -70,7 +70,7 @@ func TestExpires(t *testing.T) {
 	}
 }
 
-// TestDelays: a task is due when it was to be, although it had to wait for the broker.
+// Waiting for the broker does not change a job's due time.
 func TestDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage()
@@ -182,8 +182,7 @@ func TestDelayQueuesPartlyMissing(t *testing.T) {
 	})
 }
 
-// TestDelayQueues: they are declared if they are missing, once for each session, and not by
-// those who may not.
+// Missing delay queues are declared once for each session, and only by a publisher that may declare.
 func TestDelayQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, forbid := range []bool{false, true} {

@@ -36,7 +36,7 @@ type modelProc struct {
 	key               int
 	spawned, hello    bool
 	drained           bool     // it was told to finish
-	dumped, term, end bool     // TERM was sent, KILL was
+	dumped, term, end bool     // whether SIGTERM and SIGKILL were sent
 	closed            bool     // its pipe is closed
 	slots             int      // tasks that it runs concurrently
 	packets           bool     // tasks can be taken back from its pipe

@@ -128,7 +128,7 @@ func TestADeathAfterATaskIsNotCounted(t *testing.T) {
 	}
 }
 
-// Whoever is told about a crash must not find the crashed process in the tree as a working one.
+// When a crash is reported, the tree must no longer show the process as working.
 func TestACrashedProcessIsNotShownAsUp(t *testing.T) {
 	shown := make(chan *supervisor.Node, 1)
 	g := newRig(t, rigOptions{options: options("worker"), onCrash: func(g *rig) { shown <- g.node(0) }})

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestCalls: whoever calls a task gets its own result, why there is none, or no answer in time.
+// Each caller gets its own result, the task's error, or a timeout.
 func TestCalls(t *testing.T) {
 	t.Parallel()
 	needModule(t, "pika")

@@ -56,8 +56,8 @@ func sdks(t *testing.T) []string {
 	return []string{"PYTHONPATH=" + testenv.File(t, "sdk/python"), "SDK=" + testenv.File(t, "sdk/node")}
 }
 
-// TestJobsInTrouble: whatever state the broker is in, to send ends in time, and the error says
-// whether the job may have arrived. When the broker is back the next one is sent.
+// In every state of the broker, a send returns in time, and its error says whether the job may have arrived.
+// The next send succeeds when the broker is back.
 func TestJobsInTrouble(t *testing.T) {
 	t.Parallel()
 	needModule(t, "pika")
@@ -77,7 +77,7 @@ func TestJobsInTrouble(t *testing.T) {
 	}{
 		{"without the queue", func() error { return nil }, []string{"Unroutable"}},
 		{"with it", func() error { return declare(t, node.URL, "work") }, []string{"sent", "sent"}},
-		// The broker tells only who has published that it blocks publishers.
+		// The broker reports a block only to connections that have published.
 		{"low on memory", ctl("set_vm_memory_high_watermark", "0.000001"), []string{"Unknown", "Unsent"}},
 		{"with memory", ctl("set_vm_memory_high_watermark", "0.4"), []string{"sent"}},
 		{"frozen", node.Pause, []string{"Unknown", "Unsent"}},
@@ -106,8 +106,8 @@ func TestJobsInTrouble(t *testing.T) {
 	}
 }
 
-// sender starts a program that sends a job for each line that it reads, and returns what has
-// it send one and returns its answer.
+// sender starts a program that sends a job for each line of input. It returns a function that sends one job
+// and returns the program's answer.
 func sender(t *testing.T, env []string, args ...string) func() string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 3*testenv.Timeout) // it ends with its input

@@ -33,7 +33,7 @@ func (m *mixed) join(name string, program release, quota string) *instance.App {
 	return a
 }
 
-// await waits until the fleet is as ok wants it, in the eyes of one instance.
+// await waits until one instance's view of the fleet satisfies ok.
 func (m *mixed) await(a *instance.App, what string, ok func(*fleet.Status) bool) {
 	m.t.Helper()
 	testenv.Eventually(m.t, what, func() (bool, any) {

@@ -29,7 +29,7 @@ func relays(t *testing.T, r *instance.Queues, command string) (a *instance.App, 
 	}
 }
 
-// TestJobsFromTasks: all SDKs send the same, with the same ids, and nothing unless all is well.
+// All SDKs send the same child jobs with the same ids, and only if the task succeeds.
 func TestJobsFromTasks(t *testing.T) {
 	instance.Smoke(t)
 	t.Parallel()

@@ -26,7 +26,7 @@ func TestGoFilesAndNamesInDocumentsExist(t *testing.T) {
 		for _, m := range place.FindAllStringSubmatch(text, -1) {
 			file, name := m[1], m[2]
 			if !strings.Contains(file, "/") {
-				continue // a file beside the one that is spoken of
+				continue // a name without a directory is relative to another file
 			}
 			if declared[file] == nil {
 				declared[file] = declarations(t, doc, file)

@@ -35,7 +35,7 @@ func serviceOptions(t *testing.T) map[string]string {
 	return values
 }
 
-// What the unit promises to operators, and what run needs of it.
+// This test checks the unit's guarantees to operators, and the options that run needs.
 func TestUnit(t *testing.T) {
 	got := serviceOptions(t)
 	for name, want := range map[string]string{
@@ -76,8 +76,7 @@ func TestUnitWaitsForTheShutdown(t *testing.T) {
 	}
 }
 
-// systemd itself has nothing against the unit. An older one does not know
-// notify-reload, as the unit says.
+// systemd accepts the unit. Older versions do not know notify-reload, as the unit says.
 func TestUnitIsVerified(t *testing.T) {
 	testenv.Integration(t)
 	analyze := testenv.Program(t, "systemd-analyze")

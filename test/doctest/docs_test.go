@@ -46,7 +46,7 @@ func TestYAMLOfDocuments(t *testing.T) {
 }
 
 func TestOperations(t *testing.T) {
-	// One task that is unknown; after it was given another chance, too.
+	// One job has an unknown task, and becomes a dead letter again after its replay.
 	r := reader{t: t, w: newWorld(t), settled: 2, dead: 1}
 	r.document("docs/operations.md")
 	if got := take(t, r.w, amqp.DeadQueue("work")).Headers["x-reason"]; got != "unknown_task" {

@@ -17,8 +17,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 )
 
-// Each magne.yaml in examples passes `magne-actors check` without a warning. Those
-// of library programs name no tasks, and that is all that is said against them.
+// Each magne.yaml in examples passes `magne-actors check` without a warning. The only complaint allowed is
+// that the file of a library program names no tasks.
 func TestExamplesAreValid(t *testing.T) {
 	needWorkerPrograms(t)
 	if err := programs(); err != nil {

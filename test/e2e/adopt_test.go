@@ -10,8 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestConnectionsClosedWhileTasksRun: what runs is delivered again, and is not run
-// again.
+// Running jobs are redelivered, but do not run again.
 func TestConnectionsClosedWhileTasksRun(t *testing.T) {
 	t.Parallel()
 	const rounds, each = 3, 40
@@ -27,7 +26,7 @@ func TestConnectionsClosedWhileTasksRun(t *testing.T) {
 		if _, err := node.Ctl(t.Context(), "close_all_connections", "-p", where, "maintenance"); err != nil {
 			t.Fatal(err)
 		}
-		if round < rounds-1 { // in the last one they end whenever they do
+		if round < rounds-1 { // in the last round, tasks may end before their redelivery
 			a.Until("all that runs is adopted, and more has come", func(root *supervisor.Node, code int) bool {
 				return instance.Connected(root, 0) && metric(a, "magne_deliveries_adopted_total") >= 20*(round+1) && metric(a, "magne_tasks_orphaned") == 0
 			})

@@ -50,7 +50,7 @@ func TestPublishWait(t *testing.T) {
 	})
 }
 
-// TestDirectReplyTo: whoever has no queue of its own gets its answers on its channel.
+// A caller without a reply queue gets its replies on its channel.
 func TestDirectReplyTo(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := r.Name("")

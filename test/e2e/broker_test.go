@@ -110,7 +110,7 @@ func TestBrokerFsck(t *testing.T) {
 	if code := p.Wait(); code != 1 || !strings.Contains(p.Stderr.String(), "fsck") {
 		t.Errorf("start on damaged files: got %d\n%s", code, p.Stderr.Tail())
 	}
-	instance.Command(t, nil, "broker", "fsck", data, "--repair").Want(t, 2) // asks, and there is no terminal
+	instance.Command(t, nil, "broker", "fsck", data, "--repair").Want(t, 2) // it needs a confirmation, and there is no terminal
 	instance.Command(t, nil, "broker", "fsck", data, "--repair", "--yes").Want(t, 0)
 	instance.Command(t, nil, "broker", "fsck", data).Want(t, 0)
 	b.Again(t)

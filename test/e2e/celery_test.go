@@ -131,8 +131,8 @@ func TestCeleryKills(t *testing.T) {
 	a.Stop()
 }
 
-// TestCeleryLife: what comes once for a worker of Celery comes once here, although each task has a
-// process of its own. The remote control runs the application's commands, and speaks its serializer.
+// Hooks that run once in a Celery worker run once here, although each task has its own process. The remote
+// control runs the application's commands and uses its serializer.
 func TestCeleryLife(t *testing.T) {
 	t.Parallel()
 	a := runApplication(t, "celery", "testdata", "celery", "-A", "celery_life", "-c", "1", "--max-tasks-per-child", "1")

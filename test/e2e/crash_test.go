@@ -16,7 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// of are the events of the types.
+// of returns the events that have one of the types.
 func of(all []supervisor.Event, types ...supervisor.EventType) []supervisor.Event {
 	return slices.DeleteFunc(slices.Clone(all), func(e supervisor.Event) bool { return !slices.Contains(types, e.Type) })
 }
@@ -35,10 +35,9 @@ good:
   tasks: {fine: {builtin: echo}}
 `
 
-// TestCrash: a handler that always panics, with on_panic: crash. Its worker is
-// restarted with backoff until that was too often, its pool is parked with its
-// messages in the queue, says why, and comes back when it is told to; and the other
-// pool knows nothing of all this.
+// TestCrash has a handler that always panics, with on_panic: crash. Its worker is restarted with backoff up to
+// the restart limit. The pool is then parked with its messages in the queue, reports why, and can be
+// restarted. The other pool is not affected.
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Pools: fragile, Panics: true})
@@ -86,7 +85,7 @@ func TestCrash(t *testing.T) {
 		t.Errorf("the other pool was touched: %+v", after)
 	}
 
-	// Two attempts are left to the poison, and its pool bears two crashes.
+	// The poison message has two attempts left, and its pool allows two restarts.
 	instance.Contains(t, a.Look(0, "restart", "pool:bad"), "pool:bad is up")
 	b.Holds(instance.Dead("bad"), 1)
 	b.Holds("bad", 0)
@@ -99,7 +98,7 @@ func TestCrash(t *testing.T) {
 	a.Stop()
 }
 
-// shownAsParked holds what an operator sees of the pool `bad` to what it is.
+// shownAsParked checks that the commands show the pool `bad` as parked.
 func shownAsParked(t *testing.T, a *instance.App) {
 	t.Helper()
 	tree := a.Look(2, "tree")
@@ -161,13 +160,13 @@ func escalate(t *testing.T, url, bad, good string) *instance.App {
 	})
 	instance.PublishNumbers(t, a, "hook", 0, guests)
 	e.HasBegun(t, 10)
-	a.Look(0, "pause", "bad") // or it would be over before all are published
+	a.Look(0, "pause", "bad") // otherwise the instance would exit before all jobs are published
 	var b strings.Builder
 	for i := range poisons {
 		fmt.Fprintf(&b, "[\"%d\", \"panic\"]\n", i)
 	}
 	instance.CommandIn(t, a.Dir, nil, strings.NewReader(b.String()), "publish", "-c", a.Config, "--queue", bad, "--from", "-", "poison").Want(t, 0)
-	instance.CommandIn(t, a.Dir, nil, nil, "resume", "bad", "--socket", a.Socket) // it may hear no answer
+	instance.CommandIn(t, a.Dir, nil, nil, "resume", "bad", "--socket", a.Socket) // the instance may exit before it replies
 	if code := a.Wait(); code != 70 {
 		t.Fatalf("exit code: got %d, want 70", code)
 	}
@@ -178,9 +177,8 @@ func escalate(t *testing.T, url, bad, good string) *instance.App {
 	return a
 }
 
-// kept holds that every message is there: those of the good queue once, and those of
-// the bad one at least once, since a copy for the next attempt may have been confirmed
-// just before the end, and its original not been acked.
+// kept checks that no message is lost. Those of the good queue exist once. Those of the bad queue may exist
+// twice, because the instance can exit between the confirm of a retry and the ack of its original.
 func kept(t *testing.T, r *instance.Queues, bad, good string) {
 	t.Helper()
 	seen := map[string]int{}

@@ -154,7 +154,8 @@ func publishDelayed(t *testing.T, r *instance.Queues) {
 	publishDelayedRefusals(t, r, queue)
 }
 
-// publishDelayedRefusals: what is wrong is said, and what is over is published.
+// publishDelayedRefusals checks that invalid input is reported, and that a job whose due time has passed is
+// published.
 func publishDelayedRefusals(t *testing.T, r *instance.Queues, queue string) {
 	t.Helper()
 	run := func(code int, args ...string) instance.Result {
@@ -244,8 +245,8 @@ func changeDelayed(t *testing.T, r *instance.Queues) {
 	}
 }
 
-// delayedUndelivered: what was delayed for a queue that is gone is a dead letter,
-// which knows where it was to go.
+// delayedUndelivered checks that a delayed job for a deleted queue becomes a dead letter that names that
+// queue.
 func delayedUndelivered(t *testing.T, r *instance.Queues) {
 	t.Helper()
 	const undelivered = "magne.v1.dead.magne.v1.deliver"

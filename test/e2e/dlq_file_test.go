@@ -87,8 +87,8 @@ func TestDlqExportImport(t *testing.T) {
 	})
 }
 
-// lockedLetters: what somebody else looks at is neither exported nor gone, and no command
-// says that it has seen all.
+// lockedLetters checks that dead letters which another client holds are neither exported nor removed, and that
+// no command claims to have seen all.
 func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	t.Helper()
 	ch := r.Channel()
@@ -109,7 +109,7 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	r.Holds(instance.Dead(queue), 21)
 }
 
-// TestDlqEdit: one letter is another one then; what goes wrong changes nothing.
+// An edit replaces one dead letter. A failed edit changes nothing.
 func TestDlqEdit(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := grave(r)

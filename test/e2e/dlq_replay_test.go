@@ -24,7 +24,7 @@ type replayReport struct {
 	Seconds                                   float64
 }
 
-// TestDlqReplay: what is meant runs again, with its provenance; the rest stays.
+// The selected dead letters run again, with headers that show their origin. The others stay.
 func TestDlqReplay(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := grave(r)
@@ -101,8 +101,7 @@ func TestDlqReplay(t *testing.T) {
 	})
 }
 
-// TestDlqReplayRuns: a replayed task has all its attempts again, and when it fails
-// again its letter knows of both.
+// A replayed job has all its attempts again. If it fails again, its dead letter records both failures.
 func TestDlqReplayRuns(t *testing.T) {
 	instance.Smoke(t)
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
@@ -186,9 +185,8 @@ func counted(r *instance.Queues, queue string, into map[string]int) {
 	}
 }
 
-// TestDlqReplayKilled: kill -9 in the middle of a replay, three times, and then an
-// INT: every message is in one of the queues at any time, and what both have is less
-// than the window of unconfirmed copies.
+// A replay gets SIGKILL three times, and then SIGINT. Each message is always in one of the queues, and the
+// duplicates are fewer than the window of unconfirmed copies.
 func TestDlqReplayKilled(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := grave(r)
@@ -242,9 +240,8 @@ func TestDlqReplayKilled(t *testing.T) {
 	})
 }
 
-// settledDown counts the copies of n messages in a queue and its dead letters, once
-// what a killed command held is back, and returns when what the counting took is:
-// quorum queues take their time.
+// settledDown counts the copies of n messages in a queue and its dead-letter queue. Quorum queues requeue
+// slowly, so it waits for the messages to return both before and after counting.
 func settledDown(r *instance.Queues, queue string, n int) (total map[string]int) {
 	r.T.Helper()
 	ready := func() int { return r.Ready(queue) + r.Ready(instance.Dead(queue)) }
@@ -269,7 +266,7 @@ func settledDown(r *instance.Queues, queue string, n int) (total map[string]int)
 	return total
 }
 
-// TestDlqMany: thousands, looked at and replayed in a time that people wait.
+// TestDlqMany reads and replays thousands of dead letters within a reasonable time.
 func TestDlqMany(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := grave(r)
@@ -324,8 +321,8 @@ func TestDlqDrop(t *testing.T) {
 		for i := range 9 {
 			bury(r, queue, fmt.Sprint(i), []string{"timeout", "panic", "decode"}[i%3], "x", nil)
 		}
-		dlqOf(t, r, "drop", queue, "--yes").Want(t, 2) // which?
-		dlqOf(t, r, "drop", queue, "--all").Want(t, 2) // asks, and there is no terminal
+		dlqOf(t, r, "drop", queue, "--yes").Want(t, 2) // no dead letters are selected
+		dlqOf(t, r, "drop", queue, "--all").Want(t, 2) // it needs a confirmation, and there is no terminal
 		dlqOf(t, r, "drop", queue, "--id", "no-such", "--yes").Want(t, 1)
 		dlqOf(t, r, "drop", queue, "--reason", "panic", "--dry-run").Want(t, 0) // and does nothing
 		r.Holds(instance.Dead(queue), 9)

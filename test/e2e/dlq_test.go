@@ -67,7 +67,7 @@ func bury(r *instance.Queues, queue, id, reason, message string, more amqp091.Ta
 	})
 }
 
-// TestDlqList: what run has buried, from the configuration.
+// TestDlqList lists the dead letters of an instance, using its configuration.
 func TestDlqList(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		name := r.Name("")

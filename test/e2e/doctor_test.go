@@ -36,8 +36,7 @@ func (d *diagnosis) says(t testing.TB, severity, check, what string) finding {
 	return d.Findings[i]
 }
 
-// TestManagement: what has more to tell with RabbitMQ's management API, whose node takes
-// long to boot.
+// TestManagement has all cases that need RabbitMQ's management API, because such a node boots slowly.
 func TestManagement(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -86,7 +85,7 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 	d.says(t, "info", "clock", "agree")
 	d.says(t, "error", "topology", "queue magne.v1.dead.other is missing")
 
-	// A user who lacks rights, and nobody who tells what AMQP does not.
+	// A user without permissions, and no management API.
 	d = look(1, []string{"MAGNE_BROKER_URL=" + as(t, node.URL, "poor:hunter2", "")})
 	d.says(t, "error", "permission", `read on queue "work", needed to consume: 403`)
 	d.says(t, "error", "permission", `write on exchange "amq.default"`)
@@ -110,7 +109,7 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 		t.Errorf("after the remedies: got %+v", d)
 	}
 
-	// An alarm, with and without somebody who tells of it, and the end of it.
+	// An alarm, with and without the management API, and then its end.
 	watermark := func(args ...string) {
 		t.Helper()
 		if out, err := node.Ctl(t.Context(), append([]string{"set_vm_memory_high_watermark"}, args...)...); err != nil {

@@ -61,8 +61,8 @@ func TestEmbedded(t *testing.T) {
 	instance.CommandIn(t, a.Dir, s.Env, nil, "publish", "-c", a.Config, "hello").Want(t, 3)
 }
 
-// TestEmbeddedRestart: what was confirmed and not done is done by the next start,
-// however the first one ended; and after a warm stop nothing twice.
+// The next start runs all confirmed, unfinished jobs, however the first instance ended. After a graceful
+// shutdown, no job runs twice.
 func TestEmbeddedRestart(t *testing.T) {
 	instance.Smoke(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
@@ -107,8 +107,8 @@ func TestEmbeddedRestart(t *testing.T) {
 	}
 }
 
-// TestDataDirectoryTakenAway: nothing is confirmed that would be gone with the process, and
-// everybody who asks is told; all is well again when the directory is back.
+// While the directory is missing, the broker confirms no message that it could lose, and reports the problem.
+// It recovers when the directory is back.
 func TestDataDirectoryTakenAway(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{HTTP: true, Pools: "p: {tasks: {hello: {builtin: echo}}}"})
@@ -165,8 +165,7 @@ func TestRunInAnotherDirectory(t *testing.T) {
 	a.Stop()
 }
 
-// TestEmbeddedTaken: the address or the directory is another's. The message says
-// whose, and what to do.
+// Another process uses the address or the directory. The message says which one, and what to do.
 func TestEmbeddedTaken(t *testing.T) {
 	t.Parallel()
 	s := instance.Setup{Pools: "p: {tasks: {hello: {builtin: echo}}}"}
@@ -200,8 +199,7 @@ func TestEmbeddedTaken(t *testing.T) {
 	first.Stop()
 }
 
-// TestEmbeddedIsNotRabbitMQ: what the configuration means is not what happens to
-// listen there.
+// A different broker that happens to listen on the address is not taken for the configured one.
 func TestEmbeddedIsNotRabbitMQ(t *testing.T) {
 	t.Parallel()
 	_, rest, _ := strings.Cut(testenv.SharedNode(t).URL, "@")
@@ -215,8 +213,7 @@ func TestEmbeddedIsNotRabbitMQ(t *testing.T) {
 	}
 }
 
-// TestEmbeddedUsers: with users of its own it can listen to all, and guest is
-// nobody outside.
+// With configured users, the broker may listen on all interfaces, and refuses guest from outside.
 func TestEmbeddedUsers(t *testing.T) {
 	t.Parallel()
 	hash := strings.TrimSpace(instance.Command(t, strings.NewReader("hunter2\n"), "broker", "hash-password").Want(t, 0).Stdout)

@@ -59,8 +59,8 @@ func processExamples(root string) []processExample {
 	}
 }
 
-// need ends the test without the program of the workers. What `go run` compiles is
-// compiled before: with an empty cache that takes longer than a worker may for its start.
+// need ends the test if the workers' program is missing. It compiles Go workers in advance, because `go run`
+// with an empty cache would exceed the start timeout.
 func (x *processExample) need(t *testing.T, root string) {
 	t.Helper()
 	program := testenv.Program(t, x.needs)
@@ -82,7 +82,7 @@ func fileHas(t *testing.T, file, want string) {
 	}
 }
 
-// unpacks wants a file to be another one, compressed.
+// unpacks checks that one file is the compressed form of another.
 func unpacks(t *testing.T, file, original string) {
 	t.Helper()
 	f, err := os.Open(file)

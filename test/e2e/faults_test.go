@@ -37,7 +37,7 @@ func TestBrokerDies(t *testing.T) {
 			if stop.name == "killed" {
 				a.Until("connecting", instance.Broken)
 				a.Look(1, "tree")
-				e.Release() // they end while there is nobody to tell
+				e.Release() // the tasks end while the broker is down
 				a.Empty("p")
 			}
 			instance.RestartNode(t, node)
@@ -157,7 +157,7 @@ good: {queue: %s, tasks: {hello: {builtin: echo}}}
 	a.Stop()
 }
 
-// TestDenied: who is refused at the start is told so, and not tried again.
+// A denied login at the start is reported and not retried.
 func TestDenied(t *testing.T) {
 	r, queue := instance.Begin(t)
 	pools := fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}", queue)

@@ -53,7 +53,7 @@ func startFleet(t *testing.T, every string) (*instance.Queues, []*fleetMember) {
 	return r, all
 }
 
-// hurt does the nth fault. Those that last are mended before or after the broker has noticed them.
+// hurt injects the nth fault. A lasting fault is removed either before or after the broker has noticed it.
 func (m *fleetMember) hurt(t *testing.T, n int) (what string) {
 	t.Helper()
 	long := 2*time.Second + time.Duration(seeded.Int64N(int64(16*time.Second)))

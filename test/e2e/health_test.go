@@ -67,8 +67,7 @@ func TestReadyzFailsIfAPoolCannotConsume(t *testing.T) {
 	a.Stop()
 }
 
-// TestReadyzSeesOperatorsAndParkedPools: a pool that was told to stand still is as
-// it should be, one that was given up is not.
+// A paused pool counts as ready, and a parked pool does not.
 func TestReadyzSeesOperatorsAndParkedPools(t *testing.T) {
 	t.Parallel()
 	a := instance.Launch(t, instance.Setup{HTTP: true, Pools: `p:
@@ -116,7 +115,7 @@ func TestFigures(t *testing.T) {
 	a.Stop()
 }
 
-// TestMetricsAddressTaken: it is said before anything runs.
+// An address that is in use is reported before any job runs.
 func TestMetricsAddressTaken(t *testing.T) {
 	t.Parallel()
 	s := instance.Setup{HTTP: true, Pools: "p:\n  queue: work\n  tasks: {hello: {builtin: echo}}\n"}

@@ -55,7 +55,7 @@ func TestHTTP(t *testing.T) {
 		for i, q := range seen {
 			attempt := i + 1
 			if code == "429" || code == "503" {
-				attempt = 1 // to be asked for some time uses up none
+				attempt = 1 // a request to retry later uses no attempt
 			}
 			if q.Attempt != attempt || q.Task != "hook" || q.ID != "id-"+code || q.Queue != queue {
 				t.Errorf("%s: request %d is %+v", code, i+1, q)

@@ -440,7 +440,7 @@ func TestNoAlarmWhenHealthy(t *testing.T) {
 	quietUntil := func(settled int) {
 		t.Helper()
 		s.UntilNode("router:work", fmt.Sprint(settled, " tasks are done"), func(n *supervisor.Node) bool {
-			s.warnings() // the log has each one that a look finds
+			s.warnings() // the log has every warning that a check finds
 			return instance.Number(n.Settled) >= settled
 		})
 		if log := s.Stderr.String(); strings.Contains(log, `"remedy"`) {

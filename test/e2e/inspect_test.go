@@ -25,7 +25,7 @@ func blocked(t *testing.T) (*instance.App, *instance.Endpoint) {
 	return a, e
 }
 
-// TestLookWhileBlocked: what shows an instance answers while all workers are stuck.
+// The inspection commands answer while all workers are stuck.
 func TestLookWhileBlocked(t *testing.T) {
 	a, e := blocked(t)
 	instance.Contains(t, a.Look(0, "ps"), "HEALTHY", "BUSY", "router:p", "p/2", "full")
@@ -67,7 +67,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	a.Stop()
 }
 
-// TestRestart: a worker that is restarted is another one, and its pool works on.
+// A restart replaces the worker, and its pool keeps working.
 func TestRestart(t *testing.T) {
 	a, e := blocked(t)
 	e.Release()

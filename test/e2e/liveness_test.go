@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestAckTimeout: RabbitMQ closes the channel of a delivery that is not settled in
-// its time. Nothing else may be run again for it, and it is told before.
+// RabbitMQ closes the channel of a delivery that is not settled in time. The instance warns before that, and
+// no other job runs again.
 func TestAckTimeout(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -84,7 +84,7 @@ func TestSeveralBrokers(t *testing.T) {
 	}
 }
 
-// TestStatusNamesWhatIsPaused: an operator's pause is healthy, and not passed over.
+// A paused pool is healthy, but status still mentions it.
 func TestStatusNamesWhatIsPaused(t *testing.T) {
 	r, queue := instance.Begin(t)
 	a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}\n", queue)})

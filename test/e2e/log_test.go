@@ -14,8 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestALogThatNobodyReads: no task waits for the log's reader, nor does the end, whether the
-// reader stands still or is gone.
+// Neither tasks nor the shutdown wait for the log's reader, whether it is stuck or has exited.
 func TestALogThatNobodyReads(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"run", "run with copies", "broker"} {

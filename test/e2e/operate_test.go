@@ -13,9 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestOperateUnderLoad: a pool is made larger and smaller, limited, paused and resumed,
-// and one of its tasks cancelled, while tasks run. No task is lost or run twice, who
-// watches sees what was done, and the other pool has nothing to do with it.
+// A pool is scaled, limited, paused and resumed under load, and one job is cancelled. No job is lost or runs
+// twice, the events show each operation, and the other pool is not affected.
 func TestOperateUnderLoad(t *testing.T) {
 	t.Parallel()
 	e := instance.NewEndpoint(t)
@@ -104,7 +103,7 @@ func sees(t *testing.T, watch *instance.Process, node string, types ...superviso
 	})
 }
 
-// logsArePoolsOwn holds what `logs` says about one pool to be about no other one.
+// logsArePoolsOwn checks that `logs` for one pool shows no lines of another.
 func logsArePoolsOwn(t *testing.T, a *instance.App, pool, other string) {
 	t.Helper()
 	entries := instance.Decode[[]control.Entry](t, a.Look(0, "logs", pool, "-o", "json"))

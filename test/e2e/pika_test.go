@@ -41,7 +41,7 @@ func needPika(t *testing.T) {
 func TestPika(t *testing.T) {
 	t.Parallel()
 	needPika(t)
-	const queue, tasks = "MAGNE_LATENCY_BENCH", "40" // the name is magne's own: one test has it
+	const queue, tasks = "MAGNE_LATENCY_BENCH", "40" // magne fixes the queue's name, so only one test may use it
 	r := instance.Dial(t, testenv.RabbitMQ(t))
 	config, err := filepath.Abs(filepath.Join(example, "magne.yaml"))
 	if err != nil {

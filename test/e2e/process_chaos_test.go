@@ -86,8 +86,7 @@ func figures(a *instance.App) map[string]float64 {
 	return sums
 }
 
-// belongings is what an instance must not have more of than before: what it leaks
-// when processes die.
+// belongings counts the resources that an instance could leak when processes die.
 type belongings struct {
 	children, threads       int
 	goroutines, descriptors map[string]int
@@ -179,7 +178,7 @@ func (c *chaos) warmUp() {
 // slow machine gets on as well, and returns when all are done.
 func (c *chaos) killWorkers(tasks, share int) {
 	c.T.Helper()
-	for want := range tasks/500 + 1 { // each part has the whole patience
+	for want := range tasks/500 + 1 { // each part gets the full timeout
 		want = min(500*(want+1), tasks)
 		testenv.Eventually(c.T, fmt.Sprintf("%d tasks are done", want), func() (bool, any) {
 			c.Running()

@@ -25,7 +25,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// operators are people who do everything at once with a pool whose workers die.
+// operators run concurrent operations on a pool whose workers are being killed.
 type operators struct {
 	*chaos
 	seed   uint64
@@ -37,14 +37,14 @@ type operators struct {
 	errors []string
 }
 
-// operator is one of them: it does one thing after the other until the storm is over.
+// operator runs one operation after another until storm ends.
 type operator struct {
 	*operators
 	*rand.Rand
 	ctx context.Context
 }
 
-// note counts an operation. Only what may never be answered is an error.
+// note counts an operation. It fails the test only for a response that is never valid.
 func (o *operators) note(what string, code int, answer string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -70,7 +70,7 @@ func (o *operators) ask(method, what, path string) (int, string) {
 		return 0, ""
 	}
 	defer answer.Body.Close()
-	text, _ := io.ReadAll(answer.Body) // the code says it
+	text, _ := io.ReadAll(answer.Body) // the status code shows a failure
 	o.note(what, answer.StatusCode, string(text))
 	return answer.StatusCode, string(text)
 }
@@ -81,14 +81,14 @@ func (o *operator) slot() string { return fmt.Sprintf("p/%d", 1+o.IntN(5)) }
 
 // acts are what operators do, each done by one of them at a time.
 var acts = []func(*operator){
-	func(o *operator) { // how many
+	func(o *operator) { // limit or scale the pool
 		if o.IntN(3) == 0 {
 			o.post("limit", fmt.Sprintf("/v1/limit/p?high=%d", 1+o.IntN(64)))
 			return
 		}
 		o.post("scale", fmt.Sprintf("/v1/scale/p?workers=%d", 1+o.IntN(6)))
 	},
-	func(o *operator) { // configured how
+	func(o *operator) { // change the configuration
 		o.configure("g" + strconv.Itoa(o.IntN(1000)))
 		if o.IntN(2) == 0 {
 			o.note("HUP", 0, fmt.Sprint(o.Cmd.Process.Signal(syscall.SIGHUP)))
@@ -119,11 +119,11 @@ var acts = []func(*operator){
 			o.post("cancel", "/v1/cancel?task="+tasks[o.IntN(len(tasks))].ID)
 		}
 	},
-	func(o *operator) { // looks
+	func(o *operator) { // inspect
 		path := []string{"/v1/tree", "/v1/tasks", "/v1/events", "/v1/nodes/" + o.slot(), "/metrics", "/v1/logs"}[o.IntN(6)]
 		o.ask(http.MethodGet, "look", path)
 	},
-	func(o *operator) { // kill -9, by somebody who is no operator at all
+	func(o *operator) { // kill -9 from outside
 		if pids := o.workers(); len(pids) > 0 && syscall.Kill(pids[o.IntN(len(pids))], syscall.SIGKILL) == nil {
 			o.note("kill -9", 0, "")
 		}
@@ -161,11 +161,11 @@ func (o *operators) configure(word string) {
 	}
 }
 
-// each is after how many tasks on average an operator does something: not by the
-// clock, or on a slow machine no worker would live long enough to run anything.
+// each is the average number of tasks between two operations. With a time interval, no worker on a slow
+// machine would live long enough to run a task.
 const each = 10
 
-// act has the operator do its thing again and again.
+// act repeats the operator's operation.
 func (o *operator) act(thing func(*operator)) {
 	for due := o.Int64N(each); o.ctx.Err() == nil; {
 		if o.over.Load() >= due {
@@ -176,7 +176,7 @@ func (o *operator) act(thing func(*operator)) {
 	}
 }
 
-// breathe is a moment between two tries, also when the storm is over.
+// breathe pauses between two attempts, even after storm has ended.
 func (o *operator) breathe() { <-time.After(testenv.PollInterval) }
 
 // rest waits for up to d, or until the storm is over.
@@ -205,7 +205,7 @@ func (o *operators) storm(tasks int) {
 // it counts the dead letters, too.
 func (o *operators) untilDone(n int) {
 	o.T.Helper()
-	for had := -1; len(o.done)+o.r.Ready(instance.Dead(o.queue)) < n; { // each part has the whole patience
+	for had := -1; len(o.done)+o.r.Ready(instance.Dead(o.queue)) < n; { // each part gets the full timeout
 		had = len(o.done)
 		testenv.Eventually(o.T, fmt.Sprintf("more than %d of %d tasks are done", had, n), func() (bool, any) {
 			o.Running()
@@ -217,8 +217,8 @@ func (o *operators) untilDone(n int) {
 	}
 }
 
-// calm brings the pool to what the test begins and ends with. Who asks last has their
-// way, whatever is still under way.
+// calm restores the pool's initial settings. The last request takes effect, even if earlier ones are still in
+// progress.
 func (o *operators) calm(workers int) {
 	o.T.Helper()
 	for _, command := range [][]string{{"reload"}, {"resume", "p"}, {"limit", "p", "high=64"}, {"scale", "p", strconv.Itoa(workers)}} {

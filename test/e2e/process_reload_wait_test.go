@@ -16,9 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestProcessReloadWait prints how long short tasks wait from their publication to
-// their begin in a worker, before and during a rolling reload, while a long task keeps
-// the other worker busy. To wait for the long task is a failure, to be slow is none.
+// TestProcessReloadWait prints how long short jobs wait to start, before and during a rolling reload, while a
+// long job occupies the other worker. It fails only if they wait for the long job.
 func TestProcessReloadWait(t *testing.T) {
 	t.Parallel()
 	mark, record, end := newMark(t), filepath.Join(t.TempDir(), "record"), filepath.Join(t.TempDir(), "end")

@@ -281,7 +281,7 @@ func hasGeneration(a *instance.App, b *instance.Queues, want string, settled int
 	})
 }
 
-// TestProcessSecrets: a worker that says its secret in every way that it has.
+// TestProcessSecrets has a worker that writes its secret to every output.
 func TestProcessSecrets(t *testing.T) {
 	t.Parallel()
 	mark := newMark(t)

@@ -159,7 +159,7 @@ func TestPublishInterrupted(t *testing.T) {
 					t.Fatal(err)
 				}
 				t.Cleanup(func() { in.Close(); out.Close() })
-				if _, err := instance.Numbers(0, 100).WriteTo(out); err != nil { // and then nothing more, and no end
+				if _, err := instance.Numbers(0, 100).WriteTo(out); err != nil { // the input then stays open without further lines
 					t.Fatal(err)
 				}
 				stdin, args = in, append(args, "--from", "-", "hello")

@@ -66,8 +66,7 @@ func TestQueueList(t *testing.T) {
 	})
 }
 
-// TestQueueUnacked: what AMQP cannot tell, the management API and the control
-// socket can.
+// The management API and the control socket give the number of unacked messages, which AMQP does not.
 func TestQueueUnacked(t *testing.T) {
 	t.Parallel()
 	e := instance.NewEndpoint(t)
@@ -175,7 +174,7 @@ func TestQueuePurgeAndDelete(t *testing.T) {
 				r.Task(name, "hello", 1)
 			}
 		}
-		queue(t, r, "purge", one).Want(t, 2)  // asks, and there is no terminal
+		queue(t, r, "purge", one).Want(t, 2)  // it needs a confirmation, and there is no terminal
 		queue(t, r, "delete", one).Want(t, 2) // the same
 		r.Holds(one, 3)
 		got := queue(t, r, "purge", "--yes", one, "no-such", two, "-o", "json").Want(t, 1)
@@ -200,7 +199,7 @@ func TestQueuePurgeAndDelete(t *testing.T) {
 	})
 }
 
-// TestQueueLocked: a queue of another connection alone is no mistake of ours.
+// For another connection's exclusive queue, each command exits with 1 and says that the queue is locked.
 func TestQueueLocked(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		name := testenv.Name(t)

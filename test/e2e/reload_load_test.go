@@ -101,7 +101,7 @@ func (c *clock) answer(http.ResponseWriter, *instance.Request) {
 	c.times = append(c.times, time.Now())
 }
 
-// longest is the longest time between two tasks within a time, with its borders.
+// longest returns the longest gap between tasks in an interval, including the gaps at its ends.
 func (c *clock) longest(from, to time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,7 +116,7 @@ func (c *clock) longest(from, to time.Time) time.Duration {
 	return max(longest, to.Sub(last))
 }
 
-// incarnations are what would be others if the nodes below id had been restarted.
+// incarnations returns values that change when a node below id is restarted.
 func incarnations(root *supervisor.Node, id string) map[string]string {
 	all := map[string]string{}
 	var walk func(n *supervisor.Node)
@@ -138,10 +138,9 @@ func incarnations(root *supervisor.Node, id string) map[string]string {
 	return all
 }
 
-// TestReloadUnderLoad: a pool that a reload changes loses nothing, and the others do
-// not notice: their actors and processes stay, and their tasks flow. How long they
-// stand still is printed beside what it is when nothing is reloaded: a busy machine is
-// no fault.
+// A pool that a reload changes loses no job. The other pools keep their actors and processes, and keep
+// working. Their longest pause, with and without a reload, is only printed, because it depends on the
+// machine's load.
 func TestReloadUnderLoad(t *testing.T) {
 	testenv.Program(t, "bash") // for the workers of mode process
 	t.Run("embedded", func(t *testing.T) {

@@ -11,9 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestReload: a configuration that has changed is taken over while tasks run, and
-// what has not changed goes on as if nothing had happened; a wrong one changes
-// nothing.
+// A changed configuration is applied while tasks run, and does not affect the unchanged parts. An invalid one
+// changes nothing.
 func TestReload(t *testing.T) {
 	instance.Smoke(t)
 	t.Parallel()

@@ -12,10 +12,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// removeWithCopies: a pool is removed by a reload while RabbitMQ takes none of its
-// dead letters. What could not be copied is back in the queue, and a pool that comes
-// later copies it: nothing is lost. There twice are at most those whose copy was on its
-// way to RabbitMQ when the pool went.
+// removeWithCopies removes a pool by a reload while RabbitMQ accepts none of its dead letters. The originals
+// return to the queue, and a later pool dead-letters them. Only the dead letters that were in transit at the
+// removal may be duplicated.
 func removeWithCopies(t *testing.T, node *testenv.Node) {
 	t.Helper()
 	const n, slots = 60, 4

@@ -235,8 +235,8 @@ func withVariable(text string) (pids []string) {
 	return pids
 }
 
-// TestReplicasStop: warm, what runs ends and the tree can be seen meanwhile; cold,
-// everything returns.
+// In a graceful shutdown, running jobs finish and the tree stays available. In a forced one, all jobs return
+// to the queue.
 func TestReplicasStop(t *testing.T) {
 	r, queue := instance.Begin(t)
 	e := instance.NewEndpoint(t)
@@ -260,13 +260,13 @@ func TestReplicasStop(t *testing.T) {
 	a.Again(t, s)
 	e.HasBegun(t, 10)
 	pids := replicasOf(a, 2)
-	for _, pid := range pids { // whoever ends a whole control group does this
+	for _, pid := range pids { // as when a whole control group is stopped
 		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 	}
 	a.Signal(syscall.SIGTERM)
-	a.Says(`"signal":"terminated"}`) // by itself, not by a replica: two signals at once are one
+	a.Says(`"signal":"terminated"}`) // wait for the parent's log line, because two simultaneous signals count as one
 	a.Signal(os.Interrupt)
 	if code := a.Wait(); code != 1 { // a graceful shutdown would outlast the wait
 		t.Errorf("forced shutdown: got exit code %d, want 1", code)
@@ -351,9 +351,9 @@ func TestReplicasBurst(t *testing.T) {
 	r.Holds(queue, 0)
 }
 
-// TestProcessTable is magne's, a tenth as long: 100 tasks of its mix of durations in
-// 8 processes, one at a time in each. All take part, and the ratio to the sleeps alone
-// on 8 places, in the order in which they are published, is printed.
+// TestProcessTable runs magne's benchmark at a tenth of its length: 100 tasks of mixed durations in 8
+// processes, one at a time in each. All processes must take part. It prints the ratio to the ideal time for
+// that order of tasks.
 func TestProcessTable(t *testing.T) {
 	t.Parallel()
 	const tasks, places, unit = 100, 8, 100 * time.Millisecond

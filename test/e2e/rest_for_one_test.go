@@ -13,9 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestRestForOne: the broker's part of the tree is restarted again and again while
-// tasks run. What stands after it is restarted with it, in order, no message is lost,
-// and none is settled twice: RabbitMQ would close the channel.
+// TestRestForOne restarts the broker's subtree repeatedly while tasks run. The later children restart with it,
+// in order. No message is lost, and none is settled twice, for which RabbitMQ would close the channel.
 func TestRestForOne(t *testing.T) {
 	t.Parallel()
 	node := testenv.SharedNode(t)
@@ -30,9 +29,9 @@ func TestRestForOne(t *testing.T) {
 		instance.PublishNumbers(t, a, "hook", round*published/restarts, published/restarts)
 		a.UntilNode("router:p", "40 run", func(n *supervisor.Node) bool { return instance.Number(n.Running) == 40 })
 		if round%2 == 0 {
-			e.Release() // in full swing, and otherwise with all tasks in the middle
+			e.Release() // even rounds restart while tasks are finishing, odd rounds while all are blocked
 		}
-		instance.Contains(t, a.Look(0, "restart", "broker"), "broker is up") // although the node of the control API goes with it
+		instance.Contains(t, a.Look(0, "restart", "broker"), "broker is up") // the reply arrives although the control API restarts too
 		e.Release()
 		a.UntilNode("broker", "restarted", func(n *supervisor.Node) bool { return instance.Number(n.Restarts) == round+1 })
 	}
@@ -60,8 +59,8 @@ func total(runs map[string]int) (n int) {
 	return n
 }
 
-// restartedInOrder holds the events of the last restart of the broker to the rules of
-// rest_for_one: stopped from the last child to the first, started the other way.
+// restartedInOrder checks that the last restart of the broker follows rest_for_one: the children stop from
+// last to first, and start from first to last.
 func restartedInOrder(t *testing.T, a *instance.App) {
 	t.Helper()
 	var ended, started []string
@@ -85,8 +84,8 @@ func restartedInOrder(t *testing.T, a *instance.App) {
 	}
 }
 
-// noDoubleSettlement holds the logs of both sides to what they would have if a
-// delivery had been settled twice.
+// noDoubleSettlement checks that neither the instance's log nor the broker's shows a delivery that was settled
+// twice.
 func noDoubleSettlement(t *testing.T, p *instance.Process, node *testenv.Node) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(node.Dir, "log", "*.log"))

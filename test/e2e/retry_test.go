@@ -122,10 +122,9 @@ func retries(t *testing.T, r *instance.Queues) {
 	}
 }
 
-// allDone waits until n tasks have succeeded, for as long as more and more is recorded.
-// For each share of runs it kills the process of one that has not ended, and returns
-// whom it has killed: not by the clock, or on a busy machine no process would live long
-// enough for a task. With 0 it kills nobody.
+// allDone waits until n tasks have succeeded, as long as they make progress. After every share runs it kills
+// the process of a running task; 0 means never. It returns the killed processes. With a time interval, no
+// process on a busy machine would live long enough for a task.
 func allDone(t *testing.T, a *instance.App, record string, n, share int) (killed map[int]bool) {
 	t.Helper()
 	killed = map[int]bool{}
@@ -195,8 +194,8 @@ func TestPoison(t *testing.T) {
 	a.Stop()
 }
 
-// TestKindsAndSnoozes: what a worker says of an error decides, a soft timeout is one
-// in the dead letter, and asking for another time uses up no attempt.
+// The kind of error that a worker reports decides about the retry. A soft timeout appears as a timeout in the
+// dead letter, and a snooze uses no attempt.
 func TestKindsAndSnoozes(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue, record := r.Name(""), filepath.Join(t.TempDir(), "record")

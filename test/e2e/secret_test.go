@@ -31,7 +31,7 @@ func noSecret(t *testing.T, what, text string) {
 			}
 		}
 	}
-	// A part would be enough to be sorry about.
+	// Even a part of a secret must not appear.
 	for _, part := range []string{"ter2", "s3cret", "w4lrus", "0ystermann"} {
 		if strings.Contains(text, part) {
 			t.Errorf("%s: contains %q", what, part)
@@ -118,8 +118,7 @@ func TestSecretsWork(t *testing.T) {
 	}
 }
 
-// TestSecretsInErrors: passwords that are wrong, brokers that are not there, and
-// URLs that are none.
+// TestSecretsInErrors uses wrong passwords, unreachable brokers and invalid URLs.
 func TestSecretsInErrors(t *testing.T) {
 	r, queue := instance.Begin(t)
 	for name, at := range map[string]string{

@@ -61,8 +61,8 @@ func hopeless(t *testing.T, node *testenv.Node, n int) hopelessCase {
 	return hopelessCase{r, queue, dir, s, a}
 }
 
-// TestAlarm: what happens while RabbitMQ takes no messages. An alarm is one of the whole
-// node, which these tests have one after the other.
+// TestAlarm has the cases in which RabbitMQ accepts no messages. An alarm affects the whole node, so they run
+// one after the other.
 func TestAlarm(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -164,14 +164,14 @@ func TestPublishSpool(t *testing.T) {
 	// And what cannot be flushed, and is dropped.
 	alone.Kill()
 	publish(0, "--spool", "-n", "3", "hello")
-	instance.Command(t, nil, "spool", "drop", "--spool-dir", dir).Want(t, 2) // nobody to ask
+	instance.Command(t, nil, "spool", "drop", "--spool-dir", dir).Want(t, 2) // it needs a confirmation, and there is no terminal
 	if got := instance.Command(t, nil, "spool", "drop", "--yes", "--spool-dir", dir).Want(t, 0); !strings.Contains(got.Stdout, "3 deleted") {
 		t.Errorf("drop: %s", got.Stdout)
 	}
 	if st := spoolOf(t, dir); st.Messages != 0 || st.Bytes != 0 {
 		t.Errorf("after drop: %+v", st)
 	}
-	instance.Command(t, nil, "publish", "--url", alone.URL, "--queue", queue, "--spool", "hello").Want(t, 2) // which spool?
+	instance.Command(t, nil, "publish", "--url", alone.URL, "--queue", queue, "--spool", "hello").Want(t, 2) // no spool is named
 	instance.CommandIn(t, a.Dir, nil, nil, "spool", "status", "-c", a.Config).Want(t, 2)
 }
 

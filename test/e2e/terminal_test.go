@@ -9,8 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestRunOnATerminal: whoever looks sees each task, and why one has failed. The end of the
-// terminal is that of the instance.
+// The terminal shows each task, and why one has failed. Closing the terminal stops the instance.
 func TestRunOnATerminal(t *testing.T) {
 	t.Parallel()
 	for _, processes := range []string{"1", "2"} {
@@ -36,9 +35,9 @@ func runOnATerminal(t *testing.T, processes string) {
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "hello", "world").Want(t, 0)
 	tm.shows("task done", "task=hello")
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "500", "hello").Want(t, 0)
-	tm.shows("jobs=") // of those that had no line
+	tm.shows("jobs=") // the count of jobs that were not logged individually
 	_ = tm.tty.Close()
-	_ = tm.own.Close() // takes effect at the latest when the read that goes on has returned
+	_ = tm.own.Close() // takes effect at the latest when the current read returns
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "hello")
 	select {
 	case err := <-tm.exited:

@@ -70,7 +70,7 @@ func inTerminal(t *testing.T, a *instance.App, args ...string) *terminal {
 	read := make(chan struct{})
 	go tm.read(read)
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it has ended already, mostly
+		_ = cmd.Process.Kill() // the command has usually exited already
 		_ = tty.Close()
 		_ = own.Close() // ends read
 		<-read
@@ -129,8 +129,7 @@ func (tm *terminal) shows(texts ...string) time.Duration {
 	}
 }
 
-// libraryRace reports whether the race detector has found what bubbletea's reader of
-// the terminal does at its end, when the program is over, and nothing else.
+// libraryRace reports whether the only race found is the one in bubbletea's terminal reader at exit.
 func (tm *terminal) libraryRace() bool {
 	files, _ := filepath.Glob(tm.races + ".*")
 	found := 0
@@ -150,7 +149,7 @@ func (tm *terminal) libraryRace() bool {
 	return found > 0
 }
 
-// ended waits for the end of the command and holds that the terminal is as it was.
+// ended waits for the command to exit, and checks that it has restored the terminal.
 func (tm *terminal) ended() {
 	tm.t.Helper()
 	select {
@@ -253,7 +252,7 @@ func TestTopSignal(t *testing.T) {
 	tm.ended()
 }
 
-// TestTopSamples: rates of -o json times their seconds are what was settled.
+// Each rate of -o json, multiplied by its interval, gives the number of settled jobs.
 func TestTopSamples(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Pools: "p:\n  queue: work\n  workers: 3\n  tasks: {nap: {builtin: sleep}}\n"})

@@ -62,7 +62,7 @@ func as(t testing.TB, address, user, vhost string) string {
 	return u.String()
 }
 
-// TestTopology: what is missing is told, then made, then left alone.
+// Missing objects are reported, then created, and then left unchanged.
 func TestTopology(t *testing.T) {
 	t.Parallel()
 	t.Run("RabbitMQ", func(t *testing.T) {
@@ -119,8 +119,7 @@ func testTopology(t *testing.T, r *instance.Queues) {
 	}
 	a.Stop()
 
-	// Others than are wanted: passive takes them as they are, and nothing is made when
-	// something is in the way.
+	// Queues with other arguments: passive accepts them, and nothing is created if there is a conflict.
 	for _, name := range []string{"work", "other"} {
 		if _, err := r.Channel().QueueDelete(name, false, false, false); err != nil {
 			t.Fatal(err)
@@ -209,7 +208,7 @@ func TestPermissions(t *testing.T) {
 			t.Errorf("%s: %v: exit %d, want %d with %q\n%s%s", identity, args, got.Code, code, words, got.Stdout, got.Stderr)
 		}
 	}
-	// Who may not make the queues is told before.
+	// A user who may not create the queues is told in advance.
 	by("worker", 1, "may not be created", "topology", "apply")
 	by("producer", 1, "topology permissions", "topology", "plan")
 	by("deployer", 0, "0 differ", "topology", "apply", "--delays")

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestTreeWhileBlocked: the tree is told while every worker is stuck in a task.
+// The command tree answers while every worker is stuck in a task.
 func TestTreeWhileBlocked(t *testing.T) {
 	r, queue := instance.Begin(t)
 	e := instance.NewEndpoint(t)
@@ -24,7 +24,7 @@ func TestTreeWhileBlocked(t *testing.T) {
 		return instance.Number(n.Running) == 4 && instance.Number(n.InFlight) == 10 && instance.Number(n.Queued) == 6 && *n.Paused && n.State == "paused"
 	})
 	root, code := a.Tree()
-	if code != 0 { // to be paused is a pool's job
+	if code != 0 { // a pool that pauses at its watermark is healthy
 		t.Errorf("exit code of tree: got %d, want 0", code)
 	}
 	for i := range 4 {

@@ -53,7 +53,7 @@ func TestWatermarks(t *testing.T) {
 	if pauses < 1 {
 		t.Error("it has never paused")
 	}
-	// All is done although it had paused: it went on each time.
+	// All jobs are done, so the pool has resumed after each pause.
 	if root, code := a.Tree(); code != 0 || *instance.Find(root, "router:p").Paused {
 		t.Errorf("at the end: exit code %d, paused %v", code, *instance.Find(root, "router:p").Paused)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSoakGoesOn: the books of a run are added to those of the runs before it.
+// The counts of a run are added to those of earlier runs.
 func TestSoakGoesOn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "soak.json")
 	s, err := readSoak(path)

@@ -217,7 +217,6 @@ func testGrantsAndLogin(t *testing.T, server *testenv.Database) {
 	app.works()
 }
 
-// testBrokerRestart waits for a job that is committed to the outbox while the broker is down.
 // testStepTablesWithoutGrants has the tables of release 0.3.0, and a role that may not add any.
 func testStepTablesWithoutGrants(t *testing.T, server *testenv.Database) {
 	exec(t, open(t, server.URL), "CREATE DATABASE upgraded")
@@ -241,6 +240,7 @@ func testStepTablesWithoutGrants(t *testing.T, server *testenv.Database) {
 	want(t, "result", must(waits.Wait(ctx, m, "a"))(t), "ada")
 }
 
+// testBrokerRestart waits for a job that is committed to the outbox while the broker is down.
 func testBrokerRestart(t *testing.T, server *testenv.Database) {
 	for name, start := range map[string]func(*application, string, string){"program": (*application).startProgram, "library": (*application).startLibrary} {
 		t.Run(name, func(t *testing.T) {

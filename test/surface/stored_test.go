@@ -18,9 +18,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
-// TestStored: the files that a released program has left behind, of the embedded broker
-// and of a spool, hold for this one what they held for that, and so does its `dlq
-// export`. stored/make.sh has written them. In the bubble's time nothing is due.
+// TestStored checks that this version reads the same messages as a release did from its broker files, its
+// spool and its `dlq export`. stored/make.sh has written them. No message is due on the synctest clock.
 func TestStored(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("stored")); err != nil {

@@ -106,8 +106,7 @@ Flags:
       --to string          to whom (default: to all)
 `
 
-// TestCompare: what is gone or has another type is a fault, what is new or reworded is
-// none.
+// Removing something or changing its type is an error. Additions and new wording are not.
 func TestCompare(t *testing.T) {
 	schema := flat("magne.yaml", object{"mode": object{"anyOf": []any{object{"enum": []any{"fast", "slow"}}}, "default": "fast", "description": "How."}})
 	old := snapshot{
@@ -145,8 +144,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// TestReport: answers with the same fields refer to the first of them, and what is gone
-// from that is gone from all.
+// Responses with the same fields refer to the first of them, so a field that is removed there is removed from
+// all.
 func TestReport(t *testing.T) {
 	tree := `{"kind":"root","since":"2026-01-02T03:04:05Z","cpu_percent":1.5,"children":[{"kind":"worker","pid":7,"children":[]},{"kind":"worker","children":null}]}`
 	var r report

@@ -124,9 +124,8 @@ func depths(b *credit.Balancer, n int) string {
 	return "depths " + strings.Join(s, " ") + "\n"
 }
 
-// TestWatermarkNeverExceedsHighNorSleepsForEver lets settlers race with the
-// intake: with everything settled in the end, the intake must come through all
-// its deliveries, and the peak must stay at high.
+// Settlements race with the intake. The intake must accept all deliveries in the end, and the peak must not
+// exceed high.
 func TestWatermarkNeverExceedsHighNorSleepsForEver(t *testing.T) {
 	for _, c := range []struct{ high, low int }{{1, 0}, {2, 1}, {10, 5}, {64, 0}, {1000, 400}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {

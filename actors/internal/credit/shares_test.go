@@ -6,9 +6,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 )
 
-// TestShares: two pools have four workers together. They go where tasks wait: all of them, beside
-// the one of a pool without work; half of them to each when both have some, and then nobody takes
-// any from the other.
+// Two pools share four workers. If only one pool has jobs, it gets all four, and the idle pool keeps its
+// minimum. If both have jobs, each gets two and keeps them.
 func TestShares(t *testing.T) {
 	s, sizes := new(credit.Shares), map[string]int{"a": 1, "b": 1}
 	settle := func(pool string, waiting bool) {

@@ -62,7 +62,7 @@ func TestGolden(t *testing.T) {
 	})
 }
 
-// pool is a pool as its router has it: a Planner whose acts are carried out.
+// pool simulates a router: it carries out the actions of a Planner.
 type pool struct {
 	t                *rapid.T
 	planner          *quarantine.Planner
@@ -126,8 +126,8 @@ func (s *pool) dispatch() {
 	}
 }
 
-// checkBounds: what a decision adds is within the bounds; what was begun earlier
-// may be more, if workers have gone down or others have come since.
+// checkBounds checks that a decision adds nothing beyond the bounds. Earlier decisions may exceed them if the
+// pool has changed since.
 func (s *pool) checkBounds(v quarantine.View, acts, more bool) {
 	up, open, kept := 0, 0, 0
 	for i, w := range s.workers {
@@ -210,8 +210,8 @@ func TestSuspectsAreAlone(t *testing.T) {
 	})
 }
 
-// TestNobodyStarves: while both kinds never end, neither waits longer than until a
-// worker has ended what it has and, with one worker, a round.
+// Suspects and ordinary jobs keep arriving. Neither kind waits longer than a worker needs to finish its tasks,
+// plus one round if there is only one worker.
 func TestNobodyStarves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawPool(t)

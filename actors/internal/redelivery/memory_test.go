@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// consumer is told from others by its address.
+// consumer is identified by its address.
 type consumer struct{ _ byte }
 
 func newMemory(limit int) *Memory[string, *consumer] {
@@ -80,8 +80,7 @@ func TestMemory(t *testing.T) {
 	})
 }
 
-// TestMemoryProperties: a message is recalled only if one like it is done, never more
-// often than that, and never a new one.
+// A message is recalled at most as often as an equal one was done. A new message is never recalled.
 func TestMemoryProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, now := newMemory(rapid.IntRange(1, 6).Draw(t, "limit")), time.Unix(0, 0)

@@ -101,7 +101,7 @@ func TestLaterDeaths(t *testing.T) {
 		{"again", []any{event(2, "rejected", "q")}, []any{event(3, "rejected", "q")}},
 		{"again, as another type", []any{short}, []any{event(4, "rejected", "q")}},
 		{
-			"moves to the front; the others turn round",
+			"the repeated event moves to the front, and the others are reversed",
 			[]any{event(1, "expired", "a"), event(1, "rejected", "q"), event(1, "expired", "b")},
 			[]any{event(2, "rejected", "q"), event(1, "expired", "b"), event(1, "expired", "a")},
 		},

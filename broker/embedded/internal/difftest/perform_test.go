@@ -237,7 +237,7 @@ func (w *world) sync(st *state) error {
 	return err
 }
 
-// special does what has no method that could be written down beforehand.
+// special performs the operations whose method depends on the state of the run.
 func (w *world) special(st *state, o op) (string, error) {
 	switch o.what {
 	case "close channel":

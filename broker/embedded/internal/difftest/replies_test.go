@@ -60,7 +60,7 @@ func testDirectReplyTo(t *testing.T, url string, dial func(network, addr string)
 			t.Fatal(err)
 		}
 	}
-	must(ask.Qos(1, 0, true)) // which is for what is acknowledged
+	must(ask.Qos(1, 0, true)) // the limit applies only to consumers that ack
 	must(ask.Publish("", work, false, false, amqp.Publishing{Body: []byte("first")}))
 	busy, err := ask.Consume(work, "busy", false, false, false, false, nil)
 	must(err)

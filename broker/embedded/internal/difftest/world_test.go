@@ -18,7 +18,7 @@ const (
 	observer    = 9 // the channel used to inspect queues
 )
 
-// broker is where to find one.
+// broker has the address of a broker.
 type broker struct {
 	dial  func() (net.Conn, error)
 	vhost string
@@ -46,7 +46,7 @@ type state struct {
 	ch        *channel
 	unsettled []delivery
 	consumers map[string]string // queues by tag
-	noAck     map[string]bool   // by tag, also of consumers that are no more
+	noAck     map[string]bool   // by tag, including cancelled consumers
 	confirms  bool
 	queue     string // declared last
 }
@@ -73,7 +73,7 @@ func (w *world) run(prefix string, patient bool, ops []op) (trace []string, err 
 		}
 	}
 	if patient {
-		// What finish requeues takes another place there.
+		// The messages that finish requeues would get a different position in a quorum queue.
 		err = w.takeAll()
 		trace = slices.Clone(w.trace)
 		return trace, errors.Join(err, w.finish())
@@ -193,8 +193,8 @@ func (w *world) settle() error {
 		before = counts
 		events = append(events, news...)
 	}
-	// In the order of the channels, and there what is delivered last: nothing is said
-	// of events on two channels, nor of when what was published comes out of a queue.
+	// Sort by channel, with deliveries last. AMQP defines neither the order of events on different channels, nor
+	// when a published message is delivered.
 	slices.SortStableFunc(events, func(a, b string) int {
 		if c := strings.Compare(a[:3], b[:3]); c != 0 {
 			return c

@@ -163,7 +163,7 @@ func benchDue(b *testing.B, n int) {
 	s.awaitConfirms(n)
 	e.SetClock(time.Hour)
 	b.StartTimer()
-	publish(n, "last", "0") // it leaves behind all others
+	publish(n, "last", "0") // this message expires after all others
 	last.awaitTag(1)
 	b.StopTimer()
 	if got := info(b, e, "work").Ready; got != n {

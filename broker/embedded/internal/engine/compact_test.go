@@ -54,7 +54,7 @@ func TestCompaction(t *testing.T) {
 	}
 }
 
-// The time of a message goes on while the broker is down.
+// A message's TTL keeps running while the broker is down.
 func TestTTLAfterReopen(t *testing.T) {
 	o := engine.Options{Dir: t.TempDir()}
 	e := open(t, o)

@@ -36,7 +36,7 @@ func TestPrefetchAndAcks(t *testing.T) {
 	c.expect("a", "b")
 	c.must(c.ch.Ack(2, false)) // out of order
 	c.expect("c")
-	c.must(c.ch.Ack(3, true)) // over the hole
+	c.must(c.ch.Ack(3, true)) // includes the tag that is already acked
 	c.expect("d", "e")
 	refused(t, c.ch.Ack(2, false), "406 unknown delivery tag 2")
 	refused(t, c.ch.Ack(9, true), "406 unknown delivery tag 9")

@@ -150,7 +150,7 @@ func TestConsumerTimeout(t *testing.T) {
 	})
 }
 
-// death is what a dead letter tells of its past.
+// death is the dead-lettering history of a message.
 func death(t *testing.T, d delivery) string {
 	t.Helper()
 	p, err := wire.ParseProperties(d.props)

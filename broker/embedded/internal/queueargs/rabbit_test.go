@@ -128,7 +128,7 @@ func declaration(t *rapid.T, name string) (queueargs.Declaration, amqp.Table) {
 	}, args
 }
 
-// TestDeclareAsRabbitMQ declares queues twice, here and there.
+// TestDeclareAsRabbitMQ declares each queue twice, with this package and on RabbitMQ.
 func TestDeclareAsRabbitMQ(t *testing.T) {
 	n := connect(t)
 	i := 0

@@ -83,7 +83,7 @@ func (p *peer) change() {
 	p.changed = make(chan struct{})
 }
 
-// until waits until the state of the peer is so.
+// until waits until the peer's state meets a condition.
 func (p *peer) until(what string, is func() bool) {
 	p.t.Helper()
 	late := time.NewTimer(testenv.Timeout)

@@ -102,8 +102,8 @@ func TestPoolGoesOn(t *testing.T) {
 	}
 }
 
-// TestGuardKeepsTheConsumer: with broker.ack_timeout, what is near the limit is kept
-// apart, and when RabbitMQ closes that channel the pool has long got another.
+// With broker.ack_timeout, the pool replaces a consumer whose delivery nears the limit. When RabbitMQ closes
+// the old channel, the new consumer is not affected.
 func TestGuardKeepsTheConsumer(t *testing.T) {
 	p := start(t, true)
 	p.queues["work.dead"] = &queue{name: "work.dead", limit: 20}

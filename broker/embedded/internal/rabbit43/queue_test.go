@@ -35,7 +35,7 @@ func (q *queue) back(m *message, failed bool) {
 	q.ready = append([]*message{m}, q.ready...)
 }
 
-// channel is what the broker knows of one.
+// channel is the broker's state of a channel.
 type channel struct {
 	conn      *conn
 	id        uint16

@@ -157,8 +157,7 @@ func TestOnlyFailuresCount(t *testing.T) {
 	}
 }
 
-// TestCloseCountsNothing: what a consumer holds that is closed has not failed, whether
-// it or its session is closed. When the connection is lost it has, as far as RabbitMQ can tell.
+// Closing a consumer or its session does not count its deliveries as failed. A lost connection does.
 func TestCloseCountsNothing(t *testing.T) {
 	p := start(t, true)
 	for i, c := range []struct {
@@ -192,7 +191,7 @@ func TestCloseCountsNothing(t *testing.T) {
 	}
 }
 
-// TestPassiveWithoutRights: who may not configure consumes from queues that exist.
+// A user without the configure permission can consume from existing queues.
 func TestPassiveWithoutRights(t *testing.T) {
 	p := start(t, true)
 	p.foreign = "work"

@@ -49,7 +49,7 @@ func TestHeaders(t *testing.T) {
 		if got := route(tb, routing.Message{Exchange: "amq.headers", Headers: headers}) == "q"; got != tt.want {
 			t.Errorf("%s: %v with %v: got %v, want %v", tt.name, tt.args, tt.headers, got, tt.want)
 		}
-		// Two bindings: each is its own.
+		// Two bindings are independent of each other.
 		tb = bind(t, tb.AddQueue("r", "r", false), routing.Binding{Source: "amq.headers", Destination: "r", Args: wire.Table{"other": "z"}})
 		tb, _, _ = tb.Unbind(routing.Binding{Source: "amq.headers", Destination: "q", Args: tt.args}, nil)
 		if got := route(tb, routing.Message{Exchange: "amq.headers", Headers: headers}); got != "" {

@@ -113,8 +113,8 @@ func TestSpaceBound(t *testing.T) {
 	})
 }
 
-// ackOnLive acknowledges a message as soon as compaction has asked for it, and
-// others between Live and Moved: the worst moments.
+// ackOnLive acks messages at the most difficult moments: one as soon as compaction asks for it, and others
+// between Live and Moved.
 type ackOnLive struct {
 	*memIndex
 	s     *Store

@@ -103,8 +103,8 @@ func (fs files) reopen(t *testing.T, name string, content []byte) (*memIndex, St
 	return x, st, nil
 }
 
-// TestTornTail cuts the newest segment at every byte: what is back is what was
-// there after a whole number of groups.
+// TestTornTail truncates the newest segment at every byte. The recovered state must be that after a whole
+// number of groups.
 func TestTornTail(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	states, sizes, newest := fill(t, dir)
@@ -161,7 +161,7 @@ func TestTornJournal(t *testing.T) {
 	}
 }
 
-// TestTornIsLogged: what is cut off is said, with file, offset and bytes.
+// The log reports a truncation with its file, offset and size.
 func TestTornIsLogged(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	_, sizes, newest := fill(t, dir)
@@ -201,7 +201,7 @@ func TestBitFlips(t *testing.T) {
 		for bit := 0; bit < 8*len(b); bit += every {
 			flip(t, fs, name, bit, clean)
 		}
-		// All of the end, where torn and damaged are told apart.
+		// Test every position near the end, where the store must distinguish a torn write from damage.
 		for bit := 8 * (len(b) - 2*markBytes); bit < 8*len(b); bit++ {
 			flip(t, fs, name, bit, clean)
 		}

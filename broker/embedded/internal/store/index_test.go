@@ -129,7 +129,7 @@ func (x *memIndex) redeliver(s *Store, ref Ref) {
 	}
 }
 
-// bodies is what is live, without where.
+// bodies returns the live messages without their locations.
 func (x *memIndex) bodies() map[Ref]string {
 	x.mu.Lock()
 	defer x.mu.Unlock()

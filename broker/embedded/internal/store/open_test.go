@@ -162,7 +162,7 @@ func TestFsck(t *testing.T) {
 	}
 }
 
-// TestIndexErrors: what the index cannot take ends Open.
+// An error from the index makes Open fail.
 func TestIndexErrors(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	s, _ := open(t, Options{Dir: dir})

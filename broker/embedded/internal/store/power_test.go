@@ -63,7 +63,7 @@ func (l *ledger) clone() *ledger {
 
 // check compares what came back with what was promised.
 func (l *ledger) check(x *memIndex) error {
-	maybe := map[Ref]bool{} // gone, for certain or not
+	maybe := map[Ref]bool{} // acked, whether or not the ack is on disk
 	for i, r := range l.acked {
 		maybe[r] = true
 		if _, ok := x.live[r]; ok && i < l.durable {

@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// powerFS is a disk in memory that can lose power: what was not synced is then
-// there in part, a sector at a time and in no order; so are names.
+// powerFS is an in-memory disk that can lose power. A random subset of the unsynced sectors and directory
+// entries then survives.
 type powerFS struct {
 	mu      sync.Mutex
 	names   map[string]*inode // now
@@ -95,8 +95,8 @@ func (f *powerFS) afterLoss(rng *rand.Rand) *powerFS {
 	return after
 }
 
-// afterKill returns what the disk has when only the process is gone: all of it,
-// and no less uncertain than before. f.mu is held.
+// afterKill returns the disk after a kill of the process. Nothing is lost, and unsynced data stays unsynced.
+// f.mu is held.
 func (f *powerFS) afterKill() *powerFS {
 	after := newPowerFS()
 	copies := map[*inode]*inode{nil: nil}

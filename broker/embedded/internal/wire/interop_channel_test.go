@@ -28,7 +28,7 @@ func TestInteropCalls(t *testing.T) {
 		p.handshake()
 		for i, c := range calls {
 			p.expect(1, c.want)
-			if i == len(calls)-1 { // while the client waits, so that nothing of its comes between
+			if i == len(calls)-1 { // the client is waiting, so it sends no other frame meanwhile
 				p.send(1, &wire.ChannelFlow{Active: false})
 				p.expect(1, &wire.ChannelFlowOk{Active: false})
 			}

@@ -91,7 +91,7 @@ func TestReadFrameErrors(t *testing.T) {
 	}
 }
 
-// TestReadErrorsPass: what the connection says is what ReadFrame says.
+// ReadFrame returns the connection's errors.
 func TestReadErrorsPass(t *testing.T) {
 	broken := errors.New("broken")
 	large := wire.AppendFrame(nil, wire.FrameBody, 1, make([]byte, 100000))
