@@ -183,7 +183,9 @@ def _cut_long_strings(data: bytes, valid: bool) -> Tuple[str, Deque[str]]:
     """Replace each long run of plain text between two quotes with NaN. Return the resulting text and the runs."""
     special = b"\\" if valid else b"\\" + bytes(range(32))  # JSON forbids control characters in a string
     strings: Deque[str] = collections.deque()
-    rest, done, at = [], 0, _LONG_STRING
+    rest = []
+    done = 0
+    at = _LONG_STRING
     while (end := data.find(b'"', at)) >= 0:
         start = data.rfind(b'"', done, at) + 1
         if start and end - start >= _LONG_STRING and all(data.find(byte, start, end) < 0 for byte in special):
@@ -260,7 +262,9 @@ class _Executor:
     def __init__(
         self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
     ) -> None:
-        self.worker, self.loop, self.manage_django = worker, loop, manage_django
+        self.worker = worker
+        self.loop = loop
+        self.manage_django = manage_django
         self.threads: Optional[concurrent.futures.ThreadPoolExecutor] = None
 
     def wait(self, ctx: Context, coroutine: Coroutine[Any, Any, Any]) -> Any:
@@ -333,11 +337,12 @@ def _end(error: Optional[BaseException]) -> None:
     resources with the worker.
     """
     code = 0
-    if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
-        code = error.code or 0
-    elif isinstance(error, SystemExit):
-        print(error.code, file=sys.stderr)
-        code = 1
+    if isinstance(error, SystemExit):
+        if error.code is None or isinstance(error.code, int):
+            code = error.code or 0
+        else:
+            print(error.code, file=sys.stderr)
+            code = 1
     elif error is not None:
         traceback.print_exception(type(error), error, error.__traceback__)
         code = 1
@@ -354,14 +359,16 @@ class _Progress:
     """Sends a task's progress reports, at most ten per second. The newest report waits for its turn."""
 
     def __init__(self, channel: _Channel) -> None:
-        self.channel, self.lock = channel, threading.Lock()
+        self.channel = channel
+        self.lock = threading.Lock()
         self.newest: Optional[Dict[str, Any]] = None
         self.timer: Optional[threading.Timer] = None
         self.next = 0.0  # when the next report may be sent
 
     def report(self, head: Dict[str, Any]) -> None:
         with self.lock:
-            self.newest, wait = head, self.next - time.monotonic()
+            wait = self.next - time.monotonic()
+            self.newest = head
             if wait > 0 and self.timer is None:
                 self.timer = threading.Timer(wait, self.flush)
                 self.timer.daemon = True
@@ -373,7 +380,8 @@ class _Progress:
         with self.lock:
             if self.timer is not None:
                 self.timer.cancel()
-            head, self.newest, self.timer = self.newest, None, None
+            head, self.newest = self.newest, None
+            self.timer = None
             if head is not None:
                 self.next = time.monotonic() + 0.1
                 self.channel.send(head)
@@ -443,9 +451,11 @@ def _options(
     headers: Optional[Mapping[str, str]] = None,
 ) -> Dict[str, Any]:
     """Validate a child job's options and convert them to the form that magne-actors reads."""
-    if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
+    in_range = type(priority) is int and 0 <= priority <= 255
+    if priority is not None and not in_range:
         raise ValueError(f"priority {priority!r}: want 0 to 255")
-    wait, until = _seconds("delay", delay or 0), None
+    wait = _seconds("delay", delay or 0)
+    until = None
     if expires is not None:
         left = _seconds("expires", expires)
         if left <= wait:
@@ -686,12 +696,10 @@ def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict
         _check_count(name, policy[name])
     for name in policy.keys() & set(_KEYS):
         _check_key(name, policy[name], function)
-    if "rate_limit" in policy and not (
-        isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])
-    ):
-        raise ValueError(
-            f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"'
-        )
+    if "rate_limit" in policy:
+        rate = policy["rate_limit"]
+        if not isinstance(rate, str) or not re.search("/| per ", rate):
+            raise ValueError(f'rate_limit {rate!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"')
     if "retry" in policy:
         policy["retry"] = _retry_json(policy["retry"])
     return policy
@@ -720,10 +728,14 @@ def _check_count(name: str, value: Any, want: str = "a whole number of at least 
         raise ValueError(f"{name} {value!r}: want {want}")
 
 
+def _is_error_class_or_name(value: Any) -> bool:
+    if isinstance(value, str):
+        return True
+    return isinstance(value, type) and issubclass(value, BaseException)
+
+
 def _error_names(name: str, errors: Any) -> List[str]:
-    if not isinstance(errors, (list, tuple)) or not all(
-        isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors
-    ):
+    if not isinstance(errors, (list, tuple)) or not all(map(_is_error_class_or_name, errors)):
         raise TypeError(f"{name} {errors!r}: want a list of exception classes")
     return [e if isinstance(e, str) else _class_name(e) for e in errors]
 
@@ -786,13 +798,12 @@ def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
     if parameters is None:
         return
     where, _, name = key.partition(":")
-    mistake = (
-        _named_key_mistake(name, parameters)
-        if where == "kwarg"
-        else _positional_key_mistake(int(name), parameters)
-        if where == "arg"
-        else ""
-    )
+    if where == "kwarg":
+        mistake = _named_key_mistake(name, parameters)
+    elif where == "arg":
+        mistake = _positional_key_mistake(int(name), parameters)
+    else:
+        return
     if mistake:
         raise ValueError(f"{option} {key!r}: {mistake}")
 
@@ -836,15 +847,18 @@ class _Channel:
 
     def __init__(self, fd_in: int, fd_out: int) -> None:
         if fd_in <= 2 or fd_out <= 2:  # transport stdio: print() must not write there
-            fd_in, fd_out = os.dup(fd_in), os.dup(fd_out)
+            fd_in = os.dup(fd_in)
+            fd_out = os.dup(fd_out)
             null = os.open(os.devnull, os.O_RDONLY)
             os.dup2(null, 0)
             os.close(null)
             os.dup2(2, 1)
         os.set_inheritable(fd_in, False)  # before anything can start a process
         os.set_inheritable(fd_out, False)
-        self.fd_in, self.fd_out = fd_in, fd_out
-        self.max_header, self.max_body = 65536, 16 << 20
+        self.fd_in = fd_in
+        self.fd_out = fd_out
+        self.max_header = 65536
+        self.max_body = 16 << 20
         self.caps: List[str] = []  # the supervisor's capabilities
         self.forked = False
         self.hello_sent = False  # the supervisor accepts no log frame before that
@@ -1007,7 +1021,8 @@ class _Channel:
         else:
             at = self._missing
             self._frames.append((self._head, b"".join([*self._parts, data[:at]])))
-            self._head, self._parts = None, []
+            self._head = None
+            self._parts = []
         while True:
             end = data.find(b"\n", at) + 1
             if not end:
@@ -1016,7 +1031,9 @@ class _Channel:
             head = _decode(data[at:end].decode())[0]
             at = end + (head.get("len") or 0)
             if at > len(data):
-                self._head, self._parts, self._missing = head, [data[end:]], at - len(data)
+                self._parts = [data[end:]]
+                self._missing = at - len(data)
+                self._head = head
                 return
             self._frames.append((head, data[end:at]))
 
@@ -1048,7 +1065,8 @@ def _connect() -> Optional[_Channel]:
 
 def _descriptors() -> Tuple[int, int]:
     """Return the pipes, or a connection to the fallback socket if a launcher has not passed them on."""
-    fd_in, fd_out = int(os.environ.get("MAGNE_FD_IN", 3)), int(os.environ.get("MAGNE_FD_OUT", 4))
+    fd_in = int(os.environ.get("MAGNE_FD_IN", 3))
+    fd_out = int(os.environ.get("MAGNE_FD_OUT", 4))
     path = os.environ.get("MAGNE_FALLBACK_SOCKET", "")
     try:
         inherited = str(os.fstat(fd_in).st_ino) == os.environ.get("MAGNE_FD_INODE")
@@ -1078,7 +1096,8 @@ def _hello(
         caps = [*caps, "schedules", "policies"]
         body = f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)},"parameters":{json.dumps(parameters or {})}}}'.encode()
     elif schedules:
-        caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
+        caps = [*caps, "schedules"]
+        body = f"[{','.join(schedules)}]".encode()
     channel.send(
         {
             "t": "hello",
@@ -1132,7 +1151,9 @@ class _Unstarted(Coroutine[Any, Any, Any]):
     """The coroutine of an async step. It notices a missing await, which would skip the step or an approval."""
 
     def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any], name: object) -> None:
-        self.ctx, self.method, self.coroutine = ctx, method, coroutine
+        self.ctx = ctx
+        self.method = method
+        self.coroutine = coroutine
         self.hash = ctx._steps.hash_of(f"{method} {name}") if ctx._steps else id(self)
 
     def __hash__(self) -> int:
@@ -1191,7 +1212,9 @@ class _Steps:
     def __init__(
         self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]
     ) -> None:
-        self.ctx, self.task, self.ask = ctx, task, ask
+        self.ctx = ctx
+        self.task = task
+        self.ask = ask
         self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
         self.idle: Optional[asyncio.Event] = None
@@ -1341,13 +1364,15 @@ class _Steps:
                     self.loop.call_soon_threadsafe(self.idle.set)
 
     async def finish(self) -> None:
-        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends
-        the job.
+        """Wait for the steps that still run.
+
+        asyncio.gather does not wait for them when another step fails or suspends the job.
         """
         with _numbering:
             if not self.unfinished:
                 return
-            self.loop, self.idle = asyncio.get_running_loop(), asyncio.Event()
+            self.loop = asyncio.get_running_loop()
+            self.idle = asyncio.Event()
         await self.idle.wait()
 
 
@@ -1371,7 +1396,9 @@ def _reply(
     encode: Optional[Callable[[Any], bytes]] = None,
 ) -> None:
     """Send the one reply to a task."""
-    ctx._replied, error = True, ctx._mistake if error is None else error
+    if error is None:
+        error = ctx._mistake
+    ctx._replied = True
     if ctx._progress is not None:
         ctx._progress.flush()
     if error is None:
@@ -1427,7 +1454,9 @@ class _Task:
         timeout: Union[Seconds, str, None] = None,
         policy: Optional[Dict[str, Any]] = None,
     ) -> None:
-        self.function, self.name, self.queue = function, name, _short("queue", queue or "")
+        self.function = function
+        self.name = name
+        self.queue = _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
         self.timeout = None if timeout is None else _period("timeout", timeout)
         if self.timeout == 0:
@@ -1517,7 +1546,9 @@ def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any], placeholder: str =
 def _copy(name: object, value: Any, task: Optional[_Task]) -> Any:
     """Return an argument as the task will receive it."""
     # JSON does not change these. Returning them as they are saves a quarter of the CPU time of send_many.
-    if (type(value) is str and value.isascii()) or (type(value) is int and value.bit_length() < 64):
+    if type(value) is str and value.isascii():
+        return value
+    if type(value) is int and value.bit_length() < 64:
         return value
     return json.loads(_json(name, value, task))
 
@@ -1529,7 +1560,8 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
         try:
             text = _encode_job(value)
         except TypeError:
-            text, converted = _encode_job(_plain(value, task is not None and task.decodes)), True
+            text = _encode_job(_plain(value, task is not None and task.decodes))
+            converted = True
         text.encode()  # raises for an unpaired surrogate
     except (TypeError, ValueError, RecursionError) as e:
         raise TypeError(f"argument {name} is no JSON: {e}") from None
@@ -1677,9 +1709,11 @@ class _Branches:
         if self.ended or _step.get() is not None:
             return False
         cancelled = isinstance(error, asyncio.CancelledError)
-        # The branches inside a stopped branch have to end too.
-        if cancelled and not (self.held and gather._cancel_requested):
-            return False
+        if cancelled:
+            # The branches inside a stopped branch have to end too.
+            in_stopped_branch = self.held and gather._cancel_requested
+            if not in_stopped_branch:
+                return False
         if not self.uses_steps(gather):
             return False
         left = set(gather._children)
@@ -1941,7 +1975,9 @@ class _Run:
     _in_django = False
 
     def __init__(self, executor: _Executor, ctx: Context) -> None:
-        self.executor, self.ctx, self.hooks = executor, ctx, executor.worker._hooks
+        self.executor = executor
+        self.ctx = ctx
+        self.hooks = executor.worker._hooks
 
     def prepare(self) -> None:
         tasks = self.executor.worker._tasks
@@ -1951,7 +1987,8 @@ class _Run:
             raise Discard(f"no task {self.ctx.name!r} here")  # magne-actors appends the worker's tasks
         self.task = self.ctx._task = tasks[self.ctx.name]
         self.decodes = self.task.decodes
-        ctx, timeout = self.ctx, self.task.timeout
+        ctx = self.ctx
+        timeout = self.task.timeout
         if timeout is not None and ctx._channel is not None:
             if "timeout" not in ctx._channel.caps:
                 raise RuntimeError(
@@ -2038,7 +2075,8 @@ class _Run:
 
     async def _finish(self, result: Any) -> Any:
         """Await what a task has returned, until it is a plain value. Raises Cancelled if the task is."""
-        ctx, interrupt = self.ctx, _Interrupt()
+        ctx = self.ctx
+        interrupt = _Interrupt()
         before, ctx._interrupt = ctx._interrupt, interrupt
         try:
             try:
@@ -2053,7 +2091,8 @@ class _Run:
                     raise
                 raise Cancelled(ctx.cancelled) from None
             finally:
-                interrupt.task, ctx._interrupt = None, before  # a late cancellation must not interrupt the hooks
+                interrupt.task = None  # a late cancellation must not interrupt the hooks
+                ctx._interrupt = before
         except BaseException as e:
             self._end_if_forked(e)
             raise
@@ -2140,12 +2179,13 @@ class _Interrupt:
 
 def _check_not_generator(ctx: Context, result: Any) -> None:
     """Calling a function with yield runs none of its code, so the task must not count as done."""
-    if (
-        inspect.isasyncgen(result)
-        and result.ag_code.co_name != "<genexpr>"
-        or inspect.isgenerator(result)
-        and result.gi_code.co_name != "<genexpr>"
-    ):
+    if inspect.isasyncgen(result):
+        code = result.ag_code
+    elif inspect.isgenerator(result):
+        code = result.gi_code
+    else:
+        return
+    if code.co_name != "<genexpr>":
         raise Discard(
             f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task"
         )
@@ -2200,7 +2240,8 @@ def _hook_mistakes(tasks: Mapping[str, _Task]) -> Iterator[str]:
         if hook is None:
             continue
         try:
-            wanted, has = inspect.signature(task.function), inspect.signature(hook.function)
+            wanted = inspect.signature(task.function)
+            has = inspect.signature(hook.function)
         except (NameError, ValueError):
             continue
         every = list(wanted.parameters.values())
@@ -2485,7 +2526,8 @@ class _Scheduler:
     def on_race(self, race: _Race) -> None:
         """The order of outcomes does not show that a timer, or other work outside steps, has won a race."""
         timed_out = race.timer is not None and race.timer.when() <= self.loop.time() + 0.001
-        if not race.waiter.cancelled() and (timed_out or not self.in_order):
+        other_work_won = timed_out or not self.in_order
+        if other_work_won and not race.waiter.cancelled():
             for operation in self.operations(_HELD, _RUNNING, _OPEN, _READY):
                 if race in self.branches.races_of(operation.task):
                     self.note(f"late {operation.label}")
@@ -2604,7 +2646,9 @@ class _Scheduler:
         return self.recorded[0][2] if self.recorded else None
 
     def has_caught_up(self) -> bool:
-        return self.is_ending() or (self.history.expected() is None and self.first_recorded() is None)
+        if self.is_ending():
+            return True
+        return self.history.expected() is None and self.first_recorded() is None
 
     def pass_stopped_step(self) -> bool:
         key = self.history.expected() or ""
@@ -2645,9 +2689,15 @@ class _Scheduler:
             operation.wakeup.set_result(None)
 
     def startable(self) -> List[_Operation]:
-        """No step starts beside a failure that the task does not know yet, or in a gather that has failed."""
+        """Return the held operations that may start.
+
+        None starts while a failure has not reached the task yet. No step starts in a gather that has failed.
+        """
+        if self.steps.stop is not None or self.failures:
+            return []
         root = self.branches.root
-        if self.steps.stop is not None or self.failures or (root.done() and root.result()[1] is not None):
+        task_failed = root.done() and root.result()[1] is not None
+        if task_failed:
             return []
         return [held for held in self.states[_HELD] if held.kind != "step" or not self.branches.is_failing(held.task)]
 
@@ -2668,8 +2718,10 @@ class _Scheduler:
         if polls and self.queue:  # new steps could keep the queue from ever being empty
             return False
         held = self.startable()
-        # A task that is about to fail may cancel nothing in its retry.
-        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):
+        polls_open_waits = polls and self.states[_OPEN]
+        task_continues = held or polls_open_waits
+        # Save cancellations only if the task continues. If it is about to fail, its retry may cancel nothing.
+        if self.stopped.unsaved and task_continues:
             await self.stopped.save(self.steps, False)
             return True
         # A new wait may have ended before the others.
@@ -2731,10 +2783,12 @@ class _Scheduler:
     async def when_idle(self) -> Optional[float]:
         """Called while no step is running. Return the seconds until the next turn, or None to end the run."""
         waits = any(self.states.values()) or bool(self.branches.failing)
-        if self.branches.root.done() or (waits and self.steps.stop is not None):
+        if self.branches.root.done():
             return None
         if not waits:
             return math.inf
+        if self.steps.stop is not None:
+            return None
         quiet = self.loop.time() - self.active
         recheck = min(max(quiet, 0.001), _LONGEST_RECHECK)
         is_overdue = quiet > _GRACE and bool(self.branches.failing or self.operations(_HELD, _OPEN, _READY))
@@ -3035,7 +3089,8 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
 
     It is the same in every run, so that the task takes the same path.
     """
-    original, error = _find_class(Exception, failure.get("class", "")), None
+    original = _find_class(Exception, failure.get("class", ""))
+    error = None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
             both: Any = type(failure["kind"], (StepFailed, original), {"__getattr__": _missing_attribute})
@@ -3295,7 +3350,8 @@ class Context:
         if not start["durable"]:
             return None
         if "arguments" in start:
-            self.body, self.content_type = _encode_job(start["arguments"]).encode(), "application/json"
+            self.body = _encode_job(start["arguments"]).encode()
+            self.content_type = "application/json"
         self._steps = steps = _DurableSteps(plain, start)
         return steps
 
@@ -3339,7 +3395,8 @@ class Context:
             return [self.body], {}
         try:
             data = _load_json(self.body, valid=True) if self.body else {}
-            args, kwargs = data.get("args") or [], data.get("kwargs") or {}
+            args = data.get("args") or []
+            kwargs = data.get("kwargs") or {}
         except (ValueError, AttributeError) as e:
             raise Discard(f"the body is not an object with args and kwargs: {e}") from None
         if not isinstance(args, list) or not isinstance(kwargs, dict):
@@ -3351,7 +3408,8 @@ class _Retrying:
     """See Context.with_retry."""
 
     def __init__(self, context: Context, retry: Dict[str, Any]) -> None:
-        self._context, self._retry = context, retry
+        self._context = context
+        self._retry = retry
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See Context.step."""
@@ -3381,7 +3439,8 @@ class Sender:
     """See Context.options."""
 
     def __init__(self, context: Context, options: Dict[str, Any]) -> None:
-        self._context, self._options = context, options
+        self._context = context
+        self._options = options
 
     @overload
     def send(self, task: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> str: ...
@@ -3413,7 +3472,8 @@ class LogHandler(logging.Handler):
 
     def __init__(self, channel: _Channel, task: Callable[[], int] = lambda: current().id) -> None:
         super().__init__()
-        self._channel, self._task = channel, task
+        self._channel = channel
+        self._task = task
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -3455,7 +3515,8 @@ def _capture_logging(channel: _Channel) -> None:
                 and isinstance(logger, logging.Logger)
             ):
                 new = LogHandler(channel)
-                new.level, new.filters = old.level, old.filters
+                new.level = old.level
+                new.filters = old.filters
                 # The log already has the time, the level and the logger.
                 if type(old.formatter) is not logging.Formatter:
                     new.formatter = old.formatter
@@ -3494,7 +3555,8 @@ class _Loop:
     """Several tasks at a time, or async ones, on an asyncio loop."""
 
     def __init__(self, worker: Worker, channel: _Channel) -> None:
-        self.worker, self.channel = worker, channel
+        self.worker = worker
+        self.channel = channel
         self.concurrency = worker.concurrency
         self.waiting: Deque[Context] = collections.deque()
         self.running: Dict[int, Tuple[Context, asyncio.Task[None]]] = {}
@@ -3919,7 +3981,8 @@ class Worker:
 
     def _cancel_signal(self, *_: Any) -> None:
         """Handle SIGUSR1, which announces a cancel frame. Only the running task is interrupted."""
-        channel, ctx = self._channel, self._running
+        channel = self._channel
+        ctx = self._running
         if channel is None or ctx is None:
             return  # no task is running, so there is nothing to interrupt
         if channel.writing:

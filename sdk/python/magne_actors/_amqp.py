@@ -45,7 +45,9 @@ class Publisher:
     """The connections of one process to one broker, and what is known about that broker."""
 
     def __init__(self, address: Address, exchange: str, timeout: float) -> None:
-        self.address, self.exchange, self.timeout = address, exchange, timeout
+        self.address = address
+        self.exchange = exchange
+        self.timeout = timeout
         self.bound: Set[str] = set()  # queues that are known to be bound to the delay queues
         self.levels = 0  # how many levels of delay queues are taken to exist
         self.declared_at: Dict[int, float] = {}  # when this process last declared each number of levels
@@ -68,7 +70,8 @@ class Publisher:
     def forget(self) -> None:
         """After a fork, stop using the parent's connections without closing them."""
         self._inherited.append(self._async)  # garbage collection would close these
-        self._blocking, self._async = BlockingPool(self.address, self.timeout), {}
+        self._blocking = BlockingPool(self.address, self.timeout)
+        self._async = {}
 
     def close(self) -> None:
         self._blocking.close()
@@ -87,7 +90,8 @@ class Publisher:
         return await _Batch(self, self._blocking if blocking else await self._async_pool(), jobs, call).run()
 
     async def _async_pool(self) -> AsyncPool:
-        loop, pools = asyncio.get_running_loop(), self._async
+        loop = asyncio.get_running_loop()
+        pools = self._async
         if loop not in pools:
             for other in list(pools):
                 if other.is_closed():
@@ -118,16 +122,22 @@ class _Batch:
     """Sends some jobs. It gives up when the broker has confirmed nothing for the length of the timeout."""
 
     def __init__(self, publisher: Publisher, pool: Pool, jobs: Sequence[Job], call: bool) -> None:
-        self.publisher, self.pool = publisher, pool
+        self.publisher = publisher
+        self.pool = pool
         self.messages = [_Message(job) for job in jobs]
         self.progress_at = time.monotonic()
         self.connection: Optional[Connection] = None
-        self.wait, self.correlation, self.reply = 0.0, "", Pending()
+        self.wait = 0.0
+        self.correlation = ""
+        self.reply = Pending()
         if call:
-            self.wait, self.correlation = jobs[0].options.wait, str(uuid.uuid4())
-            self.messages[0].properties.reply_to, self.messages[0].properties.correlation_id = REPLIES, self.correlation
+            self.wait = jobs[0].options.wait
+            self.correlation = str(uuid.uuid4())
+            properties = self.messages[0].properties
+            properties.reply_to = REPLIES
+            properties.correlation_id = self.correlation
             if jobs[0].task == "magne.list":  # the instance needs to know who asks
-                self.messages[0].properties.user_id = publisher.address.known_user
+                properties.user_id = publisher.address.known_user
 
     @property
     def deadline(self) -> float:
@@ -216,7 +226,8 @@ class _Batch:
             try:
                 await connection.result(confirm, 0 if lost else self.deadline)
             except Lost as e:
-                message.maybe_sent, lost = True, e
+                message.maybe_sent = True
+                lost = e
             except Refused as e:
                 self._refused(message, e)
             else:
@@ -226,7 +237,8 @@ class _Batch:
 
     def _publication(self, connection: Connection, message: _Message) -> Publication:
         options = message.job.options
-        exchange, key = self.publisher.exchange, options.queue
+        exchange = self.publisher.exchange
+        key = options.queue
         if message.delay:
             exchange, key = _delay_queues.route(max(options.due_in(), 0.001), options.queue)
             message.properties.priority = _delay_queues.priority(options.priority, connection.server())
@@ -254,7 +266,8 @@ class _Batch:
             self._fail(message, error)
 
     def _fail(self, message: _Message, error: Exception) -> None:
-        job, where = message.job, self.publisher.address
+        job = message.job
+        where = self.publisher.address
         message.finished = True
         if message.maybe_sent:
             text = (

@@ -35,7 +35,8 @@ class Unusable(Exception):
 
     def __init__(self, error: str, do: str) -> None:
         super().__init__(f"{error}\n{do}")
-        self.error, self.do = error, do
+        self.error = error
+        self.do = do
 
 
 def pose_as(program: str, *arguments: str) -> None:
@@ -50,7 +51,8 @@ def limit_exit() -> None:
     """
     from magne_actors import _native
 
-    started, never = _native.Lock(), _native.Lock()
+    started = _native.Lock()
+    never = _native.Lock()
 
     def wait() -> None:
         started.release()
@@ -81,7 +83,9 @@ def importing(what: str, option: str, load: Callable[[], Any]) -> Any:
         raise
     except ModuleNotFoundError as e:
         root = what.partition(":")[0]
-        if e.name and (root == e.name or root.startswith(e.name + ".") or e.name.startswith(root + ".")):
+        missing = e.name or ""
+        is_application = root == missing or root.startswith(missing + ".") or missing.startswith(root + ".")
+        if missing and is_application:
             raise Unusable(
                 f"no module {e.name!r} in {os.getcwd()} or where Python looks for modules",
                 option,

@@ -75,9 +75,11 @@ class Task:
     def __init__(
         self, task: Any, trace: Callable[..., Any], hard: Optional[float], soft: Optional[float], alone: bool
     ) -> None:
-        self.task, self.trace = task, trace
+        self.task = task
+        self.trace = trace
         self.alone = alone  # whether it has the process to itself, so that the hard time limit may end the process
-        self.hard, self.soft = task.time_limit or hard, task.soft_time_limit or soft
+        self.hard = task.time_limit or hard
+        self.soft = task.soft_time_limit or soft
         self.late = bool(task.acks_late)
         self.begin = self.beginning(self.hard, self.soft)
 
@@ -110,7 +112,10 @@ class Attempt:
     __slots__ = "worker", "id", "task", "request", "reason", "signum"
 
     def __init__(self, worker: Worker, id: int, task: Task, request: Dict[str, Any]) -> None:
-        self.worker, self.id, self.task, self.request = worker, id, task, request
+        self.worker = worker
+        self.id = id
+        self.task = task
+        self.request = request
         self.reason = ""  # why the task is being ended
         self.signum = signal.SIGTERM  # the signal that terminate has named
 
@@ -122,7 +127,9 @@ class Attempt:
     def exception(self, reason: str, name: str) -> Optional[Type[BaseException]]:
         if reason == SOFT_LIMIT:
             return _SOFT_LIMIT_ERROR
-        self.reason, self.signum = reason, getattr(signal.Signals, name, signal.SIGTERM)
+        signum = getattr(signal.Signals, name, signal.SIGTERM)
+        self.reason = reason
+        self.signum = signum
         if not name:
             return Terminated
         if self.signum == signal.SIGUSR1:  # Celery's pool uses this signal for the soft time limit
@@ -199,8 +206,11 @@ class Worker:
     """Runs the messages of one application, in the execution pool that it has chosen."""
 
     def __init__(self, instance: Any, link: Link, args: argparse.Namespace) -> None:
-        self._instance, app = instance, instance.app
-        self._app, self._link, self._hostname = app, link, args.hostname
+        app = instance.app
+        self._instance = instance
+        self._app = app
+        self._link = link
+        self._hostname = args.hostname
         self._records = False  # whether the pool keeps records, which need more in the replies
         self._limits = (
             args.time_limit or app.conf.task_time_limit,
@@ -303,10 +313,10 @@ class Worker:
             early = self._until(request["eta"])
             if early > 0 and "magne-revoked" not in hdr:
                 return later(self._link, id, early)
-        if (_log.isEnabledFor(logging.INFO) or signals.task_received.receivers) and (
-            task.late or "magne-lost" not in hdr
-        ):
-            self._received(task, request)
+        if _log.isEnabledFor(logging.INFO) or signals.task_received.receivers:
+            lost_after_ack = not task.late and "magne-lost" in hdr
+            if not lost_after_ack:
+                self._received(task, request)
         if request.get("expires") or "magne-lost" in hdr or "magne-revoked" in hdr:
             answer = self._unfit(id, hdr, task, request)
             if answer:
@@ -314,10 +324,16 @@ class Worker:
         return self._trace(id, task, request)
 
     def _trace(self, id: int, task: Task, request: Dict[str, Any]) -> bytes:
-        link, begin, hard, soft, limits = self._link, task.begin, task.hard, task.soft, request.get("timelimit")
+        link = self._link
+        begin = task.begin
+        hard = task.hard
+        soft = task.soft
+        limits = request.get("timelimit")
         if limits:
-            hard, soft = limits[0] or hard, limits[1] or soft
-            begin = task.beginning(hard, soft) if limits[0] or limits[1] else begin
+            hard = limits[0] or hard
+            soft = limits[1] or soft
+            if limits[0] or limits[1]:
+                begin = task.beginning(hard, soft)
         link.begin(begin and begin % id)
         result = info = runtime = text = None
         attempt = Attempt(self, id, task, request)
@@ -369,7 +385,9 @@ class Worker:
         if info.state == "REJECTED" and info.retval.requeue:
             return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
         acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
-        rejected = info.state == "REJECTED" or not (task.task.acks_on_failure_or_timeout if acks is None else acks)
+        if acks is None:
+            acks = task.task.acks_on_failure_or_timeout
+        rejected = info.state == "REJECTED" or not acks
         expected = info.state == "FAILURE" and isinstance(
             getattr(info.retval, "exc", None) or info.retval, tuple(task.task.throws or ())
         )
@@ -448,7 +466,7 @@ class Worker:
         """Convert a protocol 1 or hybrid message, whose body holds all fields, to protocol 2."""
         from celery.worker import strategy
 
-        if not isinstance(payload, dict) or "task" not in request and "task" not in payload:
+        if not isinstance(payload, dict) or not any("task" in fields for fields in (request, payload)):
             raise InvalidTaskError("neither its headers nor its body name a task")
         convert = strategy.hybrid_to_proto2 if "task" in request else strategy.proto1_to_proto2
         payload, headers, _, _ = convert(SimpleNamespace(headers=dict(request)), payload)
@@ -527,9 +545,9 @@ class Worker:
         if "magne-revoked" in hdr:
             return self._revoked(id, task, request, "revoked")
         why = hdr.get("magne-lost-why") or "killed"
-        if "magne-lost" in hdr and ("magne-lost-out" in hdr or not task.again(why)):
-            return self._lost(id, task, request, why)
         if "magne-lost" in hdr:
+            if "magne-lost-out" in hdr or not task.again(why):
+                return self._lost(id, task, request, why)
             self._report_lost(task, request, why)
         if request.get("expires") and self._until(request["expires"]) < 0:
             return self._revoked(id, task, request, "expired")
@@ -551,7 +569,8 @@ class Worker:
     ) -> bytes:
         """Record a revoked task, like Celery's Request._announce_revoked."""
         _log.info("Discarding revoked task: %s[%s]", task.task.name, request["id"])
-        context, terminated = Context(request), reason == "terminated"
+        context = Context(request)
+        terminated = reason == "terminated"
         if store:
             keeps_errors = not task.task.ignore_result or task.task.store_errors_even_if_ignored
             task.task.backend.mark_as_revoked(request["id"], reason, request=context, store_result=keeps_errors)
@@ -598,7 +617,10 @@ class Worker:
         return failure(self._link, id, type(error).__name__, str(error), str(info.traceback), permanent)
 
     def _terminated(self, attempt: Attempt) -> bytes:
-        id, task, request, reason = attempt.id, attempt.task, attempt.request, attempt.reason
+        id = attempt.id
+        task = attempt.task
+        request = attempt.request
+        reason = attempt.reason
         if reason == "revoked":
             return self._revoked(id, task, request, "terminated", attempt.signum)
         if reason == HARD_LIMIT:

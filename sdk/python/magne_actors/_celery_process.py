@@ -208,9 +208,11 @@ class Printed:
     """
 
     def __init__(self, proxy: Any, link: Link) -> None:
-        self._link, self._log = link, proxy.write
+        self._link = link
+        self._log = proxy.write
         self._pending: Dict[int, str] = {}  # the incomplete line of each task
-        proxy.write, proxy.flush = self.write, self.flush
+        proxy.write = self.write
+        proxy.flush = self.flush
 
     def write(self, data: Any) -> int:
         task = self._link.task

@@ -135,7 +135,8 @@ class Chain:
         if not 1 <= len(steps) <= _STEPS:
             raise ValueError(f"a chain of {len(steps)} steps: want 1 to {_STEPS}")
         jobs._resolve(steps)  # reports bad options now
-        self._jobs, self._steps = jobs, steps
+        self._jobs = jobs
+        self._steps = steps
 
     def send(self) -> str:
         """Send the chain, like Jobs.send."""

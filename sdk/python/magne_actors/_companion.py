@@ -62,12 +62,8 @@ def content_types(app: Any) -> Tuple[List[str], List[str]]:
 def needed(instance: Any) -> bool:
     """Whether the application needs a sidecar process."""
     app = instance.app
-    listens = (
-        _worker_signals.sent_by_companion(instance)
-        and _worker_signals.have_handlers()
-        or instance.beat
-        or _bootsteps.classes(app)
-    )
+    sends_signals = _worker_signals.sent_by_companion(instance) and _worker_signals.have_handlers()
+    listens = sends_signals or instance.beat or _bootsteps.classes(app)
     only_json = app.conf.task_serializer == "json" and "application/json" in content_types(app)[0]
     return bool(listens or commands() or marks_revoked(app) or not only_json or _delays(app))
 

@@ -32,7 +32,9 @@ def _parameters(address: Address, timeout: float, heartbeats: bool) -> Any:
         )
     except OSError as e:
         raise Refused(str(e)) from None
-    p.host, p.port, p.virtual_host = address.host, address.port, address.vhost
+    p.host = address.host
+    p.port = address.port
+    p.virtual_host = address.vhost
     external = options.get("auth_mechanism", [""])[0].lower() == "external"
     p.credentials = (
         pika.credentials.ExternalCredentials() if external else pika.PlainCredentials(address.user, address.password)
@@ -69,7 +71,8 @@ class BlockingPool(Pool):
     """The connections of blocking sends. Nobody serves an idle one, so they have no heartbeats that it could miss."""
 
     def __init__(self, address: Address, timeout: float) -> None:
-        self._address, self._timeout = address, timeout
+        self._address = address
+        self._timeout = timeout
         self._idle: Deque[Tuple[float, BlockingConnection]] = collections.deque()
 
     @contextlib.asynccontextmanager
@@ -110,7 +113,8 @@ class AsyncPool(Pool):
     """The connection of one event loop. Only that loop's thread may use it."""
 
     def __init__(self, address: Address, timeout: float) -> None:
-        self._address, self._timeout = address, timeout
+        self._address = address
+        self._timeout = timeout
         self._slots = asyncio.Semaphore(WINDOW)
         self._connection: Optional[AsyncConnection] = None
 

@@ -74,7 +74,8 @@ def decode(hint: Any, value: Any, path: str, exact: bool = False) -> Any:
     """Convert a JSON value to the type hint, or raise Mismatch. exact rejects unknown fields, which are otherwise
     ignored.
     """
-    origin, args = typing.get_origin(hint) or hint, typing.get_args(hint)
+    origin = typing.get_origin(hint) or hint
+    args = typing.get_args(hint)
     if hint is Any or hint is object or isinstance(hint, typing.TypeVar):
         return value
     if origin is typing.Annotated:
@@ -152,7 +153,9 @@ def _array(kind: Any, args: Tuple[Any, ...], value: Any, path: str, exact: bool)
             raise Mismatch(f"{path}: want {len(hints)} elements, got {len(value)}")
     items = [decode(hint, item, f"{path}[{i}]", exact) for i, (hint, item) in enumerate(zip(hints, value))]
     try:
-        return items if kind in _LISTS else set(items) if kind in _SETS else kind(items)
+        if kind in _LISTS:
+            return items
+        return set(items) if kind in _SETS else kind(items)
     except TypeError as e:
         raise Mismatch(f"{path}: {e}") from None
 
@@ -182,11 +185,8 @@ def _fields(kind: Any) -> Tuple[Dict[str, Any], List[str]]:
     if hasattr(kind, "__required_keys__"):
         # __required_keys__ overlooks Required and NotRequired in annotations that are strings.
         marks = {name: getattr(typing.get_origin(hint), "_name", "") for name, hint in hints.items()}
-        return hints, [
-            name
-            for name in hints
-            if marks[name] == "Required" or name in kind.__required_keys__ and marks[name] != "NotRequired"
-        ]
+        required = {name for name in hints if name in kind.__required_keys__ and marks[name] != "NotRequired"}
+        return hints, [name for name in hints if name in required or marks[name] == "Required"]
     parameters = inspect.signature(kind).parameters
     fields = {name: hints.get(name, Any) for name in parameters}
     fields = {name: hint.type if isinstance(hint, dataclasses.InitVar) else hint for name, hint in fields.items()}

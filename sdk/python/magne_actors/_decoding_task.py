@@ -64,7 +64,9 @@ class DecodingTask(_Task):
     def _unchanged(self, parameter: inspect.Parameter, value: Any, plain: Any) -> Any:
         """Return JSON from which the task decodes a value equal to this one, or raise TypeError."""
         hint = self.hints[parameter.name]
-        if (value is plain and type(value) is hint) or (value is None and parameter.default is None):
+        if value is plain and type(value) is hint:
+            return plain
+        if value is None and parameter.default is None:
             return plain
         from ._decode import Mismatch
         from ._roundtrip import argument_json
@@ -135,7 +137,8 @@ class DecodingTask(_Task):
     def _argument(self, parameter: inspect.Parameter, value: Any) -> Any:
         from ._decode import Mismatch, decode
 
-        name, hint = parameter.name, self.hints[parameter.name]
+        name = parameter.name
+        hint = self.hints[name]
         try:
             if parameter.kind is parameter.VAR_POSITIONAL:
                 return tuple(decode(hint, item, f"{name}[{i}]") for i, item in enumerate(value))

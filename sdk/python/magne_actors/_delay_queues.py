@@ -11,7 +11,9 @@ import uuid
 from typing import Any, Callable, Dict, List, Optional, Tuple
 
 _LEVELS = 7
-_DELIVER, _UNDELIVERED, _DEAD = "magne.v1.deliver", "magne.v1.undelivered", "magne.v1.dead.magne.v1.deliver"
+_DELIVER = "magne.v1.deliver"
+_UNDELIVERED = "magne.v1.undelivered"
+_DEAD = "magne.v1.dead.magne.v1.deliver"
 
 
 def route(delay: float, queue: str) -> Tuple[str, str]:

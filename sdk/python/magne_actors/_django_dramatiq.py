@@ -23,7 +23,8 @@ def prepare() -> None:
     if not os.path.exists("manage.py"):
         return
     utility: Any = importlib.import_module("django.core.management").ManagementUtility
-    execute, utility.execute = utility.execute, lambda _: None
+    execute = utility.execute
+    utility.execute = lambda _: None
     try:
         runpy.run_path("manage.py", run_name="__main__")
     except SystemExit as e:  # as in sys.exit(main())

@@ -88,7 +88,8 @@ class Delivered(dramatiq.MessageProxy):
 
     def __init__(self, task: int, message: Any, redelivered: bool) -> None:
         super().__init__(message)
-        self.task, self.redelivered = task, redelivered
+        self.task = task
+        self.redelivered = redelivered
 
     @property
     def _message(self) -> Any:
@@ -114,14 +115,18 @@ class Hooks:
     a message with the default middleware, two thirds go to empty methods."""
 
     def __init__(self, broker: Any, when: str) -> None:
-        self._broker, self._when = broker, when
+        self._broker = broker
+        self._when = when
         self._middleware: List[Any] = []
         self._hooked: Dict[str, List[Any]] = {}
 
     def emit(self, signal: str, *args: Any, **kwargs: Any) -> None:
         broker = self._broker
         if broker.middleware != self._middleware:
-            self._hooked, self._middleware = {}, list(broker.middleware)
+            # Copy the list before clearing the cache, so that a change by another thread is noticed in the next call.
+            middleware = list(broker.middleware)
+            self._hooked = {}
+            self._middleware = middleware
         hooks = self._hooked.get(signal)
         if hooks is None:
             hooks = self._find(signal)
@@ -141,7 +146,9 @@ class Hooks:
                 broker.logger.critical("the hook %s_%s has failed: %r", self._when, signal, hook, exc_info=True)
 
     def _find(self, signal: str) -> List[Any]:
-        name, known, hooks = f"{self._when}_{signal}", self._hooked, []
+        name = f"{self._when}_{signal}"
+        known = self._hooked  # another thread may replace the cache meanwhile
+        hooks = []
         for middleware in self._broker.middleware:
             hook = getattr(middleware, name, None)
             function = getattr(hook, "__func__", hook)
@@ -218,7 +225,8 @@ class _ResultText(reprlib.Repr):
 
     def repr1(self, x: Any, level: int) -> str:
         kind = type(x)
-        if kind in (type(None), bool, float, str, list, tuple, dict, set) or kind is int and x.bit_length() < 1000:
+        is_short_int = kind is int and x.bit_length() < 1000
+        if is_short_int or kind in (type(None), bool, float, str, list, tuple, dict, set):
             return super().repr1(x, level)
         return f"<{kind.__name__}>"
 
@@ -227,10 +235,12 @@ class Answers:
     """Replaces the broker's consumer, and turns ack and nack into replies to magne-actors."""
 
     def __init__(self, worker: Worker) -> None:
-        self._worker, self._link = worker, worker.link
+        self._worker = worker
+        self._link = worker.link
 
     def ack(self, message: Delivered) -> None:
-        error, unsent = message._exception, _here.unsent
+        error = message._exception
+        unsent = _here.unsent
         if unsent is not None:
             text = f"a retry, pipeline step or callback could not be sent: {unsent.message!r}"
             return self._worker.answer(
@@ -252,14 +262,18 @@ class Answers:
         # An async actor sends from another thread.
         if any(isinstance(cause, ConnectionClosed) for cause in magne_worker._causes(error)):
             self._link.unconfirmed.add(message.task)
-        actor, expected = self._worker.broker.actors.get(message.actor_name), False
+        actor = self._worker.broker.actors.get(message.actor_name)
+        expected = False
+        trace = ""
         if actor is None:
-            kind, trace = "ActorNotFound", ""
+            kind = "ActorNotFound"
             text = f"the application has no actor {message.actor_name}: is its module among those that magne-actors dramatiq was given?"
         elif error is None:
-            kind, text, trace = "Failed", "the message was failed by a middleware", ""
+            kind = "Failed"
+            text = "the message was failed by a middleware"
         else:
-            kind, text = type(error).__name__, magne_worker._text(error)
+            kind = type(error).__name__
+            text = magne_worker._text(error)
             trace = _traceback(error)
             throws = message.options.get("throws") or actor.options.get("throws")
             expected = (
@@ -274,11 +288,14 @@ class Thread(_WorkerThread):
     """A worker thread of Dramatiq. It is never started: a thread or greenlet of the pool calls it."""
 
     def process_message(self, message: Any) -> None:
-        _here.task, _here.unsent, _here.result = message.task, None, None
+        _here.task = message.task
+        _here.unsent = None
+        _here.result = None
         try:
             super().process_message(message)
         finally:
-            _here.task, _here.result = 0, None
+            _here.task = 0
+            _here.result = None
 
 
 class Consumers(Dict[str, _ConsumerThread]):
@@ -315,7 +332,8 @@ class Worker(dramatiq.Worker):
 
     def __init__(self, broker: Any, link: Link, threads: int, gevent: bool) -> None:
         super().__init__(broker, worker_threads=threads)
-        self.link, self._gevent = link, gevent
+        self.link = link
+        self._gevent = gevent
         self._pool: Pool
         if gevent:
             self._pool = make_pool("gevent", link, self._thread_lifetime)
@@ -333,7 +351,8 @@ class Worker(dramatiq.Worker):
         self._paused = False
         self.records: bool = False  # whether the pool keeps records, which need more in the replies
         self._decode = Decoder().decode
-        self._announcing, self._announced = threading.Lock(), False
+        self._announcing = threading.Lock()
+        self._announced = False
         _watch_enqueue(broker, link)
         broker.add_middleware(AfterActor())  # as the last one, it sees the result first
         for when, usual in _EMIT.items():
@@ -471,10 +490,10 @@ class Worker(dramatiq.Worker):
         )
 
     def _process(self, delivered: Delivered) -> None:
-        id, limit = (
-            delivered.task,
-            delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit"),
-        )
+        id = delivered.task
+        limit = delivered.options.get("time_limit")
+        if not limit:
+            limit = self.broker.actors[delivered.actor_name].options.get("time_limit")
         # The actor does not count as hanging within its time limit.
         limited = isinstance(limit, (int, float)) and limit > 0
         self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (id, min(limit, 1e12)) if limited else b"")

@@ -30,7 +30,8 @@ class Events:
     """Sends the events while node, the name of the worker that monitors see, is set."""
 
     def __init__(self, app: Any) -> None:
-        self._app, self._queue = app, queue.Queue(_WAITING)  # type: ignore[var-annotated]
+        self._app = app
+        self._queue: queue.Queue[Any] = queue.Queue(_WAITING)
         self._node: Optional[str] = None
         self._starting = threading.Lock()
         self._pid = 0  # the process that publishes; processes forked by a task do not

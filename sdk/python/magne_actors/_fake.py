@@ -85,7 +85,10 @@ class BaseFake(BaseJobs):
         worker: Union[Worker, Sequence[Worker], None] = None,
     ) -> None:
         super().__init__("amqp://", queue=queue, priorities=priorities, max_body=max_body)
-        self._workers = list(worker) if isinstance(worker, Sequence) else [worker] if worker else []
+        if isinstance(worker, Sequence):
+            self._workers = list(worker)
+        else:
+            self._workers = [worker] if worker else []
         # These are shared with the copies that options() returns.
         self.sent: List[Sent] = []
         self.results: Dict[str, Any] = {}
@@ -153,7 +156,9 @@ class BaseFake(BaseJobs):
             raise ValueError("the fake has no tasks to run: create it with Jobs.fake(queue, worker=worker)")
         done: List[Done] = []
         due: List[Tuple[float, int, Sent]] = []
-        clock, seen, limit = self._timeline, 0, len(self.sent) + _DRAIN_LIMIT
+        clock = self._timeline
+        seen = 0
+        limit = len(self.sent) + _DRAIN_LIMIT
         runs: Dict[str, int] = {}
         async with runner:
             while True:
@@ -217,12 +222,14 @@ class BaseFake(BaseJobs):
         }
         worker = self._worker_of(sent.task)
         if worker is None:
-            result, decodes = self.results.get(sent.task), True
+            result = self.results.get(sent.task)
+            decodes = True
         else:
             task = _FakeTask(self, sent.queue, sent)
             task.job = self._durable_job(sent, worker._tasks[sent.task], resumed)
             try:
-                result, decodes = await runner.run(worker, task), worker._tasks[sent.task].decodes
+                result = await runner.run(worker, task)
+                decodes = worker._tasks[sent.task].decodes
             except Suspended:
                 self._suspend(sent, task)
                 raise
@@ -369,8 +376,11 @@ class BaseFake(BaseJobs):
         """Raise ValueError if a job or a step of its chain names an unknown task, and TypeError if its arguments do not
         fit.
         """
-        for step in [message, *message.get("then", [])] if self._workers else []:
-            name, worker = step["task"], self._worker_of(step["task"])
+        if not self._workers:
+            return
+        for step in [message, *message.get("then", [])]:
+            name = step["task"]
+            worker = self._worker_of(name)
             if worker is not None:
                 _check_arguments(worker._tasks[name], step)
             elif name not in self.results:
@@ -386,7 +396,8 @@ class BaseFake(BaseJobs):
 
     async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Outcome]:
         for made in batch:
-            body, o = json.loads(made.body), made.options
+            body = json.loads(made.body)
+            o = made.options
             self.sent.append(
                 Sent(
                     o.queue,
@@ -476,7 +487,8 @@ def _next_step(sent: Sent, result: Any) -> Sent:
     steps: List[Dict[str, Any]] = [
         {"queue": sent.queue, "id": f"{sent.id}.{i}", **step} for i, step in enumerate(copy.deepcopy(sent.then), 2)
     ]
-    step, rest = steps[0], steps[1:]
+    step = steps[0]
+    rest = steps[1:]
     into = step.pop("into", "")
     if into.isdigit():
         step["args"][int(into)] = result
@@ -505,7 +517,8 @@ class _FakeTask(Context):
                 "hdr": {**job.headers, "magne-id": job.id, "magne-queue": queue},
             }
             super().__init__(head, json.dumps({"args": job.args, "kwargs": job.kwargs}).encode())
-        self.fake, self.queue = fake, queue
+        self.fake = fake
+        self.queue = queue
         self.sent: List[Sent] = []
         self.used: Set[str] = set()  # the steps of this run
         self.job: Optional[DurableJob] = None
@@ -536,7 +549,8 @@ class _FakeTask(Context):
         """Respond to a request as an instance would, except that no time passes."""
         import asyncio
 
-        kind, name = head["kind"], head["name"]
+        kind = head["kind"]
+        name = head["name"]
         if head["timeout_ms"] > 1000 * magne_worker._LONGEST:
             return {"kind": "refused", "msg": f"{kind} {name!r}: a job can wait for at most 366 days at a time"}, b""
         if blocking and self._task is not None and self._task.is_async and asyncio._get_running_loop() is not None:
@@ -595,7 +609,9 @@ class _Runner:
     """
 
     def __init__(self, fake: BaseFake, blocking: bool, lifespan: bool) -> None:
-        self.fake, self.blocking, self.lifespan = fake, blocking, lifespan
+        self.fake = fake
+        self.blocking = blocking
+        self.lifespan = lifespan
         self.stack = contextlib.AsyncExitStack()
         self.executors: Dict[Worker, _Executor] = {}
 

@@ -82,7 +82,10 @@ class DurableJob:
     def __init__(
         self, id: str, retry: Dict[str, Any], timeline: Timeline, send_member: Callable[[Dict[str, Any]], None]
     ) -> None:
-        self.id, self.retry, self.timeline, self.send_member = id, retry, timeline, send_member
+        self.id = id
+        self.retry = retry
+        self.timeline = timeline
+        self.send_member = send_member
         self.start: Dict[str, Any] = {"durable": True, "round": -1}
         self.restart: Any = None  # the arguments for the next round
         self.has_unsent_jobs = False
@@ -135,15 +138,16 @@ class DurableJob:
         return new
 
     def answer(self, head: Dict[str, Any], body: bytes) -> Frame:
-        kind, name, timeout = head["kind"], head["name"], head["timeout_ms"] / 1000
-        value = json.loads(body) if body else None
-        names = (
-            value
-            if kind == "wait"
-            else [name.rpartition("#")[0] or name]
-            if kind in ("step", "sleep", "gather")
-            else []
-        )
+        kind = head["kind"]
+        name = head["name"]
+        timeout = head["timeout_ms"] / 1000
+        value: Any = json.loads(body) if body else None
+        if kind == "wait":
+            names = value
+        elif kind in ("step", "sleep", "gather"):
+            names = [name.rpartition("#")[0] or name]
+        else:
+            names = []
         if timeout > _LONGEST or not all(0 < len(name.encode()) <= 100 for name in names):
             return _refused(
                 f"{kind} {name!r}: a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time"

@@ -55,9 +55,11 @@ class Publication(NamedTuple):
 def frames(channel: int, message: Publication, frame_max: int) -> List[bytes]:
     """Return the frames that publish a message as mandatory."""
     exchange, key, body, p = message
-    flags, optional = _ALWAYS, b""
+    flags = _ALWAYS
+    optional = b""
     if p.priority is not None:
-        flags, optional = flags | Flags.FLAG_PRIORITY, bytes([p.priority])
+        flags |= Flags.FLAG_PRIORITY
+        optional = bytes([p.priority])
     if p.reply_to:
         flags |= Flags.FLAG_CORRELATION_ID | Flags.FLAG_REPLY_TO
         optional += _short(p.correlation_id) + _short(p.reply_to)

@@ -33,7 +33,8 @@ class Greenlets(Concurrent):
         self._blocking: Dict[Any, Job] = {}  # by greenlet: interrupted tasks that do not yield
 
     def serve(self, run: Run) -> None:
-        self._run, ended = run, Waiter()
+        self._run = run
+        ended = Waiter()
         signal.signal(signal.SIGUSR1, self._signalled)
         self._wake.start(self._run_calls)
         _native.start_thread(self._reader, (ended,))

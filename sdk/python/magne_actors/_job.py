@@ -78,7 +78,11 @@ class JobFailed(Exception):
 
     def __init__(self, id: str, state: str, kind: str = "", message: str = "", reason: str = "") -> None:
         super().__init__(id, state, kind, message, reason)
-        self.id, self.state, self.kind, self.message, self.reason = id, state, kind, message, reason
+        self.id = id
+        self.state = state
+        self.kind = kind
+        self.message = message
+        self.reason = reason
 
     def __str__(self) -> str:
         kind = "" if self.kind.lower() == self.state else self.kind
@@ -128,7 +132,8 @@ class Options:
             raise ValueError("no queue: name one, with Jobs(url, queue=...) or options(queue=...)")
         if self.id is not None and _CONTROL.search(_short("id", self.id)):
             raise ValueError(f"id {self.id!r:.80}: want a text without control characters")
-        if self.priority is not None and (type(self.priority) is not int or not 0 <= self.priority <= priorities):
+        in_range = type(self.priority) is int and 0 <= self.priority <= priorities
+        if self.priority is not None and not in_range:
             raise ValueError(
                 f"priority {self.priority!r}: "
                 + (f"the queue has 0 to {priorities}" if priorities else "the queue has none")
@@ -139,8 +144,13 @@ class Options:
         delay = self.due_in()
         if self.expires is not None and self.expires <= delay:
             raise ValueError(f"expires after {self.expires:g} s, but is not due before {delay:g} s")
-        if delay and (len(self.queue.encode()) > 241 or {"", "*", "#"} & set(self.queue.split("."))):
+        if delay and not _fits_in_delay_key(self.queue):
             raise ValueError(f"queue {self.queue!r}: jobs for a queue of that name cannot be delayed")
+
+
+def _fits_in_delay_key(queue: str) -> bool:
+    """Whether a queue's name can be part of the routing key of a delayed job."""
+    return len(queue.encode()) <= 241 and {"", "*", "#"}.isdisjoint(queue.split("."))
 
 
 @dataclasses.dataclass(frozen=True)

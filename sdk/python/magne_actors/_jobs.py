@@ -82,10 +82,13 @@ class BaseJobs:
         address = _url.parse(_url.default_url() if url is None else url, tls)
         if not timeout > 0:
             raise ValueError(f"timeout {timeout!r}: want more than 0 seconds")
-        if max_body is not None and (type(max_body) is not int or max_body < 1):
+        is_size = type(max_body) is int and max_body >= 1
+        if max_body is not None and not is_size:
             raise ValueError(f"max_body {max_body!r}: want a number of bytes")
         self._broker = (address, exchange, timeout)
-        self._queue, self._priorities, self._max_body = queue, priorities, max_body
+        self._queue = queue
+        self._priorities = priorities
+        self._max_body = max_body
         self._options = Options()
         self._outbox: Optional[Outbox] = None
         # The publisher is created on first use, and shared with the copies that options() returns.
@@ -535,7 +538,8 @@ class BaseJobs:
         return await _status.final_record(self, id, timeout, blocking)
 
     def _batch(self, task: Any, rows: Any) -> List[Job]:
-        if rows is None and (isinstance(task, str) or callable(task)):
+        is_task = isinstance(task, str) or callable(task)
+        if is_task and rows is None:
             raise TypeError("send_many needs the arguments of each job after the task")
         refuse_replace(self._options, "send_many")
         batch = []
@@ -584,7 +588,8 @@ class BaseJobs:
     def _build(self, steps: Sequence[Step]) -> Job:
         """Make the message for a job, which is one step, or for a chain."""
         options, then = self._resolve(steps)
-        fields, id = steps[0]._fields, options.id or str(uuid.uuid4())
+        fields = steps[0]._fields
+        id = options.id or str(uuid.uuid4())
         return Job(
             fields["task"],
             id,

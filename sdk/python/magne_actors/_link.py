@@ -120,7 +120,8 @@ class Link:
 
         It also sends heartbeats.
         """
-        channel, readable = self.channel, _native.poll()
+        channel = self.channel
+        readable = _native.poll()
         if self._reading:
             readable.register(channel.fd_in, select.POLLIN)
         if readable.poll(None if timeout is None else timeout * 1000):
@@ -184,7 +185,8 @@ class Link:
             yield frame[0]
 
     def _read_cancels(self) -> List[Frame]:
-        channel, readable = self.channel, _native.poll()  # gevent's poll cannot be called from a signal handler
+        channel = self.channel
+        readable = _native.poll()  # gevent's poll cannot be called from a signal handler
         readable.register(channel.fd_in, select.POLLIN)
         while not channel.ended and readable.poll(0):
             with contextlib.suppress(BlockingIOError):  # magne-actors has taken a task back
@@ -250,7 +252,8 @@ def traceback_body(trace: str) -> bytes:
 
 def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:
     """Return the reply for a failed attempt whose retry the framework has already published."""
-    kind, text = type(error).__name__[:256], magne_worker._text(error)[: magne_worker._TEXT]
+    kind = type(error).__name__[:256]
+    text = magne_worker._text(error)[: magne_worker._TEXT]
     return link.channel.frame(
         {"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body
     )
@@ -263,8 +266,13 @@ def not_run(name: str, result: Any) -> Optional[TypeError]:
         return TypeError(
             f"{name} has returned a coroutine, whose code has not run: call it with asyncio.run in a plain function"
         )
-    code = result.gi_code if inspect.isgenerator(result) else result.ag_code if inspect.isasyncgen(result) else None
-    if code is not None and code.co_name != "<genexpr>":
+    if inspect.isgenerator(result):
+        code = result.gi_code
+    elif inspect.isasyncgen(result):
+        code = result.ag_code
+    else:
+        return None
+    if code.co_name != "<genexpr>":
         return TypeError(
             f"{name} has returned a generator, whose code has not run: remove its yield, or iterate over it in a plain function"
         )
@@ -309,7 +317,8 @@ class Log(magne_worker.LogHandler):
     def emit(self, record: logging.LogRecord) -> None:
         channel = self._link.channel
         try:
-            if not self._link.ready or channel.forked or channel.writing and threading.get_ident() == channel._main:
+            interrupts_write = channel.writing and threading.get_ident() == channel._main
+            if not self._link.ready or channel.forked or interrupts_write:
                 print(record.levelname, self.format(record), file=sys.__stderr__, flush=True)
             elif record not in self._sent:
                 for part in _parts(record):
@@ -321,7 +330,8 @@ class Log(magne_worker.LogHandler):
 
 def _parts(record: logging.LogRecord) -> Iterator[logging.LogRecord]:
     """Split a record that is too long for a log frame, at the ends of lines if possible."""
-    text, most = _PLAIN.format(record), magne_worker._TEXT
+    text = _PLAIN.format(record)
+    most = magne_worker._TEXT
     if len(text) <= most:
         yield record
         return
@@ -358,7 +368,8 @@ class Alarm:
             _native.start_thread(self._run, ())
         self.at = at
         wakes = self._wakes
-        if (wakes is None or at < wakes) and self._changed.locked():
+        wakes_too_late = wakes is None or at < wakes
+        if wakes_too_late and self._changed.locked():
             self._changed.release()
 
     def reached(self) -> bool:

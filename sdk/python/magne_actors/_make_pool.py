@@ -11,7 +11,8 @@ from magne_actors._pool import Pool, Serial, Threads
 
 def make_pool(name: str, link: Link, lifetime: Optional[Callable[[], ContextManager[Any]]] = None) -> Pool:
     """Return the pool of that name. For lifetime, see _pool.Concurrent."""
-    if name == "gevent" or name == "threads" and _native.patched():  # patched threads are greenlets
+    threads_are_greenlets = name == "threads" and _native.patched()
+    if name == "gevent" or threads_are_greenlets:
         from magne_actors._gevent import Greenlets
 
         return Greenlets(link, lifetime)

@@ -73,12 +73,14 @@ class Outbox:
     def __init__(self, tx: Any) -> None:
         names = [(kind.__module__.partition(".")[0], kind.__name__) for kind in type(tx).__mro__]
         driver = next((_DRIVERS[name] for name in names if name in _DRIVERS), None)
-        if driver is None or isinstance(tx, str) and "django.db" not in sys.modules:
+        alias_without_django = isinstance(tx, str) and "django.db" not in sys.modules
+        if driver is None or alias_without_django:
             raise TypeError(
                 f"within cannot use {'.'.join(names[0])}: pass the connection or session that has the transaction "
                 "(Django, SQLAlchemy, psycopg, asyncpg, sqlite3 or aiosqlite), or the alias of a Django database"
             )
-        self._tx, (self._insert, self._is_async) = tx, driver
+        self._tx = tx
+        self._insert, self._is_async = driver
 
     async def add(self, batch: Sequence[Job], blocking: bool) -> None:
         """Insert the jobs.
@@ -89,7 +91,8 @@ class Outbox:
             raise TypeError(f"{type(self._tx).__name__} is async: use `await jobs.within(tx).asend(...)` or asend_many")
         if not batch:
             return
-        spans, error = [SendSpan(job) for job in batch], None
+        spans = [SendSpan(job) for job in batch]
+        error = None
         try:
             await self._execute([(_row(job, span.headers),) for job, span in zip(batch, spans)], blocking)
         except BaseException as e:

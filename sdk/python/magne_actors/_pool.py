@@ -124,7 +124,8 @@ class Serial:
     concurrency = 1
 
     def __init__(self, link: Link) -> None:
-        self._link, self._alarm = link, Alarm()
+        self._link = link
+        self._alarm = Alarm()
         self._task: Any = None
         self._cancelled = False  # whether the current task has been told of its cancel frame
         link.interrupted = self._interrupt
@@ -138,7 +139,9 @@ class Serial:
         self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]
     ) -> T:
         link = self._link
-        self._task, self._cancelled, link.running = task, False, id
+        self._task = task
+        self._cancelled = False
+        link.running = id  # set last, because it lets the signal handler interrupt the task
         try:
             reason = link.cancelled(id)
             if reason:
@@ -186,9 +189,12 @@ class Readers:
     """
 
     def __init__(self, link: Link, threads: int, lifetime: Callable[[], ContextManager[Any]]) -> None:
-        self.concurrency, self._link, self._lifetime = threads, link, lifetime
+        self.concurrency = threads
+        self._link = link
+        self._lifetime = lifetime
         self._tasks: Iterator[Frame] = link.tasks()
-        self._reading, self._spare = threading.Lock(), threading.Lock()
+        self._reading = threading.Lock()
+        self._spare = threading.Lock()
         self._replying = threading.Lock()  # held by a thread that is about to become free
         self._finished = threading.Barrier(threads)
         self._open: Set[int] = set()  # the ids of the tasks that have not been replied to
@@ -308,7 +314,8 @@ class Readers:
             pause = 0.001
             while True:
                 if self._taken != self._seen:
-                    self._seen, self._since = self._taken, time.monotonic()
+                    self._seen = self._taken
+                    self._since = time.monotonic()
                 elif time.monotonic() - self._since > _QUIET:
                     return
                 time.sleep(pause)
@@ -340,7 +347,9 @@ class Job:
     )
 
     def __init__(self, id: int, headers: Dict[str, str], body: bytes) -> None:
-        self.id, self.headers, self.body = id, headers, body
+        self.id = id
+        self.headers = headers
+        self.body = body
         self.task: Optional[Interruptible] = None  # set while the task may be interrupted
         self.runner: Any = None  # its thread's id, or its greenlet
         self.cancel: Optional[str] = None  # the reason, if it was cancelled before it began
@@ -360,7 +369,8 @@ class Concurrent:
     concurrency = MOST
 
     def __init__(self, link: Link, lifetime: Optional[Callable[[], ContextManager[Any]]]) -> None:
-        self._link, self._lifetime = link, lifetime
+        self._link = link
+        self._lifetime = lifetime
         self._run: Run
         self._jobs: Dict[int, Job] = {}
         self._idle: List[Any] = []  # the inboxes of runners that wait for a task
@@ -400,7 +410,8 @@ class Concurrent:
 
     def _read(self) -> None:
         """Read frames until magne-actors stops the worker and all tasks have been replied to."""
-        link, draining = self._link, False
+        link = self._link
+        draining = False
         while self._jobs or not draining:
             for head, body in link.frames(_TICK if self._jobs or draining else None):
                 kind = head["t"]
@@ -425,7 +436,8 @@ class Concurrent:
     def _interrupt(self, job: Job, reason: str, signal: str = "") -> None:
         error = job.task and job.task.exception(reason, signal)
         if error:
-            job.error, job.interrupted = error, True
+            job.error = error
+            job.interrupted = True
             self._throw(job)
             # A task may catch an ordinary exception and go on.
             if not issubclass(error, Exception) and hasattr(job.task, "give_up"):
@@ -447,7 +459,8 @@ class Concurrent:
         if job.task is None:
             return
         if job.give_up_at <= now and not job.abandoned:
-            job.give_up_at, job.abandoned = math.inf, True
+            job.give_up_at = math.inf
+            job.abandoned = True
             self._spawn(self._give_up, job, job.task)
         elif job.hard_at <= now:
             job.soft_at = job.hard_at = math.inf
@@ -461,7 +474,7 @@ class Concurrent:
     # The runners.
 
     def _work(self, job: Optional[Job]) -> None:
-        """The life of a runner that stays for further tasks."""
+        """Run jobs in a thread or greenlet that is reused, until its inbox returns None."""
         inbox = self._inbox()
         with (self._lifetime or contextlib.nullcontext)():
             while job is not None:
@@ -501,13 +514,15 @@ class Concurrent:
         job = self._jobs[id]
         if soft or hard:
             now = time.monotonic()
-            job.soft_at, job.hard_at = now + (soft or math.inf), now + (hard or math.inf)
+            job.soft_at = now + (soft or math.inf)
+            job.hard_at = now + (hard or math.inf)
             self._check_at = min(self._check_at, job.soft_at, job.hard_at)
         job.runner = self._current()
         try:
             try:
                 with self._lock:
-                    job.task, cancel = task, job.cancel
+                    cancel = job.cancel
+                    job.task = task
                 error = cancel and task.exception(cancel, "")
                 if error:
                     raise error()

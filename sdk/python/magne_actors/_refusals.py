@@ -60,13 +60,12 @@ def temporary_queues(app: Any) -> Iterator[Tuple[str, str]]:
     for queue in app.amqp.queues.consume_from.values():
         if queue.auto_delete or queue.exclusive:
             name = queue.alias or queue.name
-            kind = (
-                "a Broadcast queue"
-                if isinstance(queue, Broadcast)
-                else "exclusive"
-                if queue.exclusive
-                else "declared with auto_delete"
-            )
+            if isinstance(queue, Broadcast):
+                kind = "a Broadcast queue"
+            elif queue.exclusive:
+                kind = "exclusive"
+            else:
+                kind = "declared with auto_delete"
             yield (
                 f"the queue {name} is {kind}, so the broker would delete it with its jobs whenever magne-actors reconnects or replaces its consumer",
                 f"make it an ordinary queue, or leave it out with -X {name} and let `celery worker -Q {name}` consume it",

@@ -32,7 +32,8 @@ def _rate_limits(app: Any) -> Dict[str, float]:
 
 
 def describe(instance: Any, args: argparse.Namespace) -> Dict[str, Any]:
-    app, node = instance.app, instance.hostname
+    app = instance.app
+    node = instance.hostname
 
     def settings(defaults: bool) -> Any:
         table = app.conf.table(with_defaults=defaults)  # without passwords

@@ -74,11 +74,13 @@ def _for_input(value: Any, plain: Any, omit_unset: bool = False, keep_aliases: b
     fields = _model_fields(value)
     if fields is None:
         return {key: inner(getattr(value, key, None), item) for key, item in plain.items()}
-    rest, renamed = dict(plain), {}
+    rest = dict(plain)
+    renamed = {}
     for name, field in fields.items():
         key = field.serialization_alias or field.alias or name
         if key in rest:
-            item, written = getattr(value, name, None), rest[key] if keep_aliases else rest.pop(key)
+            item = getattr(value, name, None)
+            written = rest[key] if keep_aliases else rest.pop(key)
             if not (omit_unset and name not in getattr(value, "model_fields_set", [name]) and _is_default(field, item)):
                 aliases = getattr(field.validation_alias, "choices", [field.validation_alias])
                 renamed[next((alias for alias in aliases if isinstance(alias, str)), name)] = inner(item, written)
@@ -110,37 +112,43 @@ def _converts(hint: Any) -> bool:
 
 
 def _difference(sent: Any, got: Any, path: str, converts: bool, as_json: bool) -> Optional[str]:
-    """Describe the first difference, without the values. converts accepts JSON that became the annotated type, and
-    as_json the reverse.
+    """Describe the first difference, without the values.
+
+    With converts, a JSON value may arrive as the annotated type. With as_json, any other value may arrive as JSON.
     """
     if isinstance(sent, _SEQUENCES) and isinstance(got, _SEQUENCES) and len(sent) == len(got):
         parts = [(a, b, f"{path}[{i}]", converts) for i, (a, b) in enumerate(zip(sent, got))]
     elif isinstance(sent, Mapping) and isinstance(got, Mapping):
-        if not as_json and (
-            len(sent) != len(got) or any(_difference(a, b, path, converts, False) for a, b in _key_pairs(sent, got))
-        ):
+        if not as_json and _keys_differ(sent, got, path, converts):
             return f"{path}: its keys would arrive changed; annotate their type"
         parts = [(sent[a], got[b], f"{path}[{a!r}]", converts) for a, b in _key_pairs(sent, got)]
     elif type(sent) is type(got) and _model_fields(sent) is not None:
         names = [*(_model_fields(sent) or ()), "__pydantic_extra__", "__pydantic_private__"]
         parts = [(getattr(sent, name, None), getattr(got, name, None), f"{path}.{name}", False) for name in names]
     elif type(sent) is type(got) and dataclasses.is_dataclass(sent):
-        hints, names = _fields(got.__class__)[0], [field.name for field in dataclasses.fields(sent) if field.compare]
+        hints = _fields(got.__class__)[0]
+        names = [field.name for field in dataclasses.fields(sent) if field.compare]
         parts = [
             (getattr(sent, name, None), getattr(got, name, None), f"{path}.{name}", _converts(hints.get(name)))
             for name in names
         ]
-    elif (
-        _equal(sent, got)
-        or (type(sent) in _JSON) != (type(got) in _JSON)
-        and (converts if type(sent) in _JSON else as_json)
-    ):
+    elif _equal(sent, got) or _is_allowed_conversion(sent, got, converts, as_json):
         return None
     elif type(sent) is not type(got):
         return f"{path}: {type(sent).__name__} would arrive as {type(got).__name__}; annotate it with a type that can only be {type(sent).__name__}"
     else:
         return f"{path}: would arrive with another value; it is left out of the JSON, or a validator changes it again when it is decoded"
     return next(filter(None, (_difference(*part, as_json) for part in parts)), None)
+
+
+def _is_allowed_conversion(sent: Any, got: Any, converts: bool, as_json: bool) -> bool:
+    if type(sent) in _JSON:
+        return converts and type(got) not in _JSON
+    return as_json and type(got) in _JSON
+
+
+def _keys_differ(sent: Mapping[Any, Any], got: Mapping[Any, Any], path: str, converts: bool) -> bool:
+    return len(sent) != len(got) or any(_difference(a, b, path, converts, False) for a, b in _key_pairs(sent, got))
 
 
 def _key_pairs(sent: Mapping[Any, Any], got: Mapping[Any, Any]) -> Any:
@@ -152,5 +160,7 @@ def _equal(sent: Any, got: Any) -> bool:
         return sent.isoformat() == got.isoformat()  # == is false across time zones in the hour that repeats in autumn
     if isinstance(sent, _SETS) and isinstance(got, list):
         return len(sent) == len(got) and all(isinstance(item, typing.Hashable) and item in sent for item in got)
+    if sent == got:
+        return True
     has_no_value = type(sent) is type(got) and vars(object)["__eq__"] is getattr(type(sent), "__eq__")  # such as a lock
-    return bool(sent == got) or (has_no_value and not isinstance(sent, enum.Enum))
+    return has_no_value and not isinstance(sent, enum.Enum)

@@ -199,7 +199,8 @@ def _listens(fd: int) -> bool:
     """
 
     def option(name: int) -> int:
-        value, size = ctypes.c_int(), ctypes.c_uint(4)
+        value = ctypes.c_int()
+        size = ctypes.c_uint(4)
         getsockopt(fd, socket.SOL_SOCKET, name, ctypes.byref(value), ctypes.byref(size))  # value stays 0 after an error
         return value.value
 

@@ -22,7 +22,8 @@ class SendSpan:
         propagator = _propagator()
         if propagator is None:
             return
-        trace, queue = sys.modules["opentelemetry.trace"], job.options.queue
+        trace = sys.modules["opentelemetry.trace"]
+        queue = job.options.queue
         attributes = {
             "messaging.system": "rabbitmq",
             "messaging.operation.name": "send",

@@ -73,10 +73,11 @@ class Address:
         return "" if external and self.user == "guest" else self.user
 
     def is_same_broker(self, other: Address) -> bool:
-        return (self.host == other.host or self.is_local and other.is_local) and (self.port, self.vhost) == (
-            other.port,
-            other.vhost,
-        )
+        if self.port != other.port or self.vhost != other.vhost:
+            return False
+        if self.host == other.host:
+            return True
+        return self.is_local and other.is_local
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -120,9 +121,10 @@ def parse(url: str, tls: Optional[TLS] = None) -> Address:
             options[name] = int(query[name][0])
     if "auth_mechanism" in query:
         options["auth_mechanism"] = query["auth_mechanism"]
+    default_port = 5671 if secure else 5672
     return Address(
         host=unquote(ipv6 or host or "localhost"),
-        port=int(port or (5671 if secure else 5672)),
+        port=int(port or default_port),
         user=unquote(user),
         password=unquote(password) if colon else "guest",
         vhost=unquote((path or "")[1:]) or "/",

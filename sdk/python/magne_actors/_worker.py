@@ -92,7 +92,8 @@ class Worker(magne_worker.Worker):
         **policy: Any,
     ) -> F:
         """Register a function as a task, like `task` but without a decorator."""
-        kind = DecodingTask if (self._decode if decode is None else decode) else _Task
+        decodes = self._decode if decode is None else decode
+        kind = DecodingTask if decodes else _Task
         self._register(kind(function, name or function.__name__, queue, timeout, policy))
         return function
 

@@ -88,7 +88,8 @@ def load(args: argparse.Namespace) -> Any:
 
 def _of_application(error: AttributeError) -> bool:
     """Whether the error comes from the application's code, rather than from find_app finding nothing."""
-    trace, last = error.__traceback__, ""
+    trace = error.__traceback__
+    last = ""
     while trace is not None:
         last = trace.tb_frame.f_globals.get("__name__", "")
         trace = trace.tb_next

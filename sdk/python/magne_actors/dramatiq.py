@@ -111,7 +111,8 @@ def inspect(args: argparse.Namespace) -> None:
 def watch_defaults() -> List[Any]:
     """Return a list that collects the default brokers that Dramatiq creates if the application sets none."""
     module: Any = importlib.import_module("dramatiq.broker")
-    made, set_broker = [], module.set_broker
+    made = []
+    set_broker = module.set_broker
 
     def watched(broker: Any) -> None:
         if sys._getframe(1).f_globals is vars(module):

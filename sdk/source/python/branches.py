@@ -147,9 +147,11 @@ class _Branches:
         if self.ended or _step.get() is not None:
             return False
         cancelled = isinstance(error, asyncio.CancelledError)
-        # The branches inside a stopped branch have to end too.
-        if cancelled and not (self.held and gather._cancel_requested):
-            return False
+        if cancelled:
+            # The branches inside a stopped branch have to end too.
+            in_stopped_branch = self.held and gather._cancel_requested
+            if not in_stopped_branch:
+                return False
         if not self.uses_steps(gather):
             return False
         left = set(gather._children)

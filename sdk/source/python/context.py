@@ -276,7 +276,8 @@ class Context:
         if not start["durable"]:
             return None
         if "arguments" in start:
-            self.body, self.content_type = _encode_job(start["arguments"]).encode(), "application/json"
+            self.body = _encode_job(start["arguments"]).encode()
+            self.content_type = "application/json"
         self._steps = steps = _DurableSteps(plain, start)
         return steps
 
@@ -320,7 +321,8 @@ class Context:
             return [self.body], {}
         try:
             data = _load_json(self.body, valid=True) if self.body else {}
-            args, kwargs = data.get("args") or [], data.get("kwargs") or {}
+            args = data.get("args") or []
+            kwargs = data.get("kwargs") or {}
         except (ValueError, AttributeError) as e:
             raise Discard(f"the body is not an object with args and kwargs: {e}") from None
         if not isinstance(args, list) or not isinstance(kwargs, dict):
@@ -332,7 +334,8 @@ class _Retrying:
     """See Context.with_retry."""
 
     def __init__(self, context: Context, retry: Dict[str, Any]) -> None:
-        self._context, self._retry = context, retry
+        self._context = context
+        self._retry = retry
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See Context.step."""
@@ -362,7 +365,8 @@ class Sender:
     """See Context.options."""
 
     def __init__(self, context: Context, options: Dict[str, Any]) -> None:
-        self._context, self._options = context, options
+        self._context = context
+        self._options = options
 
     @overload
     def send(self, task: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> str: ...

@@ -244,7 +244,8 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
 
     It is the same in every run, so that the task takes the same path.
     """
-    original, error = _find_class(Exception, failure.get("class", "")), None
+    original = _find_class(Exception, failure.get("class", ""))
+    error = None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
             both: Any = type(failure["kind"], (StepFailed, original), {"__getattr__": _missing_attribute})

@@ -57,7 +57,9 @@ def _cut_long_strings(data: bytes, valid: bool) -> Tuple[str, Deque[str]]:
     """Replace each long run of plain text between two quotes with NaN. Return the resulting text and the runs."""
     special = b"\\" if valid else b"\\" + bytes(range(32))  # JSON forbids control characters in a string
     strings: Deque[str] = collections.deque()
-    rest, done, at = [], 0, _LONG_STRING
+    rest = []
+    done = 0
+    at = _LONG_STRING
     while (end := data.find(b'"', at)) >= 0:
         start = data.rfind(b'"', done, at) + 1
         if start and end - start >= _LONG_STRING and all(data.find(byte, start, end) < 0 for byte in special):

@@ -31,7 +31,9 @@ class _Executor:
     def __init__(
         self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
     ) -> None:
-        self.worker, self.loop, self.manage_django = worker, loop, manage_django
+        self.worker = worker
+        self.loop = loop
+        self.manage_django = manage_django
         self.threads: Optional[concurrent.futures.ThreadPoolExecutor] = None
 
     def wait(self, ctx: Context, coroutine: Coroutine[Any, Any, Any]) -> Any:

@@ -30,11 +30,12 @@ def _end(error: Optional[BaseException]) -> None:
     resources with the worker.
     """
     code = 0
-    if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
-        code = error.code or 0
-    elif isinstance(error, SystemExit):
-        print(error.code, file=sys.stderr)
-        code = 1
+    if isinstance(error, SystemExit):
+        if error.code is None or isinstance(error.code, int):
+            code = error.code or 0
+        else:
+            print(error.code, file=sys.stderr)
+            code = 1
     elif error is not None:
         traceback.print_exception(type(error), error, error.__traceback__)
         code = 1

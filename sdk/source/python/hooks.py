@@ -33,7 +33,9 @@ class _Run:
     _in_django = False
 
     def __init__(self, executor: _Executor, ctx: Context) -> None:
-        self.executor, self.ctx, self.hooks = executor, ctx, executor.worker._hooks
+        self.executor = executor
+        self.ctx = ctx
+        self.hooks = executor.worker._hooks
 
     def prepare(self) -> None:
         tasks = self.executor.worker._tasks
@@ -43,7 +45,8 @@ class _Run:
             raise Discard(f"no task {self.ctx.name!r} here")  # magne-actors appends the worker's tasks
         self.task = self.ctx._task = tasks[self.ctx.name]
         self.decodes = self.task.decodes
-        ctx, timeout = self.ctx, self.task.timeout
+        ctx = self.ctx
+        timeout = self.task.timeout
         if timeout is not None and ctx._channel is not None:
             if "timeout" not in ctx._channel.caps:
                 raise RuntimeError(
@@ -130,7 +133,8 @@ class _Run:
 
     async def _finish(self, result: Any) -> Any:
         """Await what a task has returned, until it is a plain value. Raises Cancelled if the task is."""
-        ctx, interrupt = self.ctx, _Interrupt()
+        ctx = self.ctx
+        interrupt = _Interrupt()
         before, ctx._interrupt = ctx._interrupt, interrupt
         try:
             try:
@@ -145,7 +149,8 @@ class _Run:
                     raise
                 raise Cancelled(ctx.cancelled) from None
             finally:
-                interrupt.task, ctx._interrupt = None, before  # a late cancellation must not interrupt the hooks
+                interrupt.task = None  # a late cancellation must not interrupt the hooks
+                ctx._interrupt = before
         except BaseException as e:
             self._end_if_forked(e)
             raise
@@ -232,12 +237,13 @@ class _Interrupt:
 
 def _check_not_generator(ctx: Context, result: Any) -> None:
     """Calling a function with yield runs none of its code, so the task must not count as done."""
-    if (
-        inspect.isasyncgen(result)
-        and result.ag_code.co_name != "<genexpr>"
-        or inspect.isgenerator(result)
-        and result.gi_code.co_name != "<genexpr>"
-    ):
+    if inspect.isasyncgen(result):
+        code = result.ag_code
+    elif inspect.isgenerator(result):
+        code = result.gi_code
+    else:
+        return
+    if code.co_name != "<genexpr>":
         raise Discard(
             f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task"
         )

@@ -28,7 +28,8 @@ class LogHandler(logging.Handler):
 
     def __init__(self, channel: _Channel, task: Callable[[], int] = lambda: current().id) -> None:
         super().__init__()
-        self._channel, self._task = channel, task
+        self._channel = channel
+        self._task = task
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -70,7 +71,8 @@ def _capture_logging(channel: _Channel) -> None:
                 and isinstance(logger, logging.Logger)
             ):
                 new = LogHandler(channel)
-                new.level, new.filters = old.level, old.filters
+                new.level = old.level
+                new.filters = old.filters
                 # The log already has the time, the level and the logger.
                 if type(old.formatter) is not logging.Formatter:
                     new.formatter = old.formatter

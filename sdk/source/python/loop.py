@@ -26,7 +26,8 @@ class _Loop:
     """Several tasks at a time, or async ones, on an asyncio loop."""
 
     def __init__(self, worker: Worker, channel: _Channel) -> None:
-        self.worker, self.channel = worker, channel
+        self.worker = worker
+        self.channel = channel
         self.concurrency = worker.concurrency
         self.waiting: Deque[Context] = collections.deque()
         self.running: Dict[int, Tuple[Context, asyncio.Task[None]]] = {}

@@ -18,7 +18,8 @@ def _hook_mistakes(tasks: Mapping[str, _Task]) -> Iterator[str]:
         if hook is None:
             continue
         try:
-            wanted, has = inspect.signature(task.function), inspect.signature(hook.function)
+            wanted = inspect.signature(task.function)
+            has = inspect.signature(hook.function)
         except (NameError, ValueError):
             continue
         every = list(wanted.parameters.values())

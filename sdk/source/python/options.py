@@ -25,9 +25,11 @@ def _options(
     headers: Optional[Mapping[str, str]] = None,
 ) -> Dict[str, Any]:
     """Validate a child job's options and convert them to the form that magne-actors reads."""
-    if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
+    in_range = type(priority) is int and 0 <= priority <= 255
+    if priority is not None and not in_range:
         raise ValueError(f"priority {priority!r}: want 0 to 255")
-    wait, until = _seconds("delay", delay or 0), None
+    wait = _seconds("delay", delay or 0)
+    until = None
     if expires is not None:
         left = _seconds("expires", expires)
         if left <= wait:

@@ -72,12 +72,10 @@ def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict
         _check_count(name, policy[name])
     for name in policy.keys() & set(_KEYS):
         _check_key(name, policy[name], function)
-    if "rate_limit" in policy and not (
-        isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])
-    ):
-        raise ValueError(
-            f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"'
-        )
+    if "rate_limit" in policy:
+        rate = policy["rate_limit"]
+        if not isinstance(rate, str) or not re.search("/| per ", rate):
+            raise ValueError(f'rate_limit {rate!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"')
     if "retry" in policy:
         policy["retry"] = _retry_json(policy["retry"])
     return policy
@@ -106,10 +104,14 @@ def _check_count(name: str, value: Any, want: str = "a whole number of at least 
         raise ValueError(f"{name} {value!r}: want {want}")
 
 
+def _is_error_class_or_name(value: Any) -> bool:
+    if isinstance(value, str):
+        return True
+    return isinstance(value, type) and issubclass(value, BaseException)
+
+
 def _error_names(name: str, errors: Any) -> List[str]:
-    if not isinstance(errors, (list, tuple)) or not all(
-        isinstance(e, str) or isinstance(e, type) and issubclass(e, BaseException) for e in errors
-    ):
+    if not isinstance(errors, (list, tuple)) or not all(map(_is_error_class_or_name, errors)):
         raise TypeError(f"{name} {errors!r}: want a list of exception classes")
     return [e if isinstance(e, str) else _class_name(e) for e in errors]
 
@@ -172,13 +174,12 @@ def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
     if parameters is None:
         return
     where, _, name = key.partition(":")
-    mistake = (
-        _named_key_mistake(name, parameters)
-        if where == "kwarg"
-        else _positional_key_mistake(int(name), parameters)
-        if where == "arg"
-        else ""
-    )
+    if where == "kwarg":
+        mistake = _named_key_mistake(name, parameters)
+    elif where == "arg":
+        mistake = _positional_key_mistake(int(name), parameters)
+    else:
+        return
     if mistake:
         raise ValueError(f"{option} {key!r}: {mistake}")
 

@@ -14,14 +14,16 @@ class _Progress:
     """Sends a task's progress reports, at most ten per second. The newest report waits for its turn."""
 
     def __init__(self, channel: _Channel) -> None:
-        self.channel, self.lock = channel, threading.Lock()
+        self.channel = channel
+        self.lock = threading.Lock()
         self.newest: Optional[Dict[str, Any]] = None
         self.timer: Optional[threading.Timer] = None
         self.next = 0.0  # when the next report may be sent
 
     def report(self, head: Dict[str, Any]) -> None:
         with self.lock:
-            self.newest, wait = head, self.next - time.monotonic()
+            wait = self.next - time.monotonic()
+            self.newest = head
             if wait > 0 and self.timer is None:
                 self.timer = threading.Timer(wait, self.flush)
                 self.timer.daemon = True
@@ -33,7 +35,8 @@ class _Progress:
         with self.lock:
             if self.timer is not None:
                 self.timer.cancel()
-            head, self.newest, self.timer = self.newest, None, None
+            head, self.newest = self.newest, None
+            self.timer = None
             if head is not None:
                 self.next = time.monotonic() + 0.1
                 self.channel.send(head)

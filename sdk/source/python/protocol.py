@@ -30,15 +30,18 @@ class _Channel:
 
     def __init__(self, fd_in: int, fd_out: int) -> None:
         if fd_in <= 2 or fd_out <= 2:  # transport stdio: print() must not write there
-            fd_in, fd_out = os.dup(fd_in), os.dup(fd_out)
+            fd_in = os.dup(fd_in)
+            fd_out = os.dup(fd_out)
             null = os.open(os.devnull, os.O_RDONLY)
             os.dup2(null, 0)
             os.close(null)
             os.dup2(2, 1)
         os.set_inheritable(fd_in, False)  # before anything can start a process
         os.set_inheritable(fd_out, False)
-        self.fd_in, self.fd_out = fd_in, fd_out
-        self.max_header, self.max_body = 65536, 16 << 20
+        self.fd_in = fd_in
+        self.fd_out = fd_out
+        self.max_header = 65536
+        self.max_body = 16 << 20
         self.caps: List[str] = []  # the supervisor's capabilities
         self.forked = False
         self.hello_sent = False  # the supervisor accepts no log frame before that
@@ -201,7 +204,8 @@ class _Channel:
         else:
             at = self._missing
             self._frames.append((self._head, b"".join([*self._parts, data[:at]])))
-            self._head, self._parts = None, []
+            self._head = None
+            self._parts = []
         while True:
             end = data.find(b"\n", at) + 1
             if not end:
@@ -210,7 +214,9 @@ class _Channel:
             head = _decode(data[at:end].decode())[0]
             at = end + (head.get("len") or 0)
             if at > len(data):
-                self._head, self._parts, self._missing = head, [data[end:]], at - len(data)
+                self._parts = [data[end:]]
+                self._missing = at - len(data)
+                self._head = head
                 return
             self._frames.append((head, data[end:at]))
 
@@ -242,7 +248,8 @@ def _connect() -> Optional[_Channel]:
 
 def _descriptors() -> Tuple[int, int]:
     """Return the pipes, or a connection to the fallback socket if a launcher has not passed them on."""
-    fd_in, fd_out = int(os.environ.get("MAGNE_FD_IN", 3)), int(os.environ.get("MAGNE_FD_OUT", 4))
+    fd_in = int(os.environ.get("MAGNE_FD_IN", 3))
+    fd_out = int(os.environ.get("MAGNE_FD_OUT", 4))
     path = os.environ.get("MAGNE_FALLBACK_SOCKET", "")
     try:
         inherited = str(os.fstat(fd_in).st_ino) == os.environ.get("MAGNE_FD_INODE")
@@ -272,7 +279,8 @@ def _hello(
         caps = [*caps, "schedules", "policies"]
         body = f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)},"parameters":{json.dumps(parameters or {})}}}'.encode()
     elif schedules:
-        caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
+        caps = [*caps, "schedules"]
+        body = f"[{','.join(schedules)}]".encode()
     channel.send(
         {
             "t": "hello",

@@ -25,7 +25,9 @@ def _reply(
     encode: Optional[Callable[[Any], bytes]] = None,
 ) -> None:
     """Send the one reply to a task."""
-    ctx._replied, error = True, ctx._mistake if error is None else error
+    if error is None:
+        error = ctx._mistake
+    ctx._replied = True
     if ctx._progress is not None:
         ctx._progress.flush()
     if error is None:

@@ -178,7 +178,8 @@ class _Scheduler:
     def on_race(self, race: _Race) -> None:
         """The order of outcomes does not show that a timer, or other work outside steps, has won a race."""
         timed_out = race.timer is not None and race.timer.when() <= self.loop.time() + 0.001
-        if not race.waiter.cancelled() and (timed_out or not self.in_order):
+        other_work_won = timed_out or not self.in_order
+        if other_work_won and not race.waiter.cancelled():
             for operation in self.operations(_HELD, _RUNNING, _OPEN, _READY):
                 if race in self.branches.races_of(operation.task):
                     self.note(f"late {operation.label}")
@@ -297,7 +298,9 @@ class _Scheduler:
         return self.recorded[0][2] if self.recorded else None
 
     def has_caught_up(self) -> bool:
-        return self.is_ending() or (self.history.expected() is None and self.first_recorded() is None)
+        if self.is_ending():
+            return True
+        return self.history.expected() is None and self.first_recorded() is None
 
     def pass_stopped_step(self) -> bool:
         key = self.history.expected() or ""
@@ -338,9 +341,15 @@ class _Scheduler:
             operation.wakeup.set_result(None)
 
     def startable(self) -> List[_Operation]:
-        """No step starts beside a failure that the task does not know yet, or in a gather that has failed."""
+        """Return the held operations that may start.
+
+        None starts while a failure has not reached the task yet. No step starts in a gather that has failed.
+        """
+        if self.steps.stop is not None or self.failures:
+            return []
         root = self.branches.root
-        if self.steps.stop is not None or self.failures or (root.done() and root.result()[1] is not None):
+        task_failed = root.done() and root.result()[1] is not None
+        if task_failed:
             return []
         return [held for held in self.states[_HELD] if held.kind != "step" or not self.branches.is_failing(held.task)]
 
@@ -361,8 +370,10 @@ class _Scheduler:
         if polls and self.queue:  # new steps could keep the queue from ever being empty
             return False
         held = self.startable()
-        # A task that is about to fail may cancel nothing in its retry.
-        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):
+        polls_open_waits = polls and self.states[_OPEN]
+        task_continues = held or polls_open_waits
+        # Save cancellations only if the task continues. If it is about to fail, its retry may cancel nothing.
+        if self.stopped.unsaved and task_continues:
             await self.stopped.save(self.steps, False)
             return True
         # A new wait may have ended before the others.
@@ -424,10 +435,12 @@ class _Scheduler:
     async def when_idle(self) -> Optional[float]:
         """Called while no step is running. Return the seconds until the next turn, or None to end the run."""
         waits = any(self.states.values()) or bool(self.branches.failing)
-        if self.branches.root.done() or (waits and self.steps.stop is not None):
+        if self.branches.root.done():
             return None
         if not waits:
             return math.inf
+        if self.steps.stop is not None:
+            return None
         quiet = self.loop.time() - self.active
         recheck = min(max(quiet, 0.001), _LONGEST_RECHECK)
         is_overdue = quiet > _GRACE and bool(self.branches.failing or self.operations(_HELD, _OPEN, _READY))

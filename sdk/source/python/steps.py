@@ -60,7 +60,9 @@ class _Unstarted(Coroutine[Any, Any, Any]):
     """The coroutine of an async step. It notices a missing await, which would skip the step or an approval."""
 
     def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any], name: object) -> None:
-        self.ctx, self.method, self.coroutine = ctx, method, coroutine
+        self.ctx = ctx
+        self.method = method
+        self.coroutine = coroutine
         self.hash = ctx._steps.hash_of(f"{method} {name}") if ctx._steps else id(self)
 
     def __hash__(self) -> int:
@@ -119,7 +121,9 @@ class _Steps:
     def __init__(
         self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]
     ) -> None:
-        self.ctx, self.task, self.ask = ctx, task, ask
+        self.ctx = ctx
+        self.task = task
+        self.ask = ask
         self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
         self.idle: Optional[asyncio.Event] = None
@@ -269,13 +273,15 @@ class _Steps:
                     self.loop.call_soon_threadsafe(self.idle.set)
 
     async def finish(self) -> None:
-        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends
-        the job.
+        """Wait for the steps that still run.
+
+        asyncio.gather does not wait for them when another step fails or suspends the job.
         """
         with _numbering:
             if not self.unfinished:
                 return
-            self.loop, self.idle = asyncio.get_running_loop(), asyncio.Event()
+            self.loop = asyncio.get_running_loop()
+            self.idle = asyncio.Event()
         await self.idle.wait()
 
 

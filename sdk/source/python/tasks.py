@@ -25,7 +25,9 @@ class _Task:
         timeout: Union[Seconds, str, None] = None,
         policy: Optional[Dict[str, Any]] = None,
     ) -> None:
-        self.function, self.name, self.queue = function, name, _short("queue", queue or "")
+        self.function = function
+        self.name = name
+        self.queue = _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
         self.timeout = None if timeout is None else _period("timeout", timeout)
         if self.timeout == 0:
@@ -115,7 +117,9 @@ def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any], placeholder: str =
 def _copy(name: object, value: Any, task: Optional[_Task]) -> Any:
     """Return an argument as the task will receive it."""
     # JSON does not change these. Returning them as they are saves a quarter of the CPU time of send_many.
-    if (type(value) is str and value.isascii()) or (type(value) is int and value.bit_length() < 64):
+    if type(value) is str and value.isascii():
+        return value
+    if type(value) is int and value.bit_length() < 64:
         return value
     return json.loads(_json(name, value, task))
 
@@ -127,7 +131,8 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
         try:
             text = _encode_job(value)
         except TypeError:
-            text, converted = _encode_job(_plain(value, task is not None and task.decodes)), True
+            text = _encode_job(_plain(value, task is not None and task.decodes))
+            converted = True
         text.encode()  # raises for an unpaired surrogate
     except (TypeError, ValueError, RecursionError) as e:
         raise TypeError(f"argument {name} is no JSON: {e}") from None

@@ -353,7 +353,8 @@ class Worker:
 
     def _cancel_signal(self, *_: Any) -> None:
         """Handle SIGUSR1, which announces a cancel frame. Only the running task is interrupted."""
-        channel, ctx = self._channel, self._running
+        channel = self._channel
+        ctx = self._running
         if channel is None or ctx is None:
             return  # no task is running, so there is nothing to interrupt
         if channel.writing:

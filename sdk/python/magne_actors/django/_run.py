@@ -112,7 +112,8 @@ class _Attempt:
     """One run of a task, and its TaskResult."""
 
     def __init__(self, backend: Backend, task: Any, args: Any, kwargs: Dict[str, Any]) -> None:
-        job, now = current(), datetime.datetime.now(datetime.timezone.utc)
+        job = current()
+        now = datetime.datetime.now(datetime.timezone.utc)
         status: Status[Any] = Status(
             job.job_id,
             "running",

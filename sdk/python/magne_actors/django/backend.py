@@ -53,7 +53,8 @@ class Backend(BaseTaskBackend):
     def __init__(self, alias: str, params: Dict[str, Any]) -> None:
         super().__init__(alias, params)
         options = dict(self.options)
-        self._outbox, self._priorities = options.pop("outbox", None), options.get("priorities", 0)
+        self._outbox = options.pop("outbox", None)
+        self._priorities = options.get("priorities", 0)
         try:
             if self._priorities not in (0, *range(2, 256)):
                 raise ValueError(
@@ -88,7 +89,8 @@ class Backend(BaseTaskBackend):
         return self.to_result(task, Status(id, "unknown"), args, kwargs)
 
     def _sender(self, result: Any) -> Jobs:
-        task, at = result.task, result.task.run_after
+        task = result.task
+        at = task.run_after
         if at is not None and timezone.is_naive(at):  # USE_TZ is off
             at = timezone.make_aware(at)
         jobs = self.jobs if self._outbox is None else self.jobs.within(self._outbox)
