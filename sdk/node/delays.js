@@ -10,7 +10,8 @@ class NoQueue extends Refused {}
 class Delays {
   /** @type {Map<string, Promise<void>>} */ #bindings = new Map() // by queue; failed ones are removed
   /** @type {Map<number, Promise<void>>} */ #checks = new Map() // by number of levels; failed ones are removed
-  /** @type {Map<number, Promise<void>>} */ #declarations = new Map() // the latest ones, likewise
+  // The latest declaration for each number of levels. Failed ones are removed.
+  /** @type {Map<number, Promise<void>>} */ #declarations = new Map()
   #link
 
   /** @param {import('./link').Link} link */

@@ -1,5 +1,5 @@
 'use strict'
-// What the fake keeps for the jobs of durable tasks. It decides as an instance does, by a clock of its own.
+// The fake's state for durable jobs. It follows the rules of an instance, with a simulated clock.
 const { StepError, internal } = require('./magne-worker')
 const { hasEnded } = require('./status')
 

@@ -9,19 +9,20 @@ const { hasEnded } = require('./status')
 
 /**
  * A recorded job, with the arguments as a worker would receive them.
- * @typedef {import('./job').Options & {queue: string, task: string, id: string, args: any[], into?: string, then?:
- *   any[]}} Sent
+ * @typedef {import('./job').Options & {queue: string, task: string, id: string, args: any[], into?: string,
+ *   then?: any[]}} Sent
  */
 
 /**
- * @typedef {{definition: (name: string) => import('./job').Definition | undefined, policy: (name: string) =>
- *   Record<string, any> | undefined,
+ * @typedef {{definition: (name: string) => import('./job').Definition | undefined,
+ *   policy: (name: string) => Record<string, any> | undefined,
  *   execute: (ctx: Context) => Promise<unknown>}} Tasks
  */
 
 const DRAIN_LIMIT = 10_000 // jobs that the tasks may send during one drain
 const RUN_LIMIT = 2_000 // runs of one durable job while the fake skips time
-const CLOCK_MARGIN = 2 // seconds by which a run must have begun after a unique job was sent, to have done its work
+// A run covers a unique job only if it began this many seconds after the job was sent.
+const CLOCK_MARGIN = 2
 
 class FakeBroker {
   /** @type {Sent[]} */ sent = []

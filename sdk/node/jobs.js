@@ -23,7 +23,7 @@ const DISPOSE = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
 class Shared {
   /** @type {Set<Promise<unknown>>} */ pending = new Set() // sends that close waits for
   /** @type {Endpoint | undefined} */ endpoint // a fake has none
-  /** @type {Shared[]} */ fakes = [] // those of useFake
+  /** @type {Shared[]} */ fakes = [] // the fakes that useFake has installed
 
   /** @param {Broker | FakeBroker} broker @param {string | undefined} queue @param {import('./job').Limits} limits */
   constructor(broker, queue, limits) {

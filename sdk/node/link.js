@@ -31,10 +31,10 @@ const LONGEST_TIMER = 2 ** 31 - 1 // milliseconds; setTimeout fires immediately 
 class Link {
   lost = false // a lost connection is never used again
   blocked = '' // why the broker blocks publishers; empty if it does not
-  answered = -Infinity // when the broker last answered a request of ask
+  answered = -Infinity // when the broker last responded to a request from ask()
   /** @type {Map<string, (answer: ?Buffer) => void>} */ #calls = new Map() // by correlation id
   /** @type {?Promise<unknown>} */ #listening = null
-  /** @type {Promise<unknown>} */ #asking = Promise.resolve() // the last operation of ask
+  /** @type {Promise<unknown>} */ #asking = Promise.resolve() // the last operation that ask() has started
   /** @type {string[]} */ #returned = [] // ids of messages that have reached no queue
   /** @type {any} */ #fault // the error that closed the channel
   /** @type {Promise<void> | undefined} */ #closing
@@ -180,7 +180,7 @@ class Link {
   }
 
   /**
-   * Publish and wait for the confirm. False: it has reached no queue.
+   * Publishes a message and waits for the confirm. Resolves to false if the message reached no queue.
    * @param {string} exchange @param {string} key @param {Buffer} body @param {Properties} properties
    * @param {number} deadline
    */

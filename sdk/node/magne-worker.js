@@ -321,8 +321,7 @@ function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
 }
 
 // stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps
-// and waits.
-// An entry "added LABEL" says instead that a step was added to the code before recorded steps.
+// and waits. An entry "added LABEL" says instead that a step was added to the code before recorded steps.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
 const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
@@ -712,7 +711,7 @@ class Channel {
   }
 
   /**
-   * Write one frame. Blocks while the pipe is full. RangeError: over the limit.
+   * Writes one frame. Blocks while the pipe is full. Throws RangeError if the frame is too large.
    * @param {Record<string, any>} head
    * @param {Uint8Array} [body]
    */
@@ -746,7 +745,7 @@ class Channel {
     try {
       this.send(fields ? { ...head, f: withoutErrors(fields) } : head)
     } catch {
-      // fields that are too long, or no JSON
+      // the fields are too long, or cannot be encoded as JSON
       this.send(head)
     }
   }
@@ -1573,12 +1572,12 @@ class BranchGroup {
 }
 
 /**
- * Calls awaited whenever something waits for the promise, with the promise that then returns.
+ * Calls awaited whenever something waits for the promise. Its argument is the promise that then() returns.
  * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
  */
 function watchAwait(promise, awaited) {
   return Object.defineProperties(promise, {
-    constructor: { value: undefined }, // makes await call then
+    constructor: { value: undefined }, // forces `await` to call then()
     then: {
       configurable: true,
       value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
@@ -1591,7 +1590,7 @@ function watchAwait(promise, awaited) {
 }
 
 /**
- * Calls awaited for each caller that waits for an operation. A chain of then counts once.
+ * Calls awaited for each caller that waits for an operation. A chain of then() calls counts once.
  * @template T
  * @param {Promise<T>} promise
  * @param {Operation} operation
@@ -1631,7 +1630,8 @@ class Scheduler {
   }
 
   /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
-  /** @type {unknown} */ stop // a misuse or a suspension. The task may catch it, so nothing starts afterwards
+  // A suspension, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
+  /** @type {unknown} */ stop
   /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
   /** @type {Branches} */ branches = new Branches(this)
   turn = 0
@@ -1646,7 +1646,8 @@ class Scheduler {
   /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
   #nextPoll = Infinity
   #active = performance.now()
-  #hasLeftOrder = false // it has waited in vain for a recorded outcome, and does not wait for the others
+  // The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
+  #hasLeftOrder = false
   #hasHiddenBranches // a library such as p-map runs branches that Branches does not count
   #refused = false
   #changed = false
@@ -1725,7 +1726,7 @@ class Scheduler {
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
         const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
         if (!this.branches.hasGroups) throw new StepError(problem)
-        this.warn(problem) // it may instead be another branch
+        this.warn(problem) // only a warning, because the other wait may belong to another branch
       }
     }
     this.#latest.set(title, operation)
@@ -1907,7 +1908,7 @@ class Scheduler {
     this.#wake(operation)
   }
 
-  /** No step starts beside a failure that the task does not know yet, or in a Promise.all that has failed. */
+  /** No step starts while a failure has not reached the task yet, or in a Promise.all that has failed. */
   #startable() {
     if (this.stop || this.#failures.size) return []
     const holdsSteps = this.branches.failedGroup()?.mustEnd === false
@@ -1922,7 +1923,7 @@ class Scheduler {
     const held = this.#startable()
     if (!polls && !held.length) return false
     if (this.stopped.unsaved.length && (held.length || this.states.open.size)) {
-      // a task that is about to fail may stop nothing in its retry
+      // Save stopped branches only if the task continues. If it is about to fail, its retry may stop none.
       await this.stopped.save()
       return true
     }
@@ -2537,7 +2538,8 @@ class Context {
       send: (task, ...args) => {
         const definition = definitionOf(task)
         const copies = args.map((value, i) => JSON.parse(argument(value, i)))
-        checkInput(definition, copies, args[0])?.catch(() => {}) // too late to throw; the worker checks again
+        // An asynchronous schema fails too late to throw here. The worker checks the input again.
+        checkInput(definition, copies, args[0])?.catch(() => {})
         return this.handOver({ ...written(merge(definition.options, given)), task: definition.name, args: copies })
       },
     }
@@ -2583,7 +2585,8 @@ class Context {
    * Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run.
    */
   throwOnSuspend() {
-    if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
+    // In a task that is not durable, steps and waits always reject with Suspended.
+    if (this.#durable) this.#durable.throwsOnSuspend = true
   }
 
   /**
@@ -2906,9 +2909,8 @@ class Worker {
    * options are the keys of a schedule in magne.yaml. A period is a number of seconds, or a string
    * such as '15m' or '1d'. An invalid schedule prevents the worker from starting.
    * @param {string | Definition} scheduled
-   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?:
-   *   string,
-   *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
+   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string,
+   *   queue?: string, jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
    *   headers?: Record<string, string>, enabled?: boolean}} options
    */
   schedule(scheduled, options) {
@@ -2952,7 +2954,8 @@ class Worker {
     }
     if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
     const json = `[${args.map(argument).join()}]`
-    checkInput(definition, JSON.parse(json), args[0])?.catch(() => {}) // too late to throw; the worker checks again
+    // An asynchronous schema fails too late to throw here. The worker checks the input again.
+    checkInput(definition, JSON.parse(json), args[0])?.catch(() => {})
     this.#schedules.push({
       task,
       cron,

@@ -1,5 +1,5 @@
 'use strict'
-// What an application can get wrong, and what its tests see: without a broker, and without amqplib.
+// Tests the validation of jobs, and the fake. It needs neither a broker nor amqplib.
 const assert = require('node:assert/strict')
 const test = require('node:test')
 const { inspect } = require('node:util')

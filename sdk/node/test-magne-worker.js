@@ -7,7 +7,7 @@ const test = require('node:test')
 
 const options = { timeout: 30_000 }
 
-/** The other side of the protocol, with a worker that runs the given source. */
+/** A test supervisor, which starts a worker from the given source. */
 class Supervisor {
   constructor(t, source, { stdio = false, env = {} } = {}) {
     /** @type {import('node:child_process').StdioOptions} */
@@ -34,7 +34,7 @@ class Supervisor {
     })
     this.chunks = this.of[Symbol.asyncIterator]()
     this.exited = once(this.child, 'exit')
-    this.to.on('error', () => {}) // it may be gone before it has read everything
+    this.to.on('error', () => {}) // the worker may exit before it has read everything
     t.after(() => this.child.kill('SIGKILL'))
   }
 
@@ -327,7 +327,7 @@ test('cancel, beats, concurrency, drain', options, async (t) => {
   assert.equal((await s.wait('pong'))[0].n, 7)
   s.task('nothing')
   s.send({ t: 'drain', deadline_ms: 1000 })
-  s.task('nothing') // not taken any more
+  s.task('nothing') // the worker ignores tasks after the drain frame
   assert.equal((await s.wait('ok'))[0].id, s.ids - 1)
   assert.deepEqual(await s.exited, [0, null])
 })

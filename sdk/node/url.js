@@ -15,9 +15,8 @@ const TEXTS = ['cacertfile', 'certfile', 'keyfile', 'server_name_indication']
  * @property {string} password
  * @property {string} vhost
  * @property {boolean} tls
- * @property {{heartbeat?: number, connection_timeout?: number, channel_max?: number, cacertfile?: string, certfile?:
- *   string,
- *   keyfile?: string, server_name_indication?: string, auth_mechanism?: string[]}} options
+ * @property {{heartbeat?: number, connection_timeout?: number, channel_max?: number, cacertfile?: string,
+ *   certfile?: string, keyfile?: string, server_name_indication?: string, auth_mechanism?: string[]}} options
  * @property {URLSearchParams} query all options, including those of other clients
  */
 

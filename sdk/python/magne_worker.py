@@ -932,7 +932,7 @@ class _Channel:
                 signal.pthread_kill(self._main or 0, signal.SIGUSR1)
 
     def _after_fork(self) -> None:
-        """A forked process is no worker: it must not write frames, nor hold the pipe open."""
+        """Close the pipes in a forked process, which must neither write frames nor keep them open."""
         if self.forked:
             return  # already closed; the descriptor numbers may have been reused
         self.forked = True
@@ -940,12 +940,12 @@ class _Channel:
         os.close(self.fd_out)
 
     def send(self, head: Dict[str, Any], body: bytes = b"") -> None:
-        """Write one frame. Blocks while the pipe is full. ValueError: over the limit."""
+        """Write one frame. Blocks while the pipe is full. Raises ValueError if the frame is too large."""
         if not self.forked:
             self.write(self.frame(head, body))
 
     def frame(self, head: Dict[str, Any], body: bytes = b"") -> bytes:
-        """The bytes of a frame. ValueError: over the limit."""
+        """Encode a frame. Raises ValueError if it is too large."""
         if body:
             if len(body) > self.max_body:
                 raise ValueError(f"a body of {len(body)} bytes, more than {self.max_body}")
@@ -1008,7 +1008,7 @@ class _Channel:
         return None
 
     def fill(self) -> None:
-        """Read once, which blocks unless there is something, and parse what is complete."""
+        """Read once, blocking until data is available, and parse the complete frames."""
         data = os.read(self.fd_in, 1 << 16)
         self._ended = not data
         at = 0
@@ -1581,7 +1581,8 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
 
 # Set only in a durable task.
 _branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)
-_COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")  # modules
+# The modules whose functions wait for other asyncio tasks.
+_COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")
 
 
 class _Race(NamedTuple):
@@ -2373,7 +2374,7 @@ class _Threads:
 # of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
-_LONGEST_RECHECK = 0.05  # seconds between two looks at those branches
+_LONGEST_RECHECK = 0.05  # seconds between two checks of those branches
 
 # The states of an operation.
 _HELD = "held"  # it is new, and has not started
@@ -2402,9 +2403,10 @@ class _Scheduler:
         self.failures: Set[_Operation] = set()  # those of the queue whose function has failed
         self.withdrawn: List[str] = []  # the keys of cancelled operations, for the next poll
         self.next_poll = math.inf
-        self.cancelled: Set[str] = set()  # titles
-        self.has_left_order = False  # it has waited in vain for a recorded outcome, and does not wait for the others
-        self.needs_suspension = False  # only that sends the unsent jobs, or starts a timer
+        self.cancelled: Set[str] = set()  # the titles of the cancelled operations
+        # The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
+        self.has_left_order = False
+        self.needs_suspension = False  # only a suspension sends the unsent jobs, or starts a timer
         self.turn = 0
         self.in_order = True  # the task is continuing from an outcome, and not from work outside steps
         self.has_failed = False  # the task has got an error, after which it may abandon other branches
@@ -2659,7 +2661,8 @@ class _Scheduler:
 
     def hand_over_next(self) -> bool:
         self.history.expected()
-        if not self.branches.failing and self.pass_stopped_step():  # otherwise it marks when the failure was reported
+        # While a branch is failing, a stopped step marks when the failure was reported.
+        if not self.branches.failing and self.pass_stopped_step():
             return True
         operation = self.first_recorded()
         if operation is not None:
@@ -3496,7 +3499,7 @@ class LogHandler(logging.Handler):
             fields["logger"] = record.name
             try:
                 self._channel.send({**head, "f": fields})
-            except (ValueError, TypeError):  # fields that are too long, or no JSON
+            except (ValueError, TypeError):  # the fields are too long, or cannot be encoded as JSON
                 self._channel.send(head)
         except Exception:
             self.handleError(record)
@@ -3622,12 +3625,12 @@ class _Loop:
         running = self.running.get(head.get("id", 0))
         if running is not None:
             running[0].cancelled = reason
-            if running[0]._interrupt is not None:  # else it has not begun, or runs in a thread
+            if running[0]._interrupt is not None:  # otherwise the task has not started, or runs in a thread
                 running[0]._interrupt()
 
     async def _run(self, ctx: Context) -> None:
         _current.set(ctx)  # in the context of this asyncio task alone
-        _attach_trace(ctx)  # likewise, so it need not be detached
+        _attach_trace(ctx)  # also local to this asyncio task, so it need not be detached
         if ctx._mark:
             _mark(ctx._mark)
         result: Any = None

@@ -17,7 +17,7 @@ from test_magne_worker import HERE, PATIENCE, Supervisor
 
 
 def python_with(module, needed=True):
-    """This Python, or Debian's, whichever has the module."""
+    """Return this Python or Debian's, whichever has the module."""
     for python in sys.executable, "/usr/bin/python3":
         if subprocess.run([python, "-c", f"import {module}"], stderr=subprocess.DEVNULL).returncode == 0:
             return python
@@ -55,7 +55,7 @@ APP = """
 
 
 def notes(path, least=0):
-    """The lines that the application has noted since the last call, as soon as there are so many."""
+    """Wait until the application has written enough lines since the last call, and return them."""
     end, found = time.monotonic() + PATIENCE, ""
     while True:
         if os.path.exists(path):
@@ -91,7 +91,7 @@ class CeleryCase(unittest.TestCase):
             f.write(textwrap.dedent(source))
 
     def worker(self, source="", *options, **env):
-        """A worker that has said hello."""
+        """Start a worker, and wait for its hello frame."""
         self.write(textwrap.dedent(APP) + textwrap.dedent(source))
         command = [self.python, "-m", "magne_actors.celery", "worker", "-A", "proj", *options]
         s = self.enterContext_(Supervisor(command=command, env={**self.env, **env}, cwd=self.folder))
@@ -104,7 +104,7 @@ class CeleryCase(unittest.TestCase):
         return value
 
     def result(self, task):
-        """What the result backend has of a task: its state, and its result or the class of its error."""
+        """Return a task's state in the result backend, and its result or the class of its error."""
         with open(os.path.join(self.folder, "results", "celery-task-meta-" + task)) as f:
             found = json.load(f)
         result = found["result"]
@@ -114,7 +114,7 @@ class CeleryCase(unittest.TestCase):
         return notes(os.path.join(self.folder, "notes"), least)
 
     def published(self):
-        """The headers of what the tasks have published since the last call."""
+        """Return the headers of the messages that tasks have published since the last call."""
         folder, found = os.path.join(self.folder, "queue"), []
         for name in sorted(os.listdir(folder)):
             with open(os.path.join(folder, name)) as f:
@@ -160,7 +160,7 @@ def raw(s, body, properties, headers, hdr=None, **route):
 
 
 def answer(s):
-    """The frames about a task up to its answer: whether it was settled early, the answer, and its body."""
+    """Read up to a task's reply. Return whether the task was acked early, and the reply's header and body."""
     settled = False
     while True:
         head, body = s.read()
@@ -213,7 +213,7 @@ class Tasks(CeleryCase):
         self.assertEqual(self.result(task), ("FAILURE", "ValueError"))
         for name, what, want in (
             ("raises", "Ignore()", "ok"),
-            ("raises", "Reject('x', requeue=True)", "ok"),  # it is acknowledged already
+            ("raises", "Reject('x', requeue=True)", "ok"),  # the message is already acknowledged
             ("raises", "self.update_state(state='FAILURE', meta=KeyError()) or Ignore()", "ok"),
             ("late", "1", "ok"),
             ("late", "exec('raise Ignore()')", "ok"),
@@ -392,7 +392,7 @@ class Limits(CeleryCase):
         self.assertEqual(s.read()[0]["limit_ms"], 40000)
         self.assertEqual(answer(s)[1]["kind"], "SoftTimeLimitExceeded")
         self.assertEqual(self.result(task), ("FAILURE", "SoftTimeLimitExceeded"))
-        send(s, "late", "time.sleep(0.3)")  # the limits of others are not its own
+        send(s, "late", "time.sleep(0.3)")  # the time limits of earlier tasks do not apply to this one
         self.assertEqual(answer(s)[1]["t"], "ok")
 
     def test_limits_of_the_application(self):
@@ -456,7 +456,7 @@ class Limits(CeleryCase):
 
         task = send(s, "stuck")
         waiting = send(s, "add", 1, 2)
-        s.read()  # it has begun
+        s.read()  # the task has started
         cancel(2, "revoked")
         cancel(1, "revoked")
         self.assertEqual((answer(s)[1], answer(s)[1]), ({"t": "ok", "id": 1}, {"t": "ok", "id": 2}))
@@ -468,7 +468,7 @@ class Limits(CeleryCase):
         self.assertEqual(self.result(task), ("FAILURE", "WorkerLostError"))
         self.notes()
         send(s, "late", "time.sleep(20)")
-        self.notes(1)  # it has begun
+        self.notes(1)  # the task has started
         cancel(4, "shutdown")
         self.assertEqual(
             answer(s)[1], {"t": "error", "id": 4, "kind": "Cancelled", "msg": "shutdown", "permanent": False}

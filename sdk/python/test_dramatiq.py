@@ -86,7 +86,7 @@ class Dramatiq(DramatiqCase):
         s = self.worker()
         self.send(s, "add", 2, 3)
         self.assertEqual(answer(s)[1], {"t": "ok", "id": 1})
-        self.send(s, "add", 2, 4, queue="default.DQ", eta=1)  # it has waited
+        self.send(s, "add", 2, 4, queue="default.DQ", eta=1)  # the eta has passed
         self.assertEqual(answer(s)[1], {"t": "ok", "id": 2})
         self.assertEqual(self.notes(), ["add 5", "add 6"])
         self.send(s, "fails", "ValueError('no width')")  # Dramatiq publishes the retry

@@ -1,4 +1,4 @@
-"""What an application can get wrong, and what its tests see: without a broker, and without pika."""
+"""Tests the validation of jobs, and the fake. It needs neither a broker nor pika."""
 
 import datetime
 import json

@@ -17,7 +17,7 @@ PATIENCE = 120.0  # seconds until a test gives up
 
 
 class Supervisor:
-    """The other side of the protocol, with a worker that runs the given source or command."""
+    """A test supervisor, which starts a worker from the given source or command."""
 
     def __init__(self, source="", stdio=False, env=None, command=None, cwd=None):
         source = "from magne_worker import *\n" + textwrap.dedent(source)
@@ -172,7 +172,7 @@ class Protocol(unittest.TestCase):
 
     def test_stdio_transport(self):
         with Supervisor(ECHO + "    print('hoo')\n    worker.step('x')\n    worker.run()", stdio=True) as s:
-            self.assertEqual(s.read()[0]["t"], "step")  # and not what was printed
+            self.assertEqual(s.read()[0]["t"], "step")  # the printed text is not among the frames
             s.hello()
             s.task("echo", 1)
             self.assertEqual(s.read()[0]["t"], "ok")
@@ -182,7 +182,7 @@ class Protocol(unittest.TestCase):
             s.hello()
             s.task("nothing")
             late = b'{"t":"task","id":2,"name":"nothing","ct":"application/json"}\n'
-            os.write(s.to, b'{"t":"drain","deadline_ms":1000}\n' + late)  # the task is not taken any more
+            os.write(s.to, b'{"t":"drain","deadline_ms":1000}\n' + late)  # the worker ignores this task
             self.assertEqual(s.read()[0], {"t": "ok", "id": 1})
             self.assertEqual(s.process.wait(PATIENCE), 0)
             with self.assertRaises(EOFError):
@@ -219,7 +219,7 @@ class Outcomes(unittest.TestCase):
             s.hello()
             s.task("f", *args, **more)
             first = s.read()
-            s.task("f", *args, **more)  # it goes on
+            s.task("f", *args, **more)  # the worker still accepts tasks
             self.assertEqual(s.read()[0]["id"], 2)
             return first
 
@@ -400,14 +400,14 @@ class Running(unittest.TestCase):
                 try:
                     time.sleep(60)
                 except Exception:
-                    pass  # does not swallow it
+                    pass  # this must not catch Cancelled
             @worker.task
             def g(): return current().cancelled
             worker.run()
         """) as s:
             s.hello()
             s.task("f")
-            s.task("g")  # behind it in the pipeline
+            s.task("g")  # waits in the pipe behind f
             s.wait("progress")
             s.send({"t": "cancel", "id": 1, "reason": "timeout"})
             s.process.send_signal(signal.SIGUSR1)
@@ -415,7 +415,7 @@ class Running(unittest.TestCase):
             self.assertEqual((head["t"], head["id"], head["kind"], head["msg"]), ("error", 1, "Cancelled", "timeout"))
             self.assertIn(b"in f", body)
             self.assertEqual(s.read(), ({"t": "ok", "id": 2}, b""))
-            s.process.send_signal(signal.SIGUSR1)  # nothing runs: no harm
+            s.process.send_signal(signal.SIGUSR1)  # the worker ignores the signal while no task runs
             s.task("g")
             self.assertEqual(s.read()[0], {"t": "ok", "id": 3})
 
@@ -629,8 +629,8 @@ class Concurrent(unittest.TestCase):
             @worker.task
             async def first():
                 current().progress(1)
-                select.select([worker._channel.fd_in], [], [])  # the cancel is there
-                await asyncio.sleep(0)  # and is looked at right after this task, which has begun the next one
+                select.select([worker._channel.fd_in], [], [])  # wait for the cancel frame
+                await asyncio.sleep(0)  # the worker reads that frame just after it has started the next task
             @worker.task
             async def second(): pass
             worker.run()
@@ -775,7 +775,7 @@ class Library(unittest.TestCase):
             magne_worker.Worker(concurrency=0)
 
     def test_speed(self):
-        """A report, not a limit: this machine is shared."""
+        """Report the speed without asserting it, because it depends on the machine's load."""
         with Supervisor(ECHO + "    worker.run()") as s:
             s.hello()
             start, n = time.perf_counter(), 3000

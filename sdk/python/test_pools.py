@@ -96,7 +96,7 @@ class Concurrent:
         self.assertEqual(s.wait("pong")[0]["n"], 7)
 
         send(s, "opens")
-        s.send({"t": "drain"})  # the worker must first finish what it has
+        s.send({"t": "drain"})  # the worker must first finish its running tasks
         self.assertEqual({answer(s)[1]["t"] for _ in range(len(waiting) + 1)}, {"ok"})
         self.assertEqual([self.result(task) for task in waiting], [("SUCCESS", [n, n]) for n in range(len(waiting))])
         self.assertEqual(s.end()[0], 0)

@@ -1,4 +1,4 @@
-"""What Python programs use of pika, against the broker at the URL."""
+"""Tests the commonly used features of pika against the broker at the URL."""
 
 import sys
 
@@ -16,7 +16,7 @@ params.heartbeat = 5
 connection = pika.BlockingConnection(params)
 channel = connection.channel()
 
-# Dead letters of a queue with a limit, by a topic exchange.
+# A queue with a limit sends its dead letters through a topic exchange.
 channel.exchange_declare("dead", "topic", durable=True)
 channel.queue_declare("dead", durable=True)
 channel.queue_bind("dead", "dead", "#")
@@ -48,7 +48,7 @@ try:
 except UnroutableError as e:
     assert e.messages[0].method.reply_code == 312, e
 
-# Consume, with a prefetch, and settle in all ways.
+# Consume with a prefetch limit, and use each kind of acknowledgement.
 channel.basic_qos(prefetch_count=10)
 seen = 0
 for method, properties, body in channel.consume("work", inactivity_timeout=10):
@@ -96,7 +96,7 @@ except ChannelClosedByBroker as e:
     ), e
 channel = connection.channel()
 
-# A request and its answer by direct reply-to.
+# A request and its reply, with direct reply-to.
 answers = []
 channel.basic_consume(
     "amq.rabbitmq.reply-to",

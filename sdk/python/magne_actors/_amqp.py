@@ -49,7 +49,7 @@ class Publisher:
         self.exchange = exchange
         self.timeout = timeout
         self.bound: Set[str] = set()  # queues that are known to be bound to the delay queues
-        self.levels = 0  # how many levels of delay queues are taken to exist
+        self.levels = 0  # how many levels of delay queues are assumed to exist
         self.declared_at: Dict[int, float] = {}  # when this process last declared each number of levels
         self._blocking = BlockingPool(address, timeout)
         self._async: Dict[asyncio.AbstractEventLoop, AsyncPool] = {}
@@ -281,7 +281,7 @@ class _Batch:
             message.error = Unsent(f"job {job.id} was not sent to {where}: {error}{advice}", job.id)
 
     async def _prepare_delays(self, connection: Connection, window: List[_Message]) -> None:
-        """Make sure that the delay queues exist which the delayed messages need, and lead to their queues."""
+        """Make sure that the delay queues for these messages exist, and that the target queues are bound to them."""
 
         def need(message: _Message) -> Tuple[int, str]:
             return _delay_queues.levels(message.delay), message.job.options.queue

@@ -226,7 +226,7 @@ class Worker:
         _watch_publishing(link)
 
     def serve(self) -> None:
-        """Say hello, and run tasks until magne-actors stops the worker."""
+        """Send the hello frame, and run tasks until magne-actors stops the worker."""
         worker_signals = WorkerSignals(self._instance, in_companion=False)
         worker_signals.ready()
         stopping = (
@@ -353,7 +353,8 @@ class Worker:
             return self._terminated(attempt) if attempt.reason else self._lost(id, task, request, repr(e))
         if link.channel.forked:
             magne_worker._end(None)
-        if attempt.reason == "revoked":  # it has handled the signal of a terminate. As in Celery, its own result stays
+        # The task has handled the signal from revoke(terminate=True). As in Celery, its own result is kept.
+        if attempt.reason == "revoked":
             return self._revoked(id, task, request, "terminated", attempt.signum, store=False)
         if info is None:
             if runtime is None and isinstance(result, ExceptionInfo):  # the tracer rejected the arguments
@@ -371,7 +372,8 @@ class Worker:
             self._request(task, request).on_failure(result, return_ok=True)
         if info.state == "RETRY" and isinstance(info.retval, BaseException):
             body = traceback_body(str(getattr(result, "traceback", ""))) if self._records else b""
-            cause = getattr(info.retval, "exc", None)  # without one, the kind is Retry, which marks a snooze
+            # Without a cause, the error's kind is Retry, which marks a snooze.
+            cause = getattr(info.retval, "exc", None)
             error = cause if isinstance(cause, BaseException) else info.retval
             return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
         if info.state == "REJECTED" and isinstance(info.retval.reason, OperationalError) and not task.late:
@@ -626,5 +628,5 @@ class Worker:
         if reason == HARD_LIMIT:
             return self._lost(id, task, request, "timeout", permanent=not task.again("timeout"))
         if task.late:
-            return failure(self._link, id, "Cancelled", reason, permanent=False)  # it runs again
+            return failure(self._link, id, "Cancelled", reason, permanent=False)  # the job runs again
         return self._lost(id, task, request, reason)

@@ -68,7 +68,7 @@ class Pool:
 
 
 class BlockingPool(Pool):
-    """The connections of blocking sends. Nobody serves an idle one, so they have no heartbeats that it could miss."""
+    """The connections of blocking sends. They have no heartbeats, because no thread runs the I/O of an idle one."""
 
     def __init__(self, address: Address, timeout: float) -> None:
         self._address = address

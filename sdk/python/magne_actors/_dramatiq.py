@@ -134,7 +134,7 @@ class Hooks:
             try:
                 if len(args) != 1:
                     hook(broker, *args, **kwargs)
-                elif not kwargs:  # spelled out, a call takes half as long
+                elif not kwargs:  # a call without * and ** takes half as long
                     hook(broker, args[0])
                 elif len(kwargs) == 1 and "result" in kwargs:
                     hook(broker, args[0], result=kwargs["result"])
@@ -180,7 +180,8 @@ class AfterActor(Middleware):
     def after_process_message(
         self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None
     ) -> None:
-        _here.unsent = None  # the actor has had its exception. Dramatiq only logs that of a hook
+        # The actor has already seen the errors of its own sends. Dramatiq only logs those of a hook's sends.
+        _here.unsent = None
         _here.result = result
         error = None if result is None else not_run(f"the actor {message.actor_name}", result)
         if error is not None:
@@ -189,7 +190,7 @@ class AfterActor(Middleware):
 
 
 def _watch_enqueue(broker: Any, link: Link) -> None:
-    """Note what becomes of the messages that an actor sends, or that a middleware sends for it."""
+    """Record whether each message that an actor sends, or that a middleware sends for it, was published."""
     enqueue = broker.enqueue
 
     @functools.wraps(enqueue)
@@ -389,7 +390,7 @@ class Worker(dramatiq.Worker):
         self.broker.emit_before("worker_thread_shutdown", thread)
 
     def serve(self) -> None:
-        """Say hello, and run actors until magne-actors stops the worker."""
+        """Send the hello frame, and run actors until magne-actors stops the worker."""
         if isinstance(self._pool, Readers):
             self._pool.accept_cancels()
         with self._thread_lifetime() if isinstance(self._pool, Serial) else contextlib.nullcontext():
@@ -484,7 +485,7 @@ class Worker(dramatiq.Worker):
         if message.actor_name in self.broker.actors:
             self._process(delivered)
         else:
-            self.consumers[message.queue_name].handle_message(delivered)  # which fails it
+            self.consumers[message.queue_name].handle_message(delivered)  # Dramatiq fails the message
         return self._replies.pop(id, b"") or failure(
             self.link, id, "Failed", "Dramatiq has neither acked nor rejected the message", permanent=False
         )
@@ -499,7 +500,7 @@ class Worker(dramatiq.Worker):
         self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (id, min(limit, 1e12)) if limited else b"")
         try:
             self._pool.call(id, delivered, functools.partial(_here.thread.process_message, delivered), None, None)
-        except Interrupt as e:  # it arrived before or after the part in which Dramatiq catches it
+        except Interrupt as e:  # the interrupt arrived outside the code in which Dramatiq catches it
             self._replies.setdefault(
                 id, failure(self.link, id, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked))
             )

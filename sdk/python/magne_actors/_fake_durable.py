@@ -1,4 +1,4 @@
-"""What the fake keeps for the jobs of durable tasks. It decides as an instance does, by a clock of its own."""
+"""The fake's state for durable jobs. It follows the rules of an instance, with a simulated clock."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class OpenWait:
     kind: str
     names: List[str]
     due: float
-    steps: int  # how many the job had ended when the wait began, or -1 once it has been suspended
+    steps: int  # the number of finished steps when the wait began, or -1 once the job has been suspended
     keeps_run: bool = False
     polled: bool = False
     members: List[str] = dataclasses.field(default_factory=list)

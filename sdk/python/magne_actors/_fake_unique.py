@@ -7,7 +7,8 @@ from typing import Any
 
 from magne_worker import _Task
 
-CLOCK_MARGIN = 2  # seconds by which a run must have begun after a job was sent, to have done its work
+# A run covers a unique job only if it began this many seconds after the job was sent.
+CLOCK_MARGIN = 2
 
 
 def unique_key(task: _Task, sent: Any) -> str:

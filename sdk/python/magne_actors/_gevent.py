@@ -39,7 +39,7 @@ class Greenlets(Concurrent):
         self._wake.start(self._run_calls)
         _native.start_thread(self._reader, (ended,))
         ended.get()
-        while self._idle:  # each runner leaves its lifetime
+        while self._idle:  # each runner exits its lifetime context manager
             inbox = self._idle.pop()
             runner = inbox.greenlet
             gevent.get_hub().loop.run_callback(inbox.switch, None)

@@ -93,7 +93,8 @@ class BaseJobs:
         self._outbox: Optional[Outbox] = None
         # The publisher is created on first use, and shared with the copies that options() returns.
         self._publisher: Dict[str, Publisher] = {}
-        self._fakes: List[BaseJobs] = []  # those of use_fake; shared likewise
+        # The fakes that use_fake has installed. The copies share them too.
+        self._fakes: List[BaseJobs] = []
 
     def options(
         self: J,

@@ -308,7 +308,7 @@ class Log(magne_worker.LogHandler):
     that a task has forked, and in a signal handler that has interrupted a write.
     """
 
-    _standard = magne_worker.LogHandler._standard | {"data"}  # Celery has that in the text already
+    _standard = magne_worker.LogHandler._standard | {"data"}  # Celery's message already includes this field
 
     def __init__(self, link: Link, task: Callable[[], int]) -> None:
         super().__init__(link.channel, task)
@@ -358,7 +358,7 @@ class Alarm:
     def __init__(self) -> None:
         self.at: Optional[float] = None  # time.monotonic
         self._wakes: Optional[float] = None
-        self._changed = _native.Lock()  # unlocked while the thread has a change to look at
+        self._changed = _native.Lock()  # released to tell the thread that the time has changed
         self._main = 0
 
     def set(self, at: float) -> None:

@@ -203,7 +203,8 @@ class Readers:
         # The tasks that may be interrupted, with their threads.
         self._running: Dict[int, Tuple[Interruptible, int]] = {}
         self._cancelled: Dict[int, str] = {}  # the reasons, by task
-        self._lock = _native.Lock()  # for both, so that no exception reaches a thread after its task has ended
+        # Guards _running and _cancelled, so that no exception reaches a thread after its task has ended.
+        self._lock = _native.Lock()
         self._signalled = False  # whether a cancel frame may be waiting in the pipe
         link.busy = lambda: bool(self._open)
 
@@ -353,7 +354,7 @@ class Job:
         self.task: Optional[Interruptible] = None  # set while the task may be interrupted
         self.runner: Any = None  # its thread's id, or its greenlet
         self.cancel: Optional[str] = None  # the reason, if it was cancelled before it began
-        self.error: Optional[Type[BaseException]] = None  # the exception that is on its way to the task
+        self.error: Optional[Type[BaseException]] = None  # the exception that has yet to be raised in the task
         self.soft_at = self.hard_at = self.give_up_at = math.inf  # time.monotonic
         self.interrupted = self.abandoned = False
 
@@ -374,7 +375,8 @@ class Concurrent:
         self._run: Run
         self._jobs: Dict[int, Job] = {}
         self._idle: List[Any] = []  # the inboxes of runners that wait for a task
-        self._lock = _native.Lock()  # for Job.task, so that no exception reaches a runner after its task has ended
+        # Guards Job.task, so that no exception reaches a runner after its task has ended.
+        self._lock = _native.Lock()
         self._check_at = math.inf  # no job needs attention before this time
         link.busy = lambda: bool(self._jobs)
 

@@ -25,7 +25,7 @@ def have_handlers() -> bool:
 
 
 class WorkerSignals:
-    """The signals of one process. It sends none if that is the job of another process."""
+    """Sends the worker signals of this process, unless another process is responsible for them."""
 
     def __init__(self, instance: Any, in_companion: bool) -> None:
         self._instance = instance

@@ -1,6 +1,6 @@
 """Runs a Celery application as it is: `magne-actors celery -A proj`.
 
-    python3 -m magne_actors.celery inspect -A proj    # what the application says of itself, JSON
+    python3 -m magne_actors.celery inspect -A proj    # describes the application as JSON
     python3 -m magne_actors.celery worker -A proj     # a worker process of magne-actors
 
 magne-actors consumes, acknowledges, delays and restarts. The application's tasks run here, by
@@ -62,7 +62,7 @@ def load(args: argparse.Namespace) -> Any:
             app = None  # module:attribute, and the module has no such attribute
         if not hasattr(app, "amqp"):
             raise Unusable(f"there is no Celery application in {args.app}", option)
-        from magne_actors import _user_options  # which needs Celery
+        from magne_actors import _user_options  # imported late, because it needs Celery
 
         args.user_options, args.user_refusals = _user_options.parse(app, args.user_arg)
         for module in args.include.replace(",", " ").split():
@@ -101,7 +101,7 @@ def inspect(args: argparse.Namespace) -> None:
     known: Dict[str, Any] = {"framework": "celery"}  # also after a failure, so that all refusals are reported together
     try:
         app = load(args)
-        from magne_actors import _celery_process as process  # which needs Celery
+        from magne_actors import _celery_process as process  # imported late, because it needs Celery
         from magne_actors import _refusals
         from magne_actors._remote import describe as remote
 
@@ -198,7 +198,7 @@ def work(args: argparse.Namespace) -> None:
     try:
         app = load(args)
         step("preparing the worker")
-        from magne_actors import _celery_process as process  # which needs Celery
+        from magne_actors import _celery_process as process  # imported late, because it needs Celery
 
         instance = process.start(app, args)
     except Unusable as e:

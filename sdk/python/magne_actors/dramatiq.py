@@ -1,6 +1,6 @@
 """Runs a Dramatiq application as it is: `magne-actors dramatiq proj.tasks`.
 
-    python3 -m magne_actors.dramatiq inspect proj.tasks    # what the application says of itself, JSON
+    python3 -m magne_actors.dramatiq inspect proj.tasks    # describes the application as JSON
     python3 -m magne_actors.dramatiq worker proj.tasks     # a worker process of magne-actors
 
 As for `dramatiq`, the first module may name its broker, or a function that sets one up, after
@@ -193,7 +193,7 @@ def work(args: argparse.Namespace) -> None:
     sys.stdout = sys.stderr  # Dramatiq's worker writes both to its log
     try:
         find_dramatiq(args)
-        from magne_actors._dramatiq import Worker, current_task  # which needs Dramatiq
+        from magne_actors._dramatiq import Worker, current_task  # imported late, because it needs Dramatiq
 
         if share():  # fork before importing the application, which may open connections; Dramatiq does the same
             link = Link()

@@ -195,12 +195,12 @@ class BranchGroup {
 }
 
 /**
- * Calls awaited whenever something waits for the promise, with the promise that then returns.
+ * Calls awaited whenever something waits for the promise. Its argument is the promise that then() returns.
  * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
  */
 function watchAwait(promise, awaited) {
   return Object.defineProperties(promise, {
-    constructor: { value: undefined }, // makes await call then
+    constructor: { value: undefined }, // forces `await` to call then()
     then: {
       configurable: true,
       value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
@@ -213,7 +213,7 @@ function watchAwait(promise, awaited) {
 }
 
 /**
- * Calls awaited for each caller that waits for an operation. A chain of then counts once.
+ * Calls awaited for each caller that waits for an operation. A chain of then() calls counts once.
  * @template T
  * @param {Promise<T>} promise
  * @param {Operation} operation

@@ -142,7 +142,8 @@ class Context {
       send: (task, ...args) => {
         const definition = definitionOf(task)
         const copies = args.map((value, i) => JSON.parse(argument(value, i)))
-        checkInput(definition, copies, args[0])?.catch(() => {}) // too late to throw; the worker checks again
+        // An asynchronous schema fails too late to throw here. The worker checks the input again.
+        checkInput(definition, copies, args[0])?.catch(() => {})
         return this.handOver({ ...written(merge(definition.options, given)), task: definition.name, args: copies })
       },
     }
@@ -188,7 +189,8 @@ class Context {
    * Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run.
    */
   throwOnSuspend() {
-    if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
+    // In a task that is not durable, steps and waits always reject with Suspended.
+    if (this.#durable) this.#durable.throwsOnSuspend = true
   }
 
   /**

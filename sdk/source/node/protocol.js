@@ -51,7 +51,7 @@ class Channel {
   }
 
   /**
-   * Write one frame. Blocks while the pipe is full. RangeError: over the limit.
+   * Writes one frame. Blocks while the pipe is full. Throws RangeError if the frame is too large.
    * @param {Record<string, any>} head
    * @param {Uint8Array} [body]
    */
@@ -85,7 +85,7 @@ class Channel {
     try {
       this.send(fields ? { ...head, f: withoutErrors(fields) } : head)
     } catch {
-      // fields that are too long, or no JSON
+      // the fields are too long, or cannot be encoded as JSON
       this.send(head)
     }
   }

@@ -27,7 +27,8 @@ class Scheduler {
   }
 
   /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
-  /** @type {unknown} */ stop // a misuse or a suspension. The task may catch it, so nothing starts afterwards
+  // A suspension, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
+  /** @type {unknown} */ stop
   /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
   /** @type {Branches} */ branches = new Branches(this)
   turn = 0
@@ -42,7 +43,8 @@ class Scheduler {
   /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
   #nextPoll = Infinity
   #active = performance.now()
-  #hasLeftOrder = false // it has waited in vain for a recorded outcome, and does not wait for the others
+  // The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
+  #hasLeftOrder = false
   #hasHiddenBranches // a library such as p-map runs branches that Branches does not count
   #refused = false
   #changed = false
@@ -121,7 +123,7 @@ class Scheduler {
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
         const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
         if (!this.branches.hasGroups) throw new StepError(problem)
-        this.warn(problem) // it may instead be another branch
+        this.warn(problem) // only a warning, because the other wait may belong to another branch
       }
     }
     this.#latest.set(title, operation)
@@ -303,7 +305,7 @@ class Scheduler {
     this.#wake(operation)
   }
 
-  /** No step starts beside a failure that the task does not know yet, or in a Promise.all that has failed. */
+  /** No step starts while a failure has not reached the task yet, or in a Promise.all that has failed. */
   #startable() {
     if (this.stop || this.#failures.size) return []
     const holdsSteps = this.branches.failedGroup()?.mustEnd === false
@@ -318,7 +320,7 @@ class Scheduler {
     const held = this.#startable()
     if (!polls && !held.length) return false
     if (this.stopped.unsaved.length && (held.length || this.states.open.size)) {
-      // a task that is about to fail may stop nothing in its retry
+      // Save stopped branches only if the task continues. If it is about to fail, its retry may stop none.
       await this.stopped.save()
       return true
     }

@@ -1,7 +1,6 @@
 'use strict'
 // Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps
-// and waits.
-// An entry "added LABEL" says instead that a step was added to the code before recorded steps.
+// and waits. An entry "added LABEL" says instead that a step was added to the code before recorded steps.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
 const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result

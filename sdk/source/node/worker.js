@@ -126,9 +126,8 @@ class Worker {
    * options are the keys of a schedule in magne.yaml. A period is a number of seconds, or a string
    * such as '15m' or '1d'. An invalid schedule prevents the worker from starting.
    * @param {string | Definition} scheduled
-   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?:
-   *   string,
-   *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
+   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string,
+   *   queue?: string, jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
    *   headers?: Record<string, string>, enabled?: boolean}} options
    */
   schedule(scheduled, options) {
@@ -172,7 +171,8 @@ class Worker {
     }
     if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
     const json = `[${args.map(argument).join()}]`
-    checkInput(definition, JSON.parse(json), args[0])?.catch(() => {}) // too late to throw; the worker checks again
+    // An asynchronous schema fails too late to throw here. The worker checks the input again.
+    checkInput(definition, JSON.parse(json), args[0])?.catch(() => {})
     this.#schedules.push({
       task,
       cron,

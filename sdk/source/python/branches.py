@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 # Set only in a durable task.
 _branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)
-_COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")  # modules
+# The modules whose functions wait for other asyncio tasks.
+_COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")
 
 
 class _Race(NamedTuple):

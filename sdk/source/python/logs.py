@@ -52,7 +52,7 @@ class LogHandler(logging.Handler):
             fields["logger"] = record.name
             try:
                 self._channel.send({**head, "f": fields})
-            except (ValueError, TypeError):  # fields that are too long, or no JSON
+            except (ValueError, TypeError):  # the fields are too long, or cannot be encoded as JSON
                 self._channel.send(head)
         except Exception:
             self.handleError(record)

@@ -93,12 +93,12 @@ class _Loop:
         running = self.running.get(head.get("id", 0))
         if running is not None:
             running[0].cancelled = reason
-            if running[0]._interrupt is not None:  # else it has not begun, or runs in a thread
+            if running[0]._interrupt is not None:  # otherwise the task has not started, or runs in a thread
                 running[0]._interrupt()
 
     async def _run(self, ctx: Context) -> None:
         _current.set(ctx)  # in the context of this asyncio task alone
-        _attach_trace(ctx)  # likewise, so it need not be detached
+        _attach_trace(ctx)  # also local to this asyncio task, so it need not be detached
         if ctx._mark:
             _mark(ctx._mark)
         result: Any = None

@@ -115,7 +115,7 @@ class _Channel:
                 signal.pthread_kill(self._main or 0, signal.SIGUSR1)
 
     def _after_fork(self) -> None:
-        """A forked process is no worker: it must not write frames, nor hold the pipe open."""
+        """Close the pipes in a forked process, which must neither write frames nor keep them open."""
         if self.forked:
             return  # already closed; the descriptor numbers may have been reused
         self.forked = True
@@ -123,12 +123,12 @@ class _Channel:
         os.close(self.fd_out)
 
     def send(self, head: Dict[str, Any], body: bytes = b"") -> None:
-        """Write one frame. Blocks while the pipe is full. ValueError: over the limit."""
+        """Write one frame. Blocks while the pipe is full. Raises ValueError if the frame is too large."""
         if not self.forked:
             self.write(self.frame(head, body))
 
     def frame(self, head: Dict[str, Any], body: bytes = b"") -> bytes:
-        """The bytes of a frame. ValueError: over the limit."""
+        """Encode a frame. Raises ValueError if it is too large."""
         if body:
             if len(body) > self.max_body:
                 raise ValueError(f"a body of {len(body)} bytes, more than {self.max_body}")
@@ -191,7 +191,7 @@ class _Channel:
         return None
 
     def fill(self) -> None:
-        """Read once, which blocks unless there is something, and parse what is complete."""
+        """Read once, blocking until data is available, and parse the complete frames."""
         data = os.read(self.fd_in, 1 << 16)
         self._ended = not data
         at = 0

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from .durable import _DurableSteps
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
-_LONGEST_RECHECK = 0.05  # seconds between two looks at those branches
+_LONGEST_RECHECK = 0.05  # seconds between two checks of those branches
 
 # The states of an operation.
 _HELD = "held"  # it is new, and has not started
@@ -54,9 +54,10 @@ class _Scheduler:
         self.failures: Set[_Operation] = set()  # those of the queue whose function has failed
         self.withdrawn: List[str] = []  # the keys of cancelled operations, for the next poll
         self.next_poll = math.inf
-        self.cancelled: Set[str] = set()  # titles
-        self.has_left_order = False  # it has waited in vain for a recorded outcome, and does not wait for the others
-        self.needs_suspension = False  # only that sends the unsent jobs, or starts a timer
+        self.cancelled: Set[str] = set()  # the titles of the cancelled operations
+        # The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
+        self.has_left_order = False
+        self.needs_suspension = False  # only a suspension sends the unsent jobs, or starts a timer
         self.turn = 0
         self.in_order = True  # the task is continuing from an outcome, and not from work outside steps
         self.has_failed = False  # the task has got an error, after which it may abandon other branches
@@ -311,7 +312,8 @@ class _Scheduler:
 
     def hand_over_next(self) -> bool:
         self.history.expected()
-        if not self.branches.failing and self.pass_stopped_step():  # otherwise it marks when the failure was reported
+        # While a branch is failing, a stopped step marks when the failure was reported.
+        if not self.branches.failing and self.pass_stopped_step():
             return True
         operation = self.first_recorded()
         if operation is not None:

@@ -1,4 +1,4 @@
-// Does with amqplib what programs do, and prints what came of it as JSON.
+// Uses the common features of amqplib, and prints the results as JSON.
 'use strict'
 const amqp = require('amqplib')
 

@@ -1,4 +1,4 @@
-"""Calls tasks, and prints what comes of it: URL QUEUE."""
+"""Calls tasks, and prints the results: URL QUEUE."""
 
 import json
 import sys
@@ -19,7 +19,7 @@ def error(jobs, task):
         return ["TimeoutError", ""]
 
 
-late = error(jobs.options(wait=0.05), "nap")  # whose answer is nobody's
+late = error(jobs.options(wait=0.05), "nap")  # the reply arrives after the call has timed out
 with ThreadPoolExecutor(4) as threads:
     sums = list(threads.map(lambda i: jobs.call("add", i, 1)["sum"], range(20)))
 print(json.dumps({"sums": sums, "late": late, "failed": error(jobs, "refuse"), "nothing": error(jobs, "nap")}))

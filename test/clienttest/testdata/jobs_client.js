@@ -55,7 +55,7 @@ async function main() {
   for (let round = 0; round < 5; round++) {
     const sends = Array.from({ length: 200 }, async (_, i) => {
       ids.add(await jobs.send('count', round, i))
-      if (++confirmed % 200 === 50) way.cut() // while the others are on their way
+      if (++confirmed % 200 === 50) way.cut() // while the other jobs are being sent
     })
     await Promise.all(sends)
   }

@@ -1,4 +1,4 @@
-"""Does with kombu what programs do, and prints what came of it as JSON."""
+"""Uses the common features of kombu, and prints the results as JSON."""
 
 import json
 import socket

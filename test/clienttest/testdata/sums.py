@@ -1,4 +1,4 @@
-"""A worker whose results the clients want."""
+"""A worker whose tasks return results to the clients that call them."""
 
 import time
 

@@ -126,7 +126,7 @@ def encoder(w):
             say.send_with_options(args=("tomorrow",), delay=86_400_000)
         time.sleep(0.2)
         wait("the worker to take the messages", lambda: length(f"{PREFIX}.DQ") == 0)
-        time.sleep(1)  # for them to arrive in the main queue, if they do
+        time.sleep(1)  # give the messages time to reach the main queue, if the worker moves them
         seen["in_main_queue"] = length(PREFIX)
         open_gate("delayed")
         due = time.time() + 1

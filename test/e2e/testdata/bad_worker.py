@@ -1,4 +1,4 @@
-"""A worker that does to the protocol and to its host what the names of its tasks say."""
+"""A worker that violates the protocol or misuses its host. The name of each task says how."""
 
 import json
 import os
@@ -34,7 +34,7 @@ def hang():
 
 
 def family():
-    """Children in sessions of their own, with children of theirs, that heed no TERM."""
+    """Start children and grandchildren that ignore SIGTERM, in separate sessions."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     for _ in range(5):
         subprocess.Popen(

@@ -1,4 +1,4 @@
-"""A Celery application. As a program it is somebody who looks at its worker, and interferes."""
+"""A Celery application. As a program, it inspects and controls its worker."""
 
 import collections
 import json
@@ -30,7 +30,7 @@ def until(look):
 
 
 def unknown_to_flower(inspect, node):
-    """What Flower's page of a worker reads, and the answers do not have."""
+    """Return the fields that Flower's worker page needs and that the replies lack."""
     said = {
         name: getattr(inspect, name)()[node]
         for name in ("stats", "active_queues", "registered", "scheduled", "active", "reserved", "conf")

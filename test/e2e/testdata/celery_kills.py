@@ -30,7 +30,7 @@ late = app.task(name="late", acks_late=True)(note)
 
 
 def notes(last: List[str]) -> List[List[str]]:
-    """Who has run what, as soon as these have run."""
+    """Wait until the tasks in last have run, and return which process has run each task."""
     while True:
         with open(NOTES) as file:
             lines = [line.split() for line in file if line.endswith("\n")]

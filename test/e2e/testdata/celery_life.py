@@ -1,4 +1,4 @@
-"""A Celery application that speaks only pickle and watches the life of its worker. As a program it sends work."""
+"""A Celery application that accepts only pickle and handles the worker signals. As a program, it sends jobs."""
 
 import os
 

@@ -28,5 +28,5 @@ if __name__ == "__main__":
     high = take_turn.apply_async(priority=9)
     open(go, "w").close()
     print(*(r.get(timeout=60) for r in [first, high, *low]))
-    news = take_turn.apply_async(exchange="feeds", routing_key="feed.news")  # nobody but the worker has bound it
+    news = take_turn.apply_async(exchange="feeds", routing_key="feed.news")  # only the worker has bound the queue
     print("news", news.get(timeout=60) >= 0)

@@ -1,4 +1,4 @@
-"""A worker whose tasks fail as often as they are told to, and write down what they do."""
+"""A worker whose tasks fail a given number of times, and record each run."""
 
 import os
 import signal
@@ -32,7 +32,7 @@ def flaky(n, failures):
 
 @worker.task
 def poison():
-    """Takes its process with it."""
+    """Crashes its process."""
     note(b"begin", -1)
     print("about to touch what is not there")
     sys.stdout.flush()
@@ -41,7 +41,7 @@ def poison():
 
 @worker.task
 def late(n, times):
-    """Asks to be run later, so many times."""
+    """Asks to run later, the given number of times."""
     note(b"begin", n)
     with open(os.environ["RECORD"], "rb") as f:
         if sum(line.startswith(b"begin %d " % n) for line in f) <= times:
