@@ -41,7 +41,9 @@ def serve(send: Operation, **others: Operation) -> None:
         for line in sys.stdin:
             _reply(_send_batch(line))
         return
-    # One process would mostly wait for the disk, so each pending batch gets its own.
-    with multiprocessing.get_context("fork").Pool(4) as pool:
+    # Huey is about as fast with two senders as with one. With four it is slower, because they
+    # compete with its workers for SQLite's write lock. Set BENCH_SENDERS to check that.
+    senders = int(os.environ.get("BENCH_SENDERS", "2"))
+    with multiprocessing.get_context("fork").Pool(senders) as pool:
         for line in sys.stdin:
             pool.apply_async(_send_batch, [line], callback=_reply, error_callback=_fail)
