@@ -41,11 +41,13 @@ type comparison struct {
 }
 
 func (c *comparison) parse(args []string, w io.Writer) error {
-	c.runs = 5
+	c.runs = report.LeastRuns
 	c.workloads = workloads()
 	c.targets = targets()
 	var sizes []int
+	var flags *flag.FlagSet
 	return c.commonOptions.parse(compareArg, args, w, func(fs *flag.FlagSet) {
+		flags = fs
 		choice(fs, "work", &c.workloads, func(w workload) string { return w.name })
 		choice(fs, "only", &c.targets, func(c *target) string { return c.Name })
 		fs.Func("n", "comma-separated `numbers` of tasks (default: depends on the workload)", func(list string) error {
@@ -58,7 +60,7 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 			}
 			return nil
 		})
-		fs.IntVar(&c.otherRuns, "other-runs", 1, "how often to measure the secondary rows, to which -runs does not apply; 0 leaves them out")
+		fs.IntVar(&c.otherRuns, "other-runs", 0, "how often to measure the secondary rows, to which -runs does not apply (default: 1 with -work or -only, otherwise 0)")
 		fs.DurationVar(&c.idle, "idle", 5*time.Second, "how long the workload idle counts wake-ups, after it has waited half as long")
 		fs.DurationVar(&c.bound, "bound", 90*time.Second, "time limit of one run; a run that exceeds it is not repeated")
 		fs.DurationVar(&c.time, "time", 0, "do not start new runs after this much time (default: no limit)")
@@ -68,6 +70,10 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 		if c.bound <= 0 || c.idle <= 0 || c.time < 0 || c.otherRuns < 0 {
 			return errors.New("-bound and -idle must be positive, and -time and -other-runs must not be negative")
 		}
+		subset := given(flags, "work") || given(flags, "only")
+		if subset && !given(flags, "other-runs") {
+			c.otherRuns = 1
+		}
 		c.sized = sizes != nil
 		slices.Sort(sizes)
 		for i := 0; sizes != nil && i < len(c.workloads); i++ {
@@ -75,6 +81,12 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 		}
 		return nil
 	})
+}
+
+// given reports whether the command line has the flag.
+func given(flags *flag.FlagSet, name string) (found bool) {
+	flags.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	return found
 }
 
 // choice defines a flag that takes a comma-separated list of names and removes all other items.
@@ -173,7 +185,7 @@ func (c *comparison) keep(r report.Run) error {
 }
 
 func reportOf(runs []report.Run) *report.Report {
-	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: headline()}
+	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: mainSystems()}
 	for _, c := range targets() {
 		r.Targets = append(r.Targets, c.Target)
 	}

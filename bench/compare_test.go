@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -122,7 +124,7 @@ func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 			"live huey 0", "live huey 0", "sleep bare 100000", "empty huey 0", "empty bare 0", "empty asynq 0", "live asynq 0",
 			"sleep bare 10000", "sleep asynq 10000",
 		},
-		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1500", "one-send huey 1000", "disk huey 60"},
+		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1000", "one-send huey 500", "disk huey 60"},
 		"-work sleep -n 100000 -other-runs 2": {"sleep bare 100000", "sleep asynq 100000", "sleep asynq 100000", "sleep bare 100000"},
 	} {
 		c := new(comparison)
@@ -139,6 +141,48 @@ func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 	}
 }
 
+func TestDefaultPlanMeasuresWhatTheReportPublishes(t *testing.T) {
+	c := new(comparison)
+	if err := c.parse(nil, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	var runs []report.Run
+	for _, tr := range c.plan() {
+		tr.fit(nil)
+		r := tr.record()
+		r.Done = r.N
+		runs = append(runs, r)
+	}
+	root := t.TempDir()
+	page := &fstest.MapFile{Data: []byte("<!-- made by go run ./bench report -->\n<!-- end of the report -->\n")}
+	if err := os.CopyFS(root, fstest.MapFS{"README.md": page, "docs/benchmarks.md": page}); err != nil {
+		t.Fatal(err)
+	}
+	if err := reportOf(runs).Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(root, "docs/benchmarks.md"))
+	if err != nil || bytes.Contains(text, []byte("Left out")) {
+		t.Errorf("want every planned run published, got the error %v and\n%s", err, text)
+	}
+}
+
+func TestMainSystemsHaveTheConcurrencyOfTheirPeers(t *testing.T) {
+	concurrency := map[string]int{}
+	for _, c := range targets() {
+		tr := trialOf(report.Live, 10)
+		tr.target = c
+		concurrency[c.Name] = tr.record().Concurrency
+	}
+	for _, r := range mainRatios(report.Live, report.Rate()) {
+		ours := concurrency[r.Ours]
+		theirs := concurrency[r.Others[0]]
+		if ours == 0 || ours != theirs {
+			t.Errorf("%s runs %d jobs at a time and %s runs %d, want the same positive number", r.Ours, ours, r.Others[0], theirs)
+		}
+	}
+}
+
 func TestPlanAndReportNameOnlyExistingTargets(t *testing.T) {
 	check := func(work string, names ...string) {
 		for _, name := range names {
@@ -147,7 +191,6 @@ func TestPlanAndReportNameOnlyExistingTargets(t *testing.T) {
 			}
 		}
 	}
-	check(report.Latency, headline()...)
 	for work, names := range mainTargets() {
 		check(work, names...)
 	}

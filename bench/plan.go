@@ -25,8 +25,8 @@ func workloads() []workload {
 		{report.Steps, 16, []int{0}},
 		{report.Sleep, 16, []int{10_000, manySleepers}},
 		{report.Live, 16, []int{0}},
-		{report.Latency, 16, []int{1500}},
-		{report.OneSend, 16, []int{1000}},
+		{report.Latency, 16, []int{1000}},
+		{report.OneSend, 16, []int{500}},
 		{report.Wait, 16, []int{500}},
 		{report.Call, 16, []int{500}},
 		{report.Disk, 16, []int{60}},
@@ -69,7 +69,10 @@ func (t *trial) String() string {
 
 // record returns a Run with the fields that are known before the trial starts.
 func (t *trial) record() report.Run {
-	return report.Run{Work: t.work.name, System: t.target.Name, N: t.n, Processes: t.processes(), IntendedPerS: t.work.rate()}
+	return report.Run{
+		Work: t.work.name, System: t.target.Name, N: t.n, IntendedPerS: t.work.rate(),
+		Processes: t.processes(), Concurrency: t.processes() * t.concurrency(t.target.shortSlots),
+	}
 }
 
 // least returns a lower bound on the trial's duration: the time that its tasks must sleep at the
@@ -98,7 +101,8 @@ const (
 	stageSleep
 )
 
-// mainTargets returns, for each workload, the targets whose figures are published.
+// mainTargets returns, for each workload, the targets that compare measures by default. Five rounds of
+// them should take at most 20 minutes on two cores.
 func mainTargets() map[string][]string {
 	return map[string][]string{
 		report.Live:    mainSystems(),
@@ -108,6 +112,10 @@ func mainTargets() map[string][]string {
 		report.Call:    {"magne-python-run", "magne-node-run"},
 		report.Disk:    {"magne-python-run", "huey", "bullmq-fsync"},
 		report.Idle:    {"magne-python-run"},
+
+		report.Empty:    {"magne-postgres", "river"},
+		report.Large:    {"magne-celery", "celery-solo"},
+		report.Features: {"plain", "tracing"},
 	}
 }
 

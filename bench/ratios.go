@@ -1,6 +1,10 @@
 package main
 
-import "github.com/magne-actors/magne-actors/bench/internal/report"
+import (
+	"slices"
+
+	"github.com/magne-actors/magne-actors/bench/internal/report"
+)
 
 // ratios returns the rows of the report's table of ratios.
 func ratios() []report.Ratio {
@@ -15,7 +19,7 @@ func ratios() []report.Ratio {
 	all := []report.Ratio{
 		rate(report.Empty, "magne-go", "bare"),
 		rate(report.Empty, "magne-postgres", "river"),
-		rate(report.Live, "magne-postgres", "river"),
+		rate(report.Empty, "magne-go", "asynq"),
 		rate(report.Empty, "magne-postgres-10", "river-10"),
 		rate(report.Empty, "magne-python-sqlite", "huey"),
 		rate(report.Steps, "magne-steps", "dbos"),
@@ -40,23 +44,22 @@ func ratios() []report.Ratio {
 		sleep(report.Seconds(), "magne-python", "bare"),
 		sleep(report.Memory(), "magne-python", "bare"),
 	}
-	for _, m := range []report.Metric{report.P50(), report.P99()} {
-		latency := func(work, ours string, others ...string) {
-			all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
-		}
-		latency(report.Latency, "magne-go", "asynq")
-		latency(report.Latency, "magne-postgres", "river")
-		latency(report.Latency, "magne-python-sqlite", "huey")
-		latency(report.Latency, "magne-node", "bullmq")
-		latency(report.Latency, "magne-celery", celery...)
-		latency(report.Latency, "magne-dramatiq", dramatiq...)
-		latency(report.StepLatency, "magne-steps", "dbos")
-	}
+	all = append(all, report.Ratio{Work: report.StepLatency, Metric: report.P50(), Ours: "magne-steps", Others: []string{"dbos"}})
 	features := featureTargets()
 	for _, c := range features[1:] {
 		all = append(all, rate(report.Features, c.Name, features[0].Name))
 	}
-	return append(requestRatios(), all...)
+	return slices.Concat(mainRatios(report.Live, report.Rate()), requestRatios(), mainRatios(report.Latency, report.P50()), all)
+}
+
+// mainRatios returns a ratio for each peer in the README's table.
+func mainRatios(work string, m report.Metric) (all []report.Ratio) {
+	for _, c := range targets() {
+		if c.Against != "" && slices.Contains(mainSystems(), c.Name) {
+			all = append(all, report.Ratio{Work: work, Metric: m, Ours: c.Against, Others: []string{c.Name}})
+		}
+	}
+	return all
 }
 
 // requestRatios returns the ratios for an application that sends one job at a time.
@@ -66,6 +69,8 @@ func requestRatios() []report.Ratio {
 	return []report.Ratio{
 		{Work: report.OneSend, Metric: report.Mean(), Ours: python, Others: []string{"huey"}},
 		{Work: report.OneSend, Metric: report.Mean(), Ours: node, Others: []string{"bullmq-fsync"}},
+		{Work: report.OneSend, Metric: report.Mean(), Ours: "magne-go-100", Others: []string{"asynq-fsync"}},
+		{Work: report.OneSend, Metric: report.Mean(), Ours: "magne-postgres", Others: []string{"river"}},
 		{Work: report.Wait, Metric: report.Mean(), Ours: python, Others: []string{python}, OthersWork: report.Call},
 		{Work: report.Wait, Metric: report.Mean(), Ours: node, Others: []string{node}, OthersWork: report.Call},
 		{Work: report.Wait, Metric: report.Mean(), Ours: node, Others: []string{"bullmq-fsync"}},
@@ -74,18 +79,11 @@ func requestRatios() []report.Ratio {
 	}
 }
 
-// mainSystems returns the targets that have the same concurrency and durability as their peers.
+// mainSystems returns the rows of the README's table. Each has the same concurrency and durability as
+// its peers.
 func mainSystems() []string {
 	return []string{
 		"magne-python-run", "huey", "magne-node-run", "bullmq-fsync", "magne-go-100", "asynq-fsync", "magne-postgres", "river",
 		"magne-celery", "celery-prefork", "celery-solo", "magne-dramatiq", "dramatiq-threads",
-	}
-}
-
-// headline returns the names of the targets in the README's table.
-func headline() []string {
-	return []string{
-		"magne-go", "asynq", "magne-postgres", "river", "magne-node", "bullmq", "magne-python", "magne-python-sqlite", "huey",
-		"magne-celery", "celery-prefork", "celery-solo", "celery-gevent", "magne-dramatiq", "dramatiq-threads",
 	}
 }

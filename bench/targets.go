@@ -21,6 +21,7 @@ type target struct {
 	manySleepers  bool     // whether it runs the larger default size of the Sleep workload
 	estimatedRate int      // empty tasks per second on a fast machine, used to size the first run
 	slots         int      // concurrent tasks per process; 0 means as many as the workload needs
+	shortSlots    int      // if slots is 0, the concurrent tasks per process when they do not sleep
 	most          int      // maximum concurrency per process, beyond which more processes are started; 0 means no limit
 	oneProcess    bool     // whether a Python or Node.js target has one process instead of one for each core
 	live          bool     // whether the jobs are sent while the worker runs, instead of before
@@ -73,28 +74,28 @@ func targets() []*target {
 func goTargets() []*target {
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
+			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go, concurrency 1,000", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
-			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, single: true, command: goCommand("bench worker magne", 1000),
+			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, single: true, shortSlots: 1000, command: goCommand("bench worker magne"),
 		},
 		{
 			Target: report.Target{
 				Name: "bare", Label: "amqp091-go without a task queue", Against: "magne-go",
 				About: "A loop that consumes a quorum queue on one channel and decodes the arguments. The number is its prefetch count. It acks short jobs 50 at a time.",
 			},
-			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, most: math.MaxUint16, single: true, command: goCommand("bench worker bare", 1000),
+			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, most: math.MaxUint16, single: true, shortSlots: 1000, command: goCommand("bench worker bare"),
 		},
 		{
 			Target: report.Target{
-				Name: "asynq", Label: "asynq", Against: "magne-go",
+				Name: "asynq", Label: "asynq, concurrency 100, no persistence", Against: "magne-go",
 				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
-			estimatedRate: 8000, store: store{server: serverRedis, client: "peers asynq", module: "github.com/hibiken/asynq"}, single: true, command: goCommand("peers asynq work", 100),
+			estimatedRate: 8000, store: store{server: serverRedis, client: "peers asynq", module: "github.com/hibiken/asynq"}, single: true, shortSlots: 100, command: goCommand("peers asynq work"),
 		},
 		{
-			Target:        report.Target{Name: "magne-embedded", Label: "magne-actors, Go, embedded broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
-			estimatedRate: 100_000, store: store{server: serverEmbedded, queue: amqp.QuorumQueue, codec: codec.JSON{}}, single: true, command: goCommand("bench worker magne", 1000),
+			Target:        report.Target{Name: "magne-embedded", Label: "magne-actors, Go, embedded broker", About: "`magne.Start`, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
+			estimatedRate: 100_000, store: store{server: serverEmbedded, queue: amqp.QuorumQueue, codec: codec.JSON{}}, single: true, shortSlots: 1000, command: goCommand("bench worker magne"),
 		},
 	}
 }
@@ -114,7 +115,7 @@ func nodeTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "bullmq", Label: "BullMQ, concurrency 100", Against: "magne-node",
+				Name: "bullmq", Label: "BullMQ, concurrency 100, no persistence", Against: "magne-node",
 				About: "One process, with ioredis. Completed jobs are removed. Redis persistence is off.",
 			},
 			works: append(works, report.Live, report.OneSend, report.Wait), estimatedRate: 20_000, oneProcess: true, modules: bullMQModules(), store: bullMQStore(),
@@ -211,8 +212,8 @@ func dramatiqTargets() []*target {
 	}
 }
 
-func goCommand(program string, short int) func(*trial) string {
-	return func(t *trial) string { return fmt.Sprint(program, " ", t.concurrency(short)) }
+func goCommand(program string) func(*trial) string {
+	return func(t *trial) string { return fmt.Sprint(program, " ", t.concurrency(t.target.shortSlots)) }
 }
 
 func magnePython(t *trial) string {

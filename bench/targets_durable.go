@@ -18,7 +18,7 @@ func firstTaskTargets() []*target {
 	return []*target{
 		{
 			Target: report.Target{Name: "magne-python-run", Label: "magne-actors, Python, SQLite", About: "The set-up of the README, with default settings and a worker for each core."},
-			works:  works(report.Wait, report.Call), estimatedRate: 3000, modules: []string{"python"},
+			works:  works(report.Wait, report.Call), estimatedRate: 3000, slots: 1, modules: []string{"python"},
 			store:   store{server: serverInProcess, client: "python3 tasks.py"},
 			command: func(t *trial) string { return fmt.Sprint("magne-actors run tasks:worker --workers ", t.processes()) },
 		},
@@ -27,12 +27,12 @@ func firstTaskTargets() []*target {
 				Name: "huey", Label: "Huey, SQLite", Against: "magne-python-run",
 				About: "`fsync=True` and `store_none=True`, so that jobs and results are on disk as with magne-actors. For throughput and latency, an empty queue is polled every millisecond instead of every 0.1 to 10 s.",
 			},
-			works: works(report.Empty), estimatedRate: 2000, modules: []string{"huey"}, uses: usesSQLite,
+			works: works(report.Empty), estimatedRate: 2000, slots: 1, modules: []string{"huey"}, uses: usesSQLite,
 			store: store{server: usesSQLite, client: "huey-python app_huey.py"}, command: hueyWorker,
 		},
 		{
 			Target: report.Target{Name: "magne-node-run", Label: "magne-actors, Node.js, SQLite", About: "The set-up of the README, with one worker process and a concurrency of 100."},
-			works:  works(report.Wait, report.Call), estimatedRate: 12_000, oneProcess: true, modules: []string{"node"},
+			works:  works(report.Wait, report.Call), estimatedRate: 12_000, slots: 100, oneProcess: true, modules: []string{"node"},
 			store:   store{server: serverInProcess, client: "node worker.js", bulk: true},
 			command: fixedCommand("CONCURRENCY=100 magne-actors run worker.js --workers 1"),
 		},
@@ -41,7 +41,7 @@ func firstTaskTargets() []*target {
 				Name: "bullmq-fsync", Label: "BullMQ, Redis", Against: "magne-node-run",
 				About: "One process with a concurrency of 100. Completed jobs are kept. Redis has `appendonly yes` and `appendfsync always`.",
 			},
-			works: works(report.Wait), estimatedRate: 12_000, oneProcess: true, modules: bullMQModules(), store: redis,
+			works: works(report.Wait), estimatedRate: 12_000, slots: 100, oneProcess: true, modules: bullMQModules(), store: redis,
 			command: fixedCommand("KEEP=1 node app_bullmq.js work 100"),
 		},
 	}
@@ -63,7 +63,7 @@ func fsyncTargets() []*target {
 	return []*target{
 		{
 			Target: report.Target{Name: "magne-go-100", Label: "magne-actors, Go, RabbitMQ", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
-			works:  works, estimatedRate: 20_000, command: goCommand("features no-store work", 100),
+			works:  works, estimatedRate: 20_000, shortSlots: 100, command: goCommand("features no-store work"),
 			store: store{server: serverRabbit, queue: amqp.QuorumQueue, client: "features no-store"},
 		},
 		{
@@ -71,7 +71,7 @@ func fsyncTargets() []*target {
 				Name: "asynq-fsync", Label: "asynq, Redis", Against: "magne-go-100",
 				About: "Redis has `appendonly yes` and `appendfsync always`. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
-			works: works, estimatedRate: 3000, command: goCommand("peers asynq work", 100),
+			works: works, estimatedRate: 3000, shortSlots: 100, command: goCommand("peers asynq work"),
 			store: store{server: serverRedisFsync, client: "peers asynq", module: "github.com/hibiken/asynq"},
 		},
 	}

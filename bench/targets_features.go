@@ -37,7 +37,8 @@ func feature(name, arg, label, about string, c target) *target {
 	c.Label = label
 	c.About = about
 	c.works = []string{report.Features}
-	c.command = goCommand("features "+arg+" work", 1000)
+	c.shortSlots = 1000
+	c.command = goCommand("features " + arg + " work")
 	c.Messages = cmp.Or(c.Messages, 1)
 	c.store.server = serverRabbit
 	c.store.client = "features " + arg

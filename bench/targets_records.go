@@ -19,22 +19,22 @@ func largePools() []*target {
 	ours.bulk = true
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "As the first row, with the job store in a new file. Each job has a random UUID."},
+			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "`magne.Start` on a quorum queue, with the job store in a new file. Each job has a random UUID."},
 			works:         []string{report.Empty},
-			estimatedRate: 20_000, uses: usesSQLite, store: ours, command: goCommand("features store work", 2000),
+			estimatedRate: 20_000, uses: usesSQLite, store: ours, shortSlots: 2000, command: goCommand("features store work"),
 		},
 		{
-			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, records in PostgreSQL", About: "As with SQLite, with a new database on River's server."},
+			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, RabbitMQ and PostgreSQL", About: "`magne.Start` on a quorum queue, with the job store in a new database on River's server; the number is `Concurrency`."},
 			works:         []string{report.Empty, report.Live, report.Latency, report.OneSend},
-			estimatedRate: 25_000, uses: serverPostgres, store: ours, command: goCommand("features store work", 2000),
+			estimatedRate: 25_000, uses: serverPostgres, store: ours, shortSlots: 2000, command: goCommand("features store work"),
 		},
 		{
 			Target: report.Target{
-				Name: "river", Label: "River", Against: "magne-postgres",
+				Name: "river", Label: "River, PostgreSQL", Against: "magne-postgres",
 				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
 			},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
-			estimatedRate: 25_000, most: 10_000, store: riverStore(), single: true, command: goCommand("peers river work", 2000),
+			estimatedRate: 25_000, most: 10_000, store: riverStore(), single: true, shortSlots: 2000, command: goCommand("peers river work"),
 		},
 	}
 }
@@ -47,18 +47,18 @@ func smallPools() []*target {
 	embedded.server = serverEmbedded
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-postgres-10", Label: "magne-actors, Go, records in PostgreSQL, 10 at a time", About: "As above, with a concurrency of 10."},
+			Target:        report.Target{Name: "magne-postgres-10", Label: "magne-actors, Go, PostgreSQL, concurrency 10", About: "As above, with a concurrency of 10."},
 			works:         []string{report.Empty},
-			estimatedRate: 6000, uses: serverPostgres, store: ours, command: goCommand("features store work", 10),
+			estimatedRate: 6000, uses: serverPostgres, store: ours, shortSlots: 10, command: goCommand("features store work"),
 		},
 		{
-			Target:        report.Target{Name: "river-10", Label: "River, 10 at a time", Against: "magne-postgres-10", About: "As above, with 10 workers."},
+			Target:        report.Target{Name: "river-10", Label: "River, concurrency 10", Against: "magne-postgres-10", About: "As above, with 10 workers."},
 			works:         []string{report.Empty},
-			estimatedRate: 3000, store: riverStore(), single: true, command: goCommand("peers river work", 10),
+			estimatedRate: 3000, store: riverStore(), single: true, shortSlots: 10, command: goCommand("peers river work"),
 		},
 		{
 			Target: report.Target{
-				Name: "magne-python-sqlite", Label: "magne-actors, Python, embedded broker, records in SQLite",
+				Name: "magne-python-sqlite", Label: "magne-actors, Python, SQLite, separate broker",
 				About: "The set-up of the README, with default settings and a worker for each core. The broker is a separate process here.",
 			},
 			works: []string{report.Empty, report.Latency}, estimatedRate: 3000, modules: []string{"python"}, uses: usesSQLite, store: embedded,

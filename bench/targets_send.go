@@ -18,7 +18,7 @@ func sendTargets() []*target {
 			estimatedRate: 20_000, modules: node, command: sendMany("node send.js"),
 		},
 		{
-			Target:        report.Target{Name: "bullmq-add-bulk", Label: "BullMQ, addBulk", Against: "node-send-many", About: "As `sendMany`. Redis persistence is off."},
+			Target:        report.Target{Name: "bullmq-add-bulk", Label: "BullMQ, addBulk, no persistence", Against: "node-send-many", About: "As `sendMany`. Redis persistence is off."},
 			estimatedRate: 20_000, modules: bullMQModules(), store: bullMQStore(), command: sendMany("node app_bullmq.js"),
 		},
 		{

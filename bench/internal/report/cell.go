@@ -124,17 +124,12 @@ func (c cell) String() string {
 
 const behindNote = "† The sender could not keep up the intended rate on the shared cores, and the latency includes its backlog.\n\n"
 
-// brief formats only the median, for the summary table.
+// brief formats only the median.
 func (c cell) brief() string {
-	switch {
-	case c.behind:
+	if c.behind {
 		return figure(c.median) + " †"
-	case c.runs > 0:
-		return figure(c.median)
-	case c.failure != "":
-		return "too slow"
 	}
-	return "–"
+	return figure(c.median)
 }
 
 // beats reports whether every run of c is more than 2 % better than every run of other.

@@ -47,7 +47,7 @@ func ExampleReport_Tables() {
 	//
 	// | what is measured | magne-actors | median | compared with | median | ratio | runs |
 	// |---|---|--:|---|--:|--:|--:|
-	// | empty jobs per second | Ours | 100,000 | B & B | 1,000 | **100** | 1–2 |
+	// | empty jobs per second, from a full queue | Ours | 100,000 | B & B | 1,000 | **100** | 1–2 |
 	//
 	// Not measured: C (Redis is not installed).
 }

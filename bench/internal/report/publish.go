@@ -24,19 +24,50 @@ const (
 	headlinePlot = "docs/benchmarks/headline.svg"
 )
 
+// LeastRuns is the number of finished runs that a published figure needs.
+const LeastRuns = 5
+
 // Publish writes the report into the repository at root: the headline into README.md, the summary
-// into docs/benchmarks.md, and all tables and plots into bench/results. It writes nothing if a
-// document lacks the marks for its part, or if runs that it compares are from different builds.
+// into docs/benchmarks.md, and all tables and plots into bench/results. It leaves out figures with
+// fewer than [LeastRuns] runs. It writes nothing if the headline needs such a figure, if a document
+// lacks the marks for its part, or if runs that it compares are from different builds.
 func (r *Report) Publish(root string) error {
 	if !slices.ContainsFunc(r.Runs, Run.Finished) {
 		return errors.New("no run has finished: measure with `go run ./bench compare` first")
 	}
+	if err := r.checkHeadline(); err != nil {
+		return err
+	}
+	repeated := *r
+	repeated.Runs = slices.DeleteFunc(slices.Clone(r.Runs), r.tooFewRuns)
+	return repeated.write(root, r.omitted())
+}
+
+// tooFewRuns reports whether the run's measurement has finished fewer than LeastRuns times.
+func (r *Report) tooFewRuns(run Run) bool {
+	s := series{work: run.Work, column: run.Column(), metric: Seconds()}
+	return r.cell(s, run.System).runs < LeastRuns
+}
+
+// omitted returns a sentence naming the measurements that have too few runs, or "" if there are none.
+func (r *Report) omitted() string {
+	names := r.distinct(func(run Run) []string {
+		return only(r.tooFewRuns(run), fmt.Sprintf("`%s` on `%s`", run.Work, run.System))
+	})
+	if names == "" {
+		return ""
+	}
+	return fmt.Sprintf("Left out, because fewer than %d runs finished: %s.\n\n", LeastRuns, names)
+}
+
+// write writes all files. omitted is the sentence that names the measurements that were left out.
+func (r *Report) write(root, omitted string) error {
 	if err := r.checkBuilds(); err != nil {
 		return err
 	}
-	files := map[string]string{}
-	files[detailsFile] = r.details(files)
-	for name, part := range map[string]string{"docs/benchmarks.md": r.summary(), "README.md": r.headline(files)} {
+	files := map[string]string{headlinePlot: r.headlineChart()}
+	files[detailsFile] = r.details(files, omitted)
+	for name, part := range map[string]string{"docs/benchmarks.md": r.summary() + omitted, "README.md": r.headlineTable()} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			return err
@@ -110,7 +141,7 @@ func (r *Report) origin() string {
 		}
 		parts = append(parts, where)
 	}
-	return fmt.Sprintf("Measured with `go run ./bench compare` %s. Brokers: %s. Software: %s.\n\n", strings.Join(parts, "; "), brokers, versions)
+	return fmt.Sprintf("Measured with `go run ./bench compare` %s. Servers: %s. Software: %s.\n\n", strings.Join(parts, "; "), brokers, versions)
 }
 
 // workloads returns the names of the workloads that have been measured.
@@ -123,70 +154,21 @@ func (r *Report) of(work string) *Report {
 	return &Report{Runs: slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Work != work })}
 }
 
-// summary returns the text for docs/benchmarks.md: a table of medians, and the table of ratios.
+// summary returns the text for docs/benchmarks.md: the README's table, its chart, and the ratios.
 func (r *Report) summary() string {
-	table, counts := r.medians(r.Targets, append([]series{
-		emptyRate(), largeRate(),
-		{"CPU per empty job, µs", Empty, 0, cpu()},
-		emptyMemory(), latencyOf(P50()), latencyOf(P99()),
-	}, r.sleepSeconds()...))
-	return r.origin() + r.absent() + table + fmt.Sprintf("Each figure is the median of %s runs. "+
-		"*Too slow* means that the jobs did not finish, or could not have finished, within the time limit of a run. A dash means not measured. "+
-		"The [full results](../%s) have the spread and the number of runs of each figure, and the command line of each system.\n\n", span(counts), detailsFile) +
-		r.ratioTable()
-}
-
-func emptyRate() series         { return series{"empty jobs per second", Empty, 0, Rate()} }
-func largeRate() series         { return series{"100 KB jobs per second", Large, 0, Rate()} }
-func emptyMemory() series       { return series{"memory with empty jobs, MiB", Empty, 0, Memory()} }
-func latencyOf(m Metric) series { return series{"latency at 500 a second, " + m.name, Latency, 0, m} }
-
-// sleepSeconds returns a series for each size of the Sleep workload, in ascending order.
-func (r *Report) sleepSeconds() (all []series) {
-	for _, n := range r.sleepSizes() {
-		all = append(all, series{grouped(n) + " sleeping jobs, s", Sleep, n, Seconds()})
-	}
-	return all
-}
-
-// medians returns a table with one figure in each cell, and the number of runs behind each figure.
-func (r *Report) medians(rows []Target, columns []series) (table string, counts []int) {
-	var b strings.Builder
-	columns = r.measured(columns)
-	b.WriteString("| |")
-	for _, s := range columns {
-		b.WriteString(" " + s.title + " |")
-	}
-	b.WriteString("\n|---|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, target := range r.present(columns) {
-		if !slices.Contains(rows, target) {
-			continue
-		}
-		b.WriteString("| " + target.rowLabel() + " |")
-		for _, s := range columns {
-			c := r.cell(s, target.Name)
-			b.WriteString(" " + c.brief() + " |")
-			if c.runs > 0 {
-				counts = append(counts, c.runs)
-			}
-		}
-		b.WriteString("\n")
-	}
-	return withNotes(b.String()), counts
-}
-
-// measured returns the series for which at least one target has a run.
-func (r *Report) measured(all []series) []series {
-	return slices.DeleteFunc(all, func(s series) bool { return len(r.present([]series{s})) == 0 })
+	chart := fmt.Sprintf("![%s](%s)\n\n", headlineTitle, strings.TrimPrefix(headlinePlot, "docs/"))
+	link := fmt.Sprintf("Each figure is the median of at least %d runs. "+
+		"The [full results](../%s) have more figures, the spread of each, and the command line of each system.\n\n", LeastRuns, detailsFile)
+	return r.origin() + r.headlineTable() + chart + link + r.ratioTable()
 }
 
 // details returns the text of detailsFile, and adds its plots to files.
-func (r *Report) details(files map[string]string) string {
+func (r *Report) details(files map[string]string, omitted string) string {
 	var b strings.Builder
 	b.WriteString("<!-- Generated by `go run ./bench report`. Do not edit. -->\n# Comparison with other task queues: full results\n\n" + r.origin() +
 		"Each figure is the median of the runs, with the lowest and the highest in parentheses. " +
 		"Another system counts as ahead when each of its runs beats each run of magne-actors by 2 % or more. " +
-		"[Benchmarks](../../docs/benchmarks.md) has the summary, and [the method](README.md#method) is described separately.\n\n" + r.absent())
+		"[Benchmarks](../../docs/benchmarks.md) has the summary, and [the method](README.md#method) is described separately.\n\n" + omitted)
 	for _, s := range r.sections() {
 		if len(r.present(s.columns)) == 0 {
 			continue
@@ -203,21 +185,4 @@ func (r *Report) details(files map[string]string) string {
 		b.WriteString(r.table(s.columns))
 	}
 	return b.String() + r.setups()
-}
-
-// headline returns the text for the README, and adds its plot to files.
-func (r *Report) headline(files map[string]string) string {
-	const title = "magne-actors compared with other task queues"
-	panels := r.measured(append([]series{emptyRate(), largeRate()}, r.sleepSeconds()...))
-	panels = panels[:min(3, len(panels))]
-	if len(panels) == 0 {
-		return ""
-	}
-	files[headlinePlot] = r.plot(title, panels)
-	rows := slices.DeleteFunc(slices.Clone(r.Targets), func(c Target) bool { return !slices.Contains(r.Headline, c.Name) })
-	table, _ := r.medians(rows, []series{emptyRate(), latencyOf(P50()), latencyOf(P99()), emptyMemory()})
-	if len(r.present([]series{latencyOf(P50())})) > 0 {
-		table += "Latency is the time from sending a job to its start, with the same load for every system.\n\n"
-	}
-	return table + fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, headlinePlot)
 }

@@ -68,7 +68,7 @@ func (r *Report) target(name string) Target {
 func (s series) question() string {
 	switch s.work {
 	case Empty:
-		return "empty " + s.metric.name
+		return "empty " + s.metric.name + ", from a full queue"
 	case Large:
 		return "100 KB " + s.metric.name
 	case Nested:

@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -26,10 +27,24 @@ func documents(t *testing.T, readme string) (root string, read func(string) stri
 	}
 }
 
+// publishable returns a report with a headline, and with five runs of each measurement.
+func publishable() *report.Report {
+	r := invented()
+	r.Headline = []string{"a", "b"}
+	for system, rate := range map[string]float64{"a": 5000, "b": 50} {
+		r.Runs = append(r.Runs,
+			report.Run{Work: report.Live, System: system, N: 10, Done: 10, TasksPerS: rate, Concurrency: 2000, Command: "work fast", Copies: 2},
+			report.Run{Work: report.OneSend, System: system, N: 10, Done: 10, MeanMS: 0.5, MedianMS: 0.4},
+			report.Run{Work: report.Latency, System: system, N: 10, Done: 10, P99MS: 3, PSSMiB: 20, TotalMiB: 150})
+	}
+	r.Runs = slices.Repeat(r.Runs, report.LeastRuns)
+	return r
+}
+
 func TestPublish(t *testing.T) {
 	root, read := documents(t, document)
 	for range 2 {
-		if err := invented().Publish(root); err != nil {
+		if err := publishable().Publish(root); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,7 +53,7 @@ func TestPublish(t *testing.T) {
 			t.Errorf("%s: want the old report replaced and the rest kept:\n%s", name, got)
 		}
 	}
-	for name, plot := range map[string]string{"README.md": "docs/benchmarks/headline.svg", "bench/results/compare.md": "plots/empty.svg"} {
+	for name, plot := range map[string]string{"docs/benchmarks.md": "benchmarks/headline.svg", "bench/results/compare.md": "plots/empty.svg"} {
 		if got := read(name); strings.Count(got, plot) != 1 {
 			t.Errorf("%s: want %s once:\n%s", name, plot, got)
 		}
@@ -56,12 +71,9 @@ func TestPublish(t *testing.T) {
 	}
 }
 
-func TestSummaryHasOneFigurePerCell(t *testing.T) {
+func TestPublishedTables(t *testing.T) {
 	root, read := documents(t, document)
-	r := invented()
-	r.Runs = append(r.Runs,
-		report.Run{Work: report.Sleep, System: "a", N: 10_000, Done: 10_000, Seconds: 10.2},
-		report.Run{Work: report.Sleep, System: "b", N: 10_000, LeastSeconds: 400})
+	r := publishable()
 	for i := range r.Runs {
 		r.Runs[i].Build = "abc1234"
 	}
@@ -69,18 +81,46 @@ func TestSummaryHasOneFigurePerCell(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, wants := range map[string][]string{
-		"docs/benchmarks.md": {
-			"commit `abc1234`",
-			"| **Ours** | 100,000 | 6.00 | 20.0 | 10.1 | 10.2 |\n| B & B | 1,000 | 5.50 | 12.0 | too slow | too slow |\n",
-			"median of 1–2 runs",
-		},
-		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "not run: ≥ 400 s"},
+		"README.md":                {"| **Ours** | 2,000 | 5,000 | 0.50 | 150 | 3.00 |\n| B & B | 2,000 | 50.0 | 0.50 | 150 | 3.00 |\n"},
+		"docs/benchmarks.md":       {"commit `abc1234`", "| **Ours** | 2,000 | 5,000 |", "**100**"},
+		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (live)"},
 	} {
 		for _, want := range wants {
 			if got := read(name); !strings.Contains(got, want) {
 				t.Errorf("%s lacks %q:\n%s", name, want, got)
 			}
 		}
+	}
+}
+
+func TestPublishLeavesOutFiguresWithTooFewRuns(t *testing.T) {
+	root, read := documents(t, document)
+	r := publishable()
+	for range report.LeastRuns - 1 {
+		r.Runs = append(r.Runs, report.Run{Work: report.Empty, System: "c", N: 10, Done: 10, TasksPerS: 77_700})
+	}
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"docs/benchmarks.md", "bench/results/compare.md", "bench/results/plots/empty.svg"} {
+		if got := read(name); got == "" || strings.Contains(got, "77,700") {
+			t.Errorf("%s: want a file without the figure 77,700:\n%s", name, got)
+		}
+	}
+	want := "fewer than 5 runs finished: `empty` on `c`, `sleep` on `b`."
+	if got := read("docs/benchmarks.md"); !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant %s", got, want)
+	}
+}
+
+func TestPublishRefusesAnIncompleteHeadline(t *testing.T) {
+	root, _ := documents(t, document)
+	r := publishable()
+	last := &r.Runs[len(r.Runs)-1]
+	last.Done--
+	want := "but latency on " + last.System + " has 4:"
+	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
 	}
 }
 
@@ -115,7 +155,7 @@ func TestLatencyIsMarkedIfTheSenderFellBehind(t *testing.T) {
 
 func TestPublishRefusesSeveralBuilds(t *testing.T) {
 	root, _ := documents(t, document)
-	r := invented()
+	r := publishable()
 	r.Runs[0].Build = "abc1234"
 	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), "several builds (abc1234, unknown)") {
 		t.Errorf("got %v, want an error that names both builds", err)
@@ -124,14 +164,14 @@ func TestPublishRefusesSeveralBuilds(t *testing.T) {
 
 func TestPublishNamesTheBuildOfEachWorkload(t *testing.T) {
 	root, read := documents(t, document)
-	r := invented()
+	r := publishable()
 	for i, run := range r.Runs {
 		r.Runs[i].Build, r.Runs[i].Machine = "build-"+run.Work, "a laptop"
 	}
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
-	want := "for `empty` at commit `build-empty`, on a laptop; for `sleep` at commit `build-sleep`, on a laptop."
+	want := "for `empty` at commit `build-empty`, on a laptop; for `latency` at commit `build-latency`, on a laptop;"
 	if got := read("docs/benchmarks.md"); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant %s", got, want)
 	}
@@ -139,7 +179,7 @@ func TestPublishNamesTheBuildOfEachWorkload(t *testing.T) {
 
 func TestPublishWritesAllOrNothing(t *testing.T) {
 	root, read := documents(t, "no marks\n")
-	if err := invented().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md lacks the markers") {
+	if err := publishable().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md lacks the markers") {
 		t.Errorf("got %v, want that README.md lacks the markers", err)
 	}
 	if read("docs/benchmarks.md") != document || read("bench/results/compare.md") != "" {

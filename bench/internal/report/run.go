@@ -37,6 +37,9 @@ type Run struct {
 	System    string `json:"system"`
 	N         int    `json:"n"`
 	Processes int    `json:"processes"`
+	// Concurrency is the number of jobs that all processes together can run at a time, or 0 if it is
+	// not recorded. Every target in the README has it.
+	Concurrency int `json:"concurrency,omitempty"`
 
 	// If the run was skipped, one of these gives the reason. Missing names software that is not
 	// installed. LeastSeconds is the minimum time that the tasks would sleep, which exceeds the time

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,11 +51,11 @@ func (r *Report) sections() []section {
 		return s
 	}
 	all := []section{
-		plain("Empty jobs", "", Empty, 0, Rate(), cpu(), Memory(), serverCPU()),
+		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), cpu(), Memory(), serverCPU()),
 		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), cpu(), Memory()),
 		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), cpu(), serverCPU(), Memory(), offered()),
 		plain("Latency at 500 jobs a second",
-			"A quorum queue and PostgreSQL write a job to disk before they deliver it. A classic queue, the embedded broker and Redis do not.",
+			"A quorum queue, Redis with fsync and the databases write a job to disk before they deliver it. A classic queue, the embedded broker and Redis without persistence do not.",
 			Latency, 0, P50(), P99(), totalMemory(), Memory(), offered()),
 		plain("One send after another", "", OneSend, 0, Mean(), P50(), P99()),
 		plain("Send and then wait for the result", "", Wait, 0, Mean(), P50(), P99()),
@@ -202,27 +203,33 @@ func (r *Report) absent() string {
 // setups returns a Markdown table with the configuration and command lines of each target.
 func (r *Report) setups() string {
 	var b strings.Builder
-	b.WriteString("## How each system was set up\n\n| system | setup | command for empty jobs | command for sleeping jobs |\n|---|---|---|---|\n")
+	b.WriteString("## How each system was set up\n\n| system | setup | commands |\n|---|---|---|\n")
 	for _, target := range r.Targets {
-		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == target.Name && run.Done > 0 }) {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", target.Label, target.About, r.command(target, Empty, Steps, Send, Features), r.command(target, Sleep))
+		if commands := r.commands(target); commands != "" {
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", target.Label, target.About, commands)
 		}
 	}
 	return b.String()
 }
 
-func (r *Report) command(target Target, works ...string) string {
-	var largest Run
+// commands lists a target's command lines, each with the workloads that used it.
+func (r *Report) commands(target Target) string {
+	works := map[string][]string{} // by command
 	for _, run := range r.Runs {
-		if run.System == target.Name && slices.Contains(works, run.Work) && run.Done > 0 && run.N >= largest.N {
-			largest = run
+		if run.System != target.Name || run.Done == 0 {
+			continue
+		}
+		command := "`" + run.Command + "`"
+		if run.Copies > 1 {
+			command = fmt.Sprint(run.Copies, " × ", command)
+		}
+		if !slices.Contains(works[command], run.Work) {
+			works[command] = append(works[command], run.Work)
 		}
 	}
-	switch largest.Copies {
-	case 0:
-		return "–"
-	case 1:
-		return "`" + largest.Command + "`"
+	var parts []string
+	for _, command := range slices.Sorted(maps.Keys(works)) {
+		parts = append(parts, fmt.Sprintf("%s (%s)", command, strings.Join(works[command], ", ")))
 	}
-	return fmt.Sprintf("%d × `%s`", largest.Copies, largest.Command)
+	return strings.Join(parts, "; ")
 }

@@ -1,0 +1,70 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const headlineTitle = "magne-actors compared with other task queues"
+
+// headlineColumns returns the figures of the README's table. The chart has the first three.
+func headlineColumns() []series {
+	return []series{
+		{"jobs per second", Live, 0, Rate()},
+		{"one send, ms", OneSend, 0, Mean()},
+		{"memory with servers, MiB", Latency, 0, totalMemory()},
+		{"p99 latency, ms", Latency, 0, P99()},
+	}
+}
+
+// checkHeadline returns an error if a figure of the README's table has too few runs.
+func (r *Report) checkHeadline() error {
+	var missing []string
+	for _, name := range r.Headline {
+		for _, s := range headlineColumns() {
+			if runs := r.cell(s, name).runs; runs < LeastRuns {
+				missing = append(missing, fmt.Sprintf("%s on %s has %d", s.work, name, runs))
+			}
+		}
+	}
+	if missing == nil {
+		return nil
+	}
+	return fmt.Errorf("each figure in the README needs %d finished runs, but %s: delete the lines of unfinished runs, and run `go run ./bench compare` again",
+		LeastRuns, strings.Join(slices.Compact(missing), ", "))
+}
+
+// headlineTable returns the README's table, which has one median in each cell.
+func (r *Report) headlineTable() string {
+	var b strings.Builder
+	columns := headlineColumns()
+	b.WriteString("| | concurrency |")
+	for _, s := range columns {
+		b.WriteString(" " + s.title + " |")
+	}
+	b.WriteString("\n|---|--:|" + strings.Repeat("--:|", len(columns)) + "\n")
+	for _, name := range r.Headline {
+		fmt.Fprintf(&b, "| %s | %s |", r.target(name).rowLabel(), r.concurrency(name))
+		for _, s := range columns {
+			b.WriteString(" " + r.cell(s, name).brief() + " |")
+		}
+		b.WriteString("\n")
+	}
+	return withNotes(b.String())
+}
+
+// concurrency formats how many jobs a target could run at a time in the Live workload.
+func (r *Report) concurrency(name string) string {
+	return r.of(Live).distinct(func(run Run) []string {
+		return only(run.System == name && run.Finished(), grouped(run.Concurrency))
+	})
+}
+
+func (r *Report) headlineChart() string {
+	chart := &Report{Runs: r.Runs}
+	for _, name := range r.Headline {
+		chart.Targets = append(chart.Targets, r.target(name))
+	}
+	return chart.plot(headlineTitle, headlineColumns()[:3])
+}
