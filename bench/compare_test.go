@@ -124,7 +124,7 @@ func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 			"live huey 0", "live huey 0", "sleep bare 100000", "empty huey 0", "empty bare 0", "empty asynq 0", "live asynq 0",
 			"sleep bare 10000", "sleep asynq 10000",
 		},
-		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1000", "one-send huey 500", "disk huey 60"},
+		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1500", "one-send huey 1000", "disk huey 60"},
 		"-work sleep -n 100000 -other-runs 2": {"sleep bare 100000", "sleep asynq 100000", "sleep asynq 100000", "sleep bare 100000"},
 	} {
 		c := new(comparison)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -241,8 +242,7 @@ func (l *trialRun) measure(ctx context.Context) error {
 	}
 	l.run.Done = l.tally.Done()
 	late := errors.Is(context.Cause(ctx), errTimeLimit)
-	if err == nil && (l.target.uses == usesSQLite || l.target.uses == serverPostgres) {
-		// The next run has another job store. It would wait for a killed instance to leave the fleet.
+	if err == nil && l.needsGracefulShutdown() {
 		l.workers.stop(ctx)
 	}
 	l.workers.kill()
@@ -260,6 +260,13 @@ func (l *trialRun) measure(ctx context.Context) error {
 		err = nil
 	}
 	return err
+}
+
+// needsGracefulShutdown reports whether killing the workers could delay a later run. An instance with
+// another job store waits until a killed instance has left the fleet.
+func (l *trialRun) needsGracefulShutdown() bool {
+	hasStore := l.target.uses == usesSQLite || l.target.uses == serverPostgres
+	return hasStore || strings.Contains(l.run.Command, "magne-actors ")
 }
 
 func (l *trialRun) launch(ctx context.Context) error {
