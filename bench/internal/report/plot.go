@@ -9,8 +9,8 @@ import (
 
 // The layout of a plot, in pixels.
 const (
-	plotWidth  = 920
-	labelWidth = 340
+	plotWidth  = 960
+	labelWidth = 380
 	valueWidth = 72 // room for the number after the longest bar
 	headHeight = 76
 	rowHeight  = 22
