@@ -144,7 +144,7 @@ func (r *router) perform(x *run, step completion.Step) {
 		r.republisher.publish(x)
 	case completion.Record:
 		r.republisher.move(x, recording)
-		x.writeOutcome()
+		x.writeOutcome(r.urgencyOf(x))
 	case completion.Reply:
 		r.reply(x)
 	case completion.Ack:

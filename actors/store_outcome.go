@@ -64,8 +64,22 @@ func (x *run) releaseClaim() {
 	x.generation.pool.records.Finish(r.claim, o, nil)
 }
 
+// urgencyOf says when the final outcome of x should be committed. Until then, x counts towards the prefetch.
+func (r *router) urgencyOf(x *run) durable.Urgency {
+	p := r.pool
+	prefetchIsFull := p.generation.Load().watermark.Paused() || r.ledger.len() >= p.throttle.credit()
+	switch {
+	case r.ledger.count[waiting] > 0:
+		return durable.AfterClaim
+	case x.isCall(), x.lease != nil, prefetchIsFull, r.draining:
+		return durable.Immediate
+	default:
+		return durable.Batched
+	}
+}
+
 // writeOutcome begins to write the final outcome of x. The router gets recorded when it is committed.
-func (x *run) writeOutcome() {
+func (x *run) writeOutcome(urgency durable.Urgency) {
 	r := x.end.record
 	p := x.generation.pool
 	r.final = true
@@ -73,6 +87,7 @@ func (x *run) writeOutcome() {
 		x.writeSuspension()
 		return
 	}
+	p.records.Runtime(durable.Access{}).SetUrgency(r.claim, urgency)
 	p.records.Finish(r.claim, x.end.finalOutcome(), func(written bool) {
 		if r.leased.Swap(false) && !written {
 			p.log.Warn("the outcome of a job is not recorded, because its lease had expired and another worker has claimed it", p.logAttrs(x)...)

@@ -62,6 +62,7 @@ type Claim struct {
 	cancellation int64
 	deleted      *deletion // nil unless an operator has deleted the message
 	nextAttempt  int       // the attempt that follows a Waiting outcome; 0 if that is no retry
+	urgency      durable.Urgency
 
 	wasFailed bool        // the record was that of a dead letter
 	cancelled atomic.Bool // the write of a step has found a request to cancel the job
@@ -261,7 +262,7 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 			"raise that limit, or save the data elsewhere and return a reference", len(o.Result), limit)}
 		o.Result = nil
 	}
-	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o, nextAttempt: c.nextAttempt, failures: c.history.column()}
+	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o, urgency: c.urgency, nextAttempt: c.nextAttempt, failures: c.history.column()}
 	if done != nil {
 		next.done = func(written bool, _ error) { done(written) }
 	}

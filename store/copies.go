@@ -133,7 +133,7 @@ func (s *Store) loadKeys(ctx context.Context, keys []string) (found []*row, err 
 			return s.scan(rows, r)
 		},
 	}
-	err = twice(func() error { found = nil; return s.read(ctx, st) })
+	err = twice(func() error { found = nil; return s.poll(ctx, st) })
 	slices.SortFunc(found, func(a, b *row) int { return cmp.Compare(a.key, b.key) })
 	return found, err
 }

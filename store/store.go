@@ -47,13 +47,15 @@ type Store struct {
 	// That is finishing for the final outcomes in PostgreSQL, and otherwise writing.
 	writing, finishing lock
 
-	session   session // for SQLite; guarded by writing
-	queue     writeQueue
-	finished  atomic.Int64 // the final outcomes that were written since the sweep last looked
-	outage    atomic.Pointer[Outage]
-	recovered atomic.Pointer[time.Time] // when the last outage ended
-	latency   latency
-	waiters   waiters
+	session     session // for SQLite; guarded by writing
+	queue       writeQueue
+	finished    atomic.Int64 // the final outcomes that were written since the sweep last looked
+	sweepEffort atomic.Int32 // see nextEffort
+	sweptRows   atomic.Int64 // the rows that the sweep has changed since its last checkpoint
+	outage      atomic.Pointer[Outage]
+	recovered   atomic.Pointer[time.Time] // when the last outage ended
+	latency     latency
+	waiters     waiters
 
 	values     batchQueue[*stepValue]
 	suspending batchQueue[*suspending]
@@ -170,7 +172,8 @@ func (s *Store) endOutage() {
 // during an outage, so all leases count as valid for a short time afterwards.
 func (s *Store) leased(until, now int64) bool {
 	at := s.recovered.Load()
-	return until > now || at != nil && time.Since(*at) < s.options.Lease/3
+	justRecovered := at != nil && time.Since(*at) < s.options.Lease/3
+	return until > now || justRecovered
 }
 
 func (s *Store) dialectOf(ctx context.Context) (*dialect, error) {

@@ -13,36 +13,68 @@ import (
 // longestDelay is the longest time that a message can wait in the delay queues.
 const longestDelay = 366 * 24 * time.Hour
 
+const (
+	busyInterval = time.Second // from the start of a sweep that has deleted records to the next one
+	maxEffort    = 4
+)
+
 // keepSweeping deletes expired records until ctx ends. It also runs during an outage, because it may
 // make room in a full database.
 //
 // While records keep expiring it sweeps every second, so that each sweep is short.
 func (s *Store) keepSweeping(ctx context.Context) {
 	position := new(sweepPosition)
-	for wait := s.sweepInterval(); ; {
+	wait := s.sweepInterval()
+	var previous time.Duration // how long the last sweep took
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
 		}
-		wait = s.sweepInterval()
+		wait = s.idleInterval(wait)
 		if s.prepare(ctx) != nil { // a newer schema must not be touched; the writer reports the error
 			continue
 		}
 		notice := time.AfterFunc(time.Minute, func() {
 			s.options.Logger.Info("many job records have expired, so deleting them takes a while; jobs go first", "store", s.options.Name)
 		})
+		began := time.Now()
 		deleted, err := s.sweep(ctx, position)
+		took := time.Since(began)
 		notice.Stop()
+		s.sweepEffort.Store(nextEffort(s.sweepEffort.Load(), previous, took))
+		previous = took
 		if err != nil && ctx.Err() == nil && s.Outage() == nil {
 			s.options.Logger.Warn("cannot delete expired job records", "store", s.options.Name, "err", err)
 		} else if deleted > 0 {
-			wait = time.Second
+			wait = busyInterval - took
 		}
 	}
 }
 
-// sweepInterval returns the time between two sweeps that find nothing.
+// nextEffort returns the effort for the next sweep, from the durations of the last two. Each level of effort
+// doubles the rows that a page gets for each finished job, and halves the pauses.
+//
+// A sweep deletes what has expired during the previous one, so sweeps that get longer are falling behind. A
+// single long sweep, as after a shorter Keep, does not raise the effort.
+func nextEffort(effort int32, previous, latest time.Duration) int32 {
+	switch {
+	case latest < busyInterval/2:
+		return max(effort-1, 0)
+	case previous > busyInterval && latest > previous:
+		return min(effort+1, maxEffort)
+	default:
+		return effort
+	}
+}
+
+// idleInterval returns the time until the next sweep if one finds nothing. last is the time before that one.
+func (s *Store) idleInterval(last time.Duration) time.Duration {
+	return max(s.sweepInterval(), min(2*last, s.options.Keep/10, s.options.KeepFailed/10, time.Minute))
+}
+
+// sweepInterval returns the shortest time between two sweeps that find nothing.
 func (s *Store) sweepInterval() time.Duration {
 	return min(max(min(s.options.Keep, s.options.KeepFailed)/10, time.Second), 10*time.Second)
 }
@@ -209,7 +241,8 @@ func (s *Store) expired(state State, now int64) string {
 	if state == Running || state == Cancelled { // the error has this reason once the message is a dead letter
 		where += fmt.Sprintf(` AND (cancelled IS NULL OR error LIKE '%%"reason":"cancelled"%%' OR cancelled < %d)`, now-(longestDelay+keep).Milliseconds())
 	}
-	if (state == Running || state == Waiting) && s.has(jobschema.Steps) { // its steps would run again if its message arrives after all
+	unfinished := state == Running || state == Waiting
+	if unfinished && s.has(jobschema.Steps) { // its steps would run again if its message arrives after all
 		where += fmt.Sprintf(" AND (queue IS NULL OR (SELECT 1 FROM magne_step w WHERE w.job = magne_job.id LIMIT 1) IS NULL OR %s)", older(longestDelay+keep))
 	}
 	switch state {

@@ -10,8 +10,12 @@ import (
 // This file changes rows in small pages with pauses between them, so that jobs never wait long for the sweep.
 
 const (
-	// These are the rows that one statement changes in an idle store. In SQLite, jobs wait for each statement.
+	// These are the rows that one statement changes in an idle store.
 	postgresPage, sqlitePage = 100, 20
+	// busySQLitePage replaces sqlitePage while jobs are running, because they wait for each statement.
+	busySQLitePage = 4
+	// checkpointRows is how many rows the sweep changes in SQLite between two checkpoints.
+	checkpointRows = 100
 	// pauseFactor is how much longer than a statement the pause after it is.
 	pauseFactor = 2
 )
@@ -22,10 +26,8 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 	if err != nil {
 		return 0, err
 	}
-	usual := sqlitePage
 	writePage := s.writeSQLitePage
 	if d.postgres {
-		usual = postgresPage
 		writePage = s.writePostgresPage
 	}
 	// CASE keeps the planners from choosing an index for the condition.
@@ -34,8 +36,10 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		sql: sc.change + where + " RETURNING 1",
 		row: func(*sql.Rows) error { changed++; return nil },
 	}
+	effort := s.sweepEffort.Load()
 	for len(keys) > 0 {
-		finished := int(s.finished.Swap(0))
+		usual := s.usualPage(d)
+		finished := int(s.finished.Swap(0)) << effort
 		page := keys[:min(pageSize(usual, finished, c.shrunk), len(keys))]
 		keys = keys[len(page):]
 		st.args = []any{encode(page)}
@@ -51,11 +55,25 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 			return changed, err
 		}
 		c.shrunk = max(c.shrunk-1, 0)
-		if err := pause(ctx, timeOfUsualPage(took, usual, len(page))); err != nil {
+		if !d.postgres {
+			s.checkpointAfter(ctx, len(page))
+		}
+		if err := pause(ctx, timeOfUsualPage(took, usual, len(page))>>effort); err != nil {
 			return changed, err
 		}
 	}
 	return changed, nil
+}
+
+func (s *Store) usualPage(d *dialect) int {
+	switch {
+	case d.postgres:
+		return postgresPage
+	case s.queue.timing.sinceCommit() < busyInterval/10:
+		return busySQLitePage
+	default:
+		return sqlitePage
+	}
 }
 
 // pageSize returns how many rows the next statement changes. It adds one for each job that has finished
@@ -78,11 +96,11 @@ func (s *Store) writePostgresPage(ctx context.Context, _ *scan, st statement) (t
 	return time.Since(began), err
 }
 
-// writeSQLitePage runs a statement, and returns how long it has kept the writer waiting. Two other
-// statements do part of the work without the lock. They only save time, so their errors are ignored.
+// writeSQLitePage runs a statement, and returns how long it has kept the writer waiting.
 func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (time.Duration, error) {
-	// The keys are spread over the whole index, so most of their pages have to be read from the file.
-	_ = s.read(ctx, statement{sql: fmt.Sprintf("SELECT count(*) FROM %s WHERE %s {among}", sc.table, sc.key), args: st.args})
+	// The keys are spread over the whole index, so most of their pages have to be read from the file. This
+	// query does that without the lock. It only saves time, so its error is ignored.
+	_ = s.poll(ctx, statement{sql: fmt.Sprintf("SELECT count(*) FROM %s WHERE %s {among}", sc.table, sc.key), args: st.args})
 	if err := s.writing.acquire(ctx); err != nil {
 		return 0, err
 	}
@@ -90,11 +108,16 @@ func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (ti
 	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
 	took := time.Since(began)
 	s.writing.release()
-	if err == nil {
-		// Otherwise the commit of a job would copy the changed pages from the log into the database.
+	return took, err
+}
+
+// checkpointAfter regularly copies what the sweep has changed from SQLite's log into the database. Otherwise, or
+// if that fails, the commit of a job does it.
+func (s *Store) checkpointAfter(ctx context.Context, rows int) {
+	if s.sweptRows.Add(int64(rows)) >= checkpointRows {
+		s.sweptRows.Store(0)
 		_ = s.read(ctx, statement{sql: "PRAGMA wal_checkpoint(PASSIVE)"})
 	}
-	return took, err
 }
 
 // pause leaves the database to the jobs after a statement that took this long.

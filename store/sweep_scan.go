@@ -14,7 +14,7 @@ import (
 // both, which takes 0.5 s in a large store.
 
 const (
-	scanRows = 1000 // the keys that one query reads
+	scanRows = 1000 // the keys that one query reads at the lowest effort
 
 	// A scan continues where the last one has ended, and so does not see the rows that have stayed, such as
 	// those of sleeping jobs. It starts from the beginning again after rereadPerRow for each of them.
@@ -96,8 +96,10 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 // so it returns either all of those or none.
 func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (found []candidate, more bool, err error) {
 	began := time.Now()
-	found, err = s.readCandidates(ctx, sc, fmt.Sprintf("updated > %d AND updated < %d ORDER BY updated LIMIT %d", after, sc.before, scanRows))
-	if err != nil || len(found) < scanRows {
+	effort := s.sweepEffort.Load()
+	limit := scanRows << effort
+	found, err = s.readCandidates(ctx, sc, fmt.Sprintf("updated > %d AND updated < %d ORDER BY updated LIMIT %d", after, sc.before, limit))
+	if err != nil || len(found) < limit {
 		return found, false, err
 	}
 	last := found[len(found)-1].updated
@@ -106,7 +108,7 @@ func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (foun
 		found, err = s.readCandidates(ctx, sc, fmt.Sprint("updated = ", last))
 	}
 	if err == nil {
-		err = pause(ctx, time.Since(began))
+		err = pause(ctx, time.Since(began)>>effort)
 	}
 	return found, true, err
 }

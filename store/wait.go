@@ -12,9 +12,14 @@ import (
 // whose outcome this instance has just written, and from time to time all ids.
 
 const (
-	waitTick     = 20 * time.Millisecond // the shortest time between two reads
-	waitPoll     = 100 * time.Millisecond
-	waitPollCost = 20 // reading all ids may take one part in this many of the time
+	// After a read, the next one waits this long for each id that is waited for, so that many waiters
+	// share their queries and a few get their results immediately.
+	pausePerID                  = 100 * time.Microsecond
+	shortestPause, longestPause = time.Millisecond, 20 * time.Millisecond
+
+	// Only reading all ids finds the outcomes that other instances have written.
+	shortestPoll, longestPoll = 5 * time.Millisecond, 100 * time.Millisecond
+	pollCost                  = 20 // reading all ids may take one part in this many of the time
 )
 
 // waiter is one call of Wait. Its fields are guarded by waiters.mu.
@@ -30,6 +35,8 @@ type waiters struct {
 	byID    map[string]map[*waiter]bool // true once the record has been read
 	changed map[string]bool             // the ids to read next
 	polling bool
+	newest  time.Time     // when the latest waiter arrived
+	wake    chan struct{} // capacity 1; markChanged sends
 }
 
 // Wait blocks until the job has ended or ctx ends, and returns the latest record. It keeps trying
@@ -44,6 +51,9 @@ func (s *Store) Wait(ctx context.Context, id string) (Record, error) {
 	if all.add(id, w) {
 		// Goroutines: reads the records; ends when nobody is waiting.
 		go s.pollWaiters(context.WithoutCancel(ctx))
+	}
+	if !s.queue.outcomes.empty() {
+		s.queue.notify() // see batchDelay
 	}
 	<-w.read // so that there is a record even if ctx has ended
 	select {
@@ -64,19 +74,38 @@ func (all *waiters) add(id string, w *waiter) (start bool) {
 		all.polling = true
 		all.byID = map[string]map[*waiter]bool{}
 		all.changed = map[string]bool{}
+		all.wake = make(chan struct{}, 1)
 	}
 	if all.byID[id] == nil {
 		all.byID[id] = map[*waiter]bool{}
 	}
 	all.byID[id][w] = false
-	all.changed[id] = true
+	all.newest = time.Now()
+	all.markChanged(id)
 	return start
+}
+
+func (all *waiters) markChanged(id string) {
+	all.changed[id] = true
+	select {
+	case all.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (all *waiters) exist() bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return len(all.byID) > 0
 }
 
 func (all *waiters) remove(id string, w *waiter) {
 	delete(all.byID[id], w)
 	if len(all.byID[id]) == 0 {
 		delete(all.byID, id)
+	}
+	if len(all.byID) == 0 {
+		all.markChanged(id) // so that the polling ends
 	}
 }
 
@@ -85,7 +114,7 @@ func (all *waiters) notify(id string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byID[id] != nil {
-		all.changed[id] = true
+		all.markChanged(id)
 	}
 }
 
@@ -110,9 +139,10 @@ func (all *waiters) take(everyone bool) (due map[string][]*waiter, ok bool) {
 }
 
 func (s *Store) pollWaiters(ctx context.Context) {
-	for nextPoll := time.Now(); ; <-time.After(waitTick) {
+	var lastPoll time.Time
+	var took time.Duration
+	for everyone := true; ; everyone = s.waiters.awaitRead(lastPoll, took) {
 		began := time.Now()
-		everyone := !began.Before(nextPoll)
 		due, ok := s.waiters.take(everyone)
 		if !ok {
 			return
@@ -124,9 +154,38 @@ func (s *Store) pollWaiters(ctx context.Context) {
 		found, err := s.loadChains(ctx, ids...)
 		s.waiters.deliver(due, found, err)
 		if everyone {
-			nextPoll = time.Now().Add(min(max(waitPoll, waitPollCost*time.Since(began)), MaxWait/2))
+			lastPoll = time.Now()
+			took = lastPoll.Sub(began)
 		}
 	}
+}
+
+// awaitRead returns when the next read is due, and reports whether it is for all ids. The last such read
+// ended at lastPoll, and took that long.
+func (all *waiters) awaitRead(lastPoll time.Time, took time.Duration) (everyone bool) {
+	all.mu.Lock()
+	ids := len(all.byID)
+	nextPoll := lastPoll.Add(pollInterval(time.Since(all.newest), took))
+	wake := all.wake
+	all.mu.Unlock()
+	if ids == 0 {
+		return false
+	}
+	if pause := min(time.Duration(ids)*pausePerID, longestPause); pause >= shortestPause {
+		<-time.After(pause)
+	}
+	select {
+	case <-wake:
+	case <-time.After(time.Until(nextPoll)):
+	}
+	return !time.Now().Before(nextPoll)
+}
+
+// pollInterval returns the time between two reads of all ids. It grows with the time for which the newest
+// waiter has waited, so that the result of a short job is found soon and a long job costs few queries.
+func pollInterval(waited, took time.Duration) time.Duration {
+	interval := min(max(waited/2, shortestPoll), longestPoll)
+	return min(max(interval, pollCost*took), MaxWait/2)
 }
 
 func (all *waiters) deliver(due map[string][]*waiter, found snapshot, err error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/failover"
+	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
 const (
@@ -19,9 +20,6 @@ const (
 	// checkEvery is how often the schema is checked, which also detects an outage while nothing is
 	// written, and how often writing is tried again during an outage.
 	checkEvery = time.Second
-	// outcomeDelay is how long an outcome waits for the claim of the worker's next job. The claim
-	// occupies a slot and the outcome does not, so the claim should not wait for the outcome's fsync.
-	outcomeDelay = time.Millisecond
 )
 
 // change is one pending write of a record.
@@ -30,6 +28,7 @@ type change struct {
 	key      string
 	outcome  Outcome // its State is Running for the claim itself
 	failures string  // see history.column
+	urgency  durable.Urgency
 	queued   time.Time
 	done     func(written bool, err error) // may be nil; only a claim can get an error
 
@@ -48,7 +47,8 @@ type writeQueue struct {
 	claims    batchQueue[*change] // also has the outcomes that are not final
 	outcomes  batchQueue[*change]
 	unclaimed batchQueue[*change] // outcomes whose records have not been read yet
-	wake      chan struct{}       // capacity 1; notify sends
+	timing    outcomeTiming
+	wake      chan struct{} // capacity 1; notify sends
 }
 
 func (q *writeQueue) add(c *change) {
@@ -58,6 +58,7 @@ func (q *writeQueue) add(c *change) {
 		q.unclaimed.add(c)
 	case c.outcome.State.Final():
 		q.outcomes.add(c)
+		q.timing.add(c.urgency)
 	default:
 		q.claims.add(c)
 	}
@@ -175,11 +176,16 @@ func (s *Store) flush(ctx context.Context) (err error) {
 				background = nil
 			}
 		}
+		delay := s.batchDelay()
 		switch d := s.dialect.Load(); {
 		case err != nil:
 		case s.queue.outcomes.empty() && s.onlyOutcomesLeft():
 			return nil
 		case s.queue.outcomes.empty():
+		case delay > 0:
+			if s.onlyOutcomesLeft() {
+				s.awaitChange(delay)
+			}
 		case d != nil && d.postgres:
 			background = make(chan error, 1)
 			// Goroutines: writes one batch; flush waits for it.
@@ -197,19 +203,12 @@ func (s *Store) onlyOutcomesLeft() bool {
 	return s.queue.claims.empty() && s.queue.unclaimed.empty() && s.stepsWritten()
 }
 
-// awaitClaim waits for the next change, or for outcomeDelay, if only final outcomes have to be written.
-func (s *Store) awaitClaim() {
-	if s.onlyOutcomesLeft() && !s.queue.outcomes.empty() {
-		select {
-		case <-s.queue.wake:
-		case <-time.After(outcomeDelay):
-		}
-	}
-}
-
 // commit writes one batch from a queue, or leaves it there. Only final outcomes wait for the disk. If the
 // database loses a claim in a crash, the outcome creates the record.
 func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
+	if q == &s.queue.outcomes {
+		s.queue.timing.beginCommit()
+	}
 	batch, err := q.commit(func(sorted []*change) error { return s.writeBatch(ctx, sorted) })
 	if err != nil || len(batch) == 0 {
 		return err

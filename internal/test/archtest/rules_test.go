@@ -58,7 +58,7 @@ func Project() Rules {
 		},
 		Seams: map[string][]string{
 			"broker/amqp":     {"broker", "internal/align", "internal/brokerlimit", "internal/delayqueue"},
-			"broker/embedded": {"internal/version"},
+			"broker/embedded": {"internal/align", "internal/version"},
 			"supervisor":      {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{

@@ -3,6 +3,8 @@ package store
 import (
 	"path/filepath"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/align"
 )
 
 // checkFiles checks that the open files are still in the data directory. It runs before each group
@@ -12,7 +14,7 @@ import (
 // process exits. The store therefore rejects messages while the files are missing. It keeps writing
 // acks and deletions to the open files, which are then up to date if the directory is put back.
 func (c *committer) checkFiles(now time.Time) {
-	c.checkDue = now.Add(ProbeInterval)
+	c.checkDue = now.Add(align.Until(now, ProbeInterval))
 	dir := c.opts.Dir
 	missing := !c.active.file.hasPath(filepath.Join(dir, segmentName(c.active.number))) ||
 		!c.journal.f.hasPath(filepath.Join(dir, journalName))

@@ -1,0 +1,86 @@
+package store
+
+import (
+	"sync"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file decides when the writer commits final outcomes.
+
+const (
+	// claimDelay is how long an outcome waits for the claim of the worker's next job.
+	claimDelay = time.Millisecond
+	// batchInterval is the time between two commits of outcomes that nobody waits for. Without it, a steady
+	// stream of jobs costs an fsync for each, which also delays the fsyncs of the embedded broker.
+	batchInterval = 5 * time.Millisecond
+)
+
+// SetUrgency applies to the next [Store.Finish] of the claim, on the same goroutine.
+func (runtime) SetUrgency(c *Claim, u durable.Urgency) {
+	if u == durable.Batched && c.job.Key != "" { // until the commit, the next job with that key would be deferred
+		u = durable.Immediate
+	}
+	c.urgency = u
+}
+
+// outcomeTiming describes the final outcomes that have been queued since the last commit began.
+type outcomeTiming struct {
+	mu         sync.Mutex
+	queued     [durable.Batched + 1]bool // by urgency
+	lastCommit time.Time
+}
+
+func (t *outcomeTiming) add(u durable.Urgency) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.queued[u] = true
+}
+
+func (t *outcomeTiming) beginCommit() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.queued[:])
+	t.lastCommit = time.Now()
+}
+
+func (t *outcomeTiming) sinceCommit() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.lastCommit)
+}
+
+// urgency returns the urgency of the next commit.
+func (t *outcomeTiming) urgency() durable.Urgency {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for u, queued := range t.queued {
+		if queued {
+			return durable.Urgency(u)
+		}
+	}
+	return durable.Immediate // the last commit may have left some outcomes
+}
+
+// awaitClaim waits for the next change, or for claimDelay, if only outcomes are queued and a claim is expected.
+func (s *Store) awaitClaim() {
+	if s.onlyOutcomesLeft() && !s.queue.outcomes.empty() && s.queue.timing.urgency() == durable.AfterClaim {
+		s.awaitChange(claimDelay)
+	}
+}
+
+// batchDelay returns how much longer the queued outcomes wait for others.
+func (s *Store) batchDelay() time.Duration {
+	if s.queue.timing.urgency() != durable.Batched || s.waiters.exist() {
+		return 0
+	}
+	return batchInterval - s.queue.timing.sinceCommit()
+}
+
+func (s *Store) awaitChange(limit time.Duration) {
+	select {
+	case <-s.queue.wake:
+	case <-time.After(limit):
+	}
+}
