@@ -16,6 +16,7 @@ import pika
 from pika.adapters.asyncio_connection import AsyncioConnection
 from pika.adapters.select_connection import IOLoop
 
+from ._direct_socket import DirectSocket
 from ._frames import Publication, frames
 
 REPLIES = "amq.rabbitmq.reply-to"
@@ -50,7 +51,9 @@ class Pending:
 
     def end(self, error: Optional[Exception] = None, value: Any = None) -> None:
         if not self.done:
-            self.done, self.error, self.value = True, error, value
+            self.error = error
+            self.value = value
+            self.done = True
             for wake in self.waiters:
                 wake()
 
@@ -60,7 +63,10 @@ class Confirm(Pending):
 
     def __init__(self, exchange: str, key: str, id: str, size: int) -> None:
         super().__init__()
-        self.exchange, self.key, self.id, self.size = exchange, key, id, size
+        self.exchange = exchange
+        self.key = key
+        self.id = id
+        self.size = size
         self.returned = False  # the message has reached no queue
 
 
@@ -143,13 +149,14 @@ class Connection:
         await self.result(self._listening, deadline)
 
     def publish(self, messages: Sequence[Publication]) -> List[Confirm]:
-        """Publish messages on the open channel. pika writes them during the next wait."""
-        confirms, unwritten = [], bytearray()
+        """Publish messages on the open channel. They are written during the next wait at the latest."""
+        confirms = []
+        unwritten = bytearray()
         try:
             for message in messages:
                 for frame in frames(self._channel.channel_number, message, self._pika.params.frame_max):
                     if len(unwritten) >= _WRITE_SIZE:
-                        self._pika._adapter_emit_data(bytes(unwritten))
+                        self._write(bytes(unwritten))
                         unwritten.clear()
                     unwritten += frame
                 self._published += 1
@@ -158,15 +165,19 @@ class Connection:
                 )
                 confirms.append(confirm)
             if unwritten:
-                self._pika._adapter_emit_data(bytes(unwritten))
+                self._write(bytes(unwritten))
         except BaseException:  # such as KeyboardInterrupt, after which the broker would number the confirms differently
             self.retired = True
             raise
         return confirms
 
+    def _write(self, data: bytes) -> None:
+        self._pika._adapter_emit_data(data)
+
     def close(self) -> None:
         """Close the connection cleanly, so that the broker does not log a lost connection."""
-        self.retired = self._closing = True
+        self.retired = True
+        self._closing = True
         if self._pika.is_open:  # one that is still opening is closed by _on_open, or times out
             self._pika.close()
 
@@ -204,9 +215,11 @@ class Connection:
                 return
 
     def _on_confirm(self, frame: Any) -> None:
-        method, last = frame.method, frame.method.delivery_tag
+        method = frame.method
+        last = method.delivery_tag
         nack = isinstance(method, pika.spec.Basic.Nack)
-        for tag in [tag for tag in self._confirms if tag <= last] if method.multiple else [last]:
+        tags = [tag for tag in self._confirms if tag <= last] if method.multiple else [last]
+        for tag in tags:
             if tag in self._confirms:
                 self._confirms.pop(tag).end(
                     Refused("the broker rejected it (nack), for example because the queue is full") if nack else None
@@ -218,8 +231,10 @@ class Connection:
 
     def _fail(self, error: Exception) -> None:
         """End all waits, because the channel or the connection has closed."""
-        self.retired, self.blocked = True, ""
-        confirms, self._confirms = list(self._confirms.values()), {}
+        self.retired = True
+        self.blocked = ""
+        confirms = list(self._confirms.values())
+        self._confirms = {}
         if isinstance(error, Refused):
             for confirm in _refused(confirms, str(error)):
                 confirm.end(error)
@@ -248,10 +263,31 @@ class BlockingConnection(Connection):
     def __init__(self, parameters: Any) -> None:
         self._loop = IOLoop()
         self._loop.activate_poller()
+        self._direct: Optional[DirectSocket] = None
         super().__init__(pika.SelectConnection, parameters, self._loop)
 
+    def _on_open(self, connection: Any) -> None:
+        self._direct = DirectSocket.of(connection)
+        super()._on_open(connection)
+
+    def _write(self, data: bytes) -> None:
+        rest = self._direct.write(data) if self._direct else data
+        if rest:
+            super()._write(rest)
+
     async def wait(self, pending: Pending, deadline: float) -> None:
+        is_only_confirm = len(self._confirms) == 1 and self._confirms.get(self._published) is pending
+        if self._direct and is_only_confirm:
+            self._take_ack(self._direct, deadline)
         self._poll(pending, deadline)
+
+    def _take_ack(self, direct: DirectSocket, deadline: float) -> None:
+        try:
+            if direct.take_ack(self._channel.channel_number, self._published, deadline - time.monotonic()):
+                self._confirms.pop(self._published).end()
+        except BaseException:  # such as KeyboardInterrupt, which may lose the ack
+            self.retired = True
+            raise
 
     def _poll(self, pending: Pending, deadline: float) -> None:
         if pending.done:
@@ -273,7 +309,8 @@ class BlockingConnection(Connection):
 
     def alive(self) -> bool:
         """Process the frames that have arrived, and return whether the connection is still usable."""
-        self._poll(self.closed, 0)
+        if self._direct is None or not self._direct.is_quiet():
+            self._poll(self.closed, 0)
         return not self.retired
 
     def close(self) -> None:

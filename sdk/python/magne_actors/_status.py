@@ -127,7 +127,8 @@ def signal_json(value: Any) -> Any:
 
 def signal_options(key: Optional[str], expires: Optional[Seconds]) -> Dict[str, Any]:
     """Validate the options of a signal, and convert them to the form that magne-actors reads."""
-    if key == "" or expires is not None and not _seconds("expires", expires):
+    expires_at_once = expires is not None and not _seconds("expires", expires)
+    if key == "" or expires_at_once:
         raise ValueError("a signal's key must not be empty, and expires must be more than 0")
     options = {"key": key and _short("key", key), "expires": expires and _seconds("expires", expires)}
     return {name: value for name, value in options.items() if value is not None}
@@ -148,7 +149,9 @@ def status_of(record: Record, function: Optional[Callable[..., Any]]) -> Status[
 
 def result_of(record: Record, function: Optional[Callable[..., Any]]) -> Any:
     """Return the result of a job that has ended, or raise JobFailed."""
-    status = status_of(record, function)
+    # Decoding the other fields would only cost time.
+    needed = {name: record[name] for name in ("id", "state", "step", "result", "error") if name in record}
+    status = status_of(needed, function)
     if status.error or status.state != "done":
         raise JobFailed(status.step or status.id, status.state, **vars(status.error or Failure("")))
     return status.result
@@ -159,7 +162,8 @@ async def request(
 ) -> Record:
     """Call a task of the job store. hold is how long the instance may wait for the job to end."""
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
-    options, request_id = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW), str(uuid.uuid4())
+    options = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW)
+    request_id = str(uuid.uuid4())
     body = encode(
         {"task": task, "args": args if hold is None else [*args, hold], "kwargs": kwargs or {}},
         request_id,
@@ -205,7 +209,8 @@ async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool
     """Wait until the job has ended, also through an outage of the store. Raise JobTimeout after timeout seconds."""
     import asyncio
 
-    deadline, first = time.monotonic() + timeout, True
+    deadline = time.monotonic() + timeout
+    first = True
     while True:
         try:
             record = await request(
@@ -213,13 +218,15 @@ async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool
             )
             if record["state"] not in _UNFINISHED:
                 return record
-            pause, cause = 0.0, f"its state is {record['state']}"
+            pause = 0.0
+            cause = f"its state is {record['state']}"
         except StoreUnavailable as e:
             # A broker that was reachable at first is presumably restarting.
             restarting = not first and not isinstance(e.__cause__, Unroutable)
             if not e._temporary and not restarting:
                 raise
-            pause, cause = 0.5, str(e)
+            pause = 0.5
+            cause = str(e)
         first = False
         if time.monotonic() + pause >= deadline:
             raise timed_out(id, timeout, cause)
