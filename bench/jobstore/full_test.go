@@ -99,14 +99,17 @@ func fillEvenly(b *testing.B, db *sql.DB) {
 		return
 	}
 	n := scaled(*fullRecords)
-	exec(b, db, fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT CAST(1 AS BIGINT) UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+	insert := fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT CAST(1 AS BIGINT) UNION ALL SELECT i + 1 FROM n WHERE i < %d)
 		INSERT INTO magne_job (id, state, version, claim, queue, task, digest, attempt, node, started, updated, args, result)
 		SELECT (i * 2654435761 %% 4294967296) || '%s', 'done', 2, i, 'work', 'work', i, 1, 'worker-1', %[3]d + i * %[4]d, %[3]d + i * %[4]d,
 		  '{"args":[' || i || '],"kwargs":{"to":"customer@example.com"}}', '{"sent":true}' FROM n`,
-		n, idSuffix, time.Now().Add(-time.Hour-time.Duration(n)*steadyEvery).UnixMilli(), steadyEvery.Milliseconds()))
+		n, idSuffix, time.Now().Add(-time.Hour-time.Duration(n)*steadyEvery).UnixMilli(), steadyEvery.Milliseconds())
 	if _, err := db.ExecContext(b.Context(), "SELECT version()"); err == nil { // only PostgreSQL has autovacuum
-		exec(b, db, "VACUUM ANALYZE", "CHECKPOINT")
+		exec(b, db, insert, "VACUUM ANALYZE", "CHECKPOINT")
+		return
 	}
+	// With SQLite's default cache of 2,000 KiB, each row would write a page of the primary key.
+	exec(b, db, "PRAGMA cache_size = -1000000; "+insert+"; PRAGMA cache_size = -2000; PRAGMA wal_checkpoint(TRUNCATE)")
 }
 
 // oldest returns the time of the oldest record, or the present if there is none.
