@@ -68,10 +68,11 @@ func (x *run) releaseClaim() {
 func (r *router) urgencyOf(x *run) durable.Urgency {
 	p := r.pool
 	prefetchIsFull := p.generation.Load().watermark.Paused() || r.ledger.len() >= p.throttle.credit()
+	hasPublished := x.verdict.followUps != nil || x.verdict.action != ackIt // those messages may need the record
 	switch {
 	case r.ledger.count[waiting] > 0:
 		return durable.AfterClaim
-	case x.isCall(), x.lease != nil, prefetchIsFull, r.draining:
+	case x.isCall(), hasPublished, x.lease != nil, prefetchIsFull, r.draining:
 		return durable.Immediate
 	default:
 		return durable.Batched

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 func afterOneJob(t *testing.T, test func(*stepsRig)) {
 	tasks := map[string]task.HandlerFunc{
 		"empty": func(context.Context, *task.Message) error { return nil },
+		"fail":  func(context.Context, *task.Message) error { return task.Permanent(errors.New("invalid")) },
 		"short": func(context.Context, *task.Message) error {
 			<-time.After(2 * time.Millisecond)
 			return nil
@@ -74,6 +76,14 @@ func TestOutcomeOfACallIsCommittedImmediately(t *testing.T) {
 	})
 }
 
+func TestOutcomeOfADeadLetterIsCommittedImmediately(t *testing.T) {
+	afterOneJob(t, func(r *stepsRig) {
+		r.send("a", "fail")
+		synctest.Wait()
+		r.want("state", r.get("a").State, store.Failed)
+	})
+}
+
 func TestOutcomeThatFreesAUniqueKeyIsCommittedImmediately(t *testing.T) {
 	afterOneJob(t, func(r *stepsRig) {
 		c, _, err := r.records.Claim(r.t.Context(), store.Job{ID: "unique", Key: "key"})
@@ -101,7 +111,7 @@ func TestWaitSoonFindsAShortJobOfAnotherInstance(t *testing.T) {
 		other, err := store.Open(r.t.Context(), r.db, store.Options{})
 		r.check(err)
 		r.send("a", "short")
-		if took := r.timeOfWait(other, "a"); took > 10*time.Millisecond {
+		if took := r.timeOfWait(other, "a"); took > 15*time.Millisecond {
 			r.t.Errorf("the wait took %v", took)
 		}
 	})

@@ -32,7 +32,8 @@ func (s *Store) keepSweeping(ctx context.Context) {
 			return
 		case <-time.After(wait):
 		}
-		wait = s.idleInterval(wait)
+		idle := s.idleInterval(wait)
+		wait = s.sweepInterval()
 		if s.prepare(ctx) != nil { // a newer schema must not be touched; the writer reports the error
 			continue
 		}
@@ -43,13 +44,22 @@ func (s *Store) keepSweeping(ctx context.Context) {
 		deleted, err := s.sweep(ctx, position)
 		took := time.Since(began)
 		notice.Stop()
-		s.sweepEffort.Store(nextEffort(s.sweepEffort.Load(), previous, took))
-		previous = took
-		if err != nil && ctx.Err() == nil && s.Outage() == nil {
-			s.options.Logger.Warn("cannot delete expired job records", "store", s.options.Name, "err", err)
-		} else if deleted > 0 {
+		var effort int32
+		switch {
+		case err != nil:
+			if ctx.Err() == nil && s.Outage() == nil {
+				s.options.Logger.Warn("cannot delete expired job records", "store", s.options.Name, "err", err)
+			} else if deleted > 0 {
+				wait = busyInterval
+			}
+		case deleted > 0:
+			effort = nextEffort(s.sweepEffort.Load(), previous, took)
 			wait = busyInterval - took
+		case s.Outage() == nil:
+			wait = idle
 		}
+		s.sweepEffort.Store(effort)
+		previous = took
 	}
 }
 

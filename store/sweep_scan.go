@@ -97,7 +97,7 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (found []candidate, more bool, err error) {
 	began := time.Now()
 	effort := s.sweepEffort.Load()
-	limit := scanRows << effort
+	limit := min(scanRows<<effort, 2*batchRows) // also limits a page, for which claims wait in SQLite
 	found, err = s.readCandidates(ctx, sc, fmt.Sprintf("updated > %d AND updated < %d ORDER BY updated LIMIT %d", after, sc.before, limit))
 	if err != nil || len(found) < limit {
 		return found, false, err

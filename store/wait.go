@@ -17,9 +17,11 @@ const (
 	pausePerID                  = 100 * time.Microsecond
 	shortestPause, longestPause = time.Millisecond, 20 * time.Millisecond
 
-	// Only reading all ids finds the outcomes that other instances have written.
-	shortestPoll, longestPoll = 5 * time.Millisecond, 100 * time.Millisecond
-	pollCost                  = 20 // reading all ids may take one part in this many of the time
+	// Only polling finds the outcomes that other instances have written. A new id is read again after
+	// firstRecheck, and then at doubling intervals until the next poll of all ids is near.
+	firstRecheck = 5 * time.Millisecond
+	waitPoll     = 100 * time.Millisecond
+	waitPollCost = 20 // reading all ids may take one part in this many of the time
 )
 
 // waiter is one call of Wait. Its fields are guarded by waiters.mu.
@@ -35,7 +37,6 @@ type waiters struct {
 	byID    map[string]map[*waiter]bool // true once the record has been read
 	changed map[string]bool             // the ids to read next
 	polling bool
-	newest  time.Time     // when the latest waiter arrived
 	wake    chan struct{} // capacity 1; markChanged sends
 }
 
@@ -56,14 +57,29 @@ func (s *Store) Wait(ctx context.Context, id string) (Record, error) {
 		s.queue.notify() // see batchDelay
 	}
 	<-w.read // so that there is a record even if ctx has ended
-	select {
-	case <-w.ended:
-	case <-ctx.Done():
-	}
+	all.await(ctx, id, w)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.remove(id, w)
 	return w.record, w.err
+}
+
+// await returns when the job or ctx has ended.
+func (all *waiters) await(ctx context.Context, id string, w *waiter) {
+	for interval := firstRecheck; ; interval *= 2 {
+		var recheck <-chan time.Time
+		if interval < waitPoll/2 {
+			recheck = time.After(interval)
+		}
+		select {
+		case <-recheck:
+			all.notify(id)
+		case <-w.ended:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // add registers a waiter, and reports whether the caller must start the polling.
@@ -80,7 +96,6 @@ func (all *waiters) add(id string, w *waiter) (start bool) {
 		all.byID[id] = map[*waiter]bool{}
 	}
 	all.byID[id][w] = false
-	all.newest = time.Now()
 	all.markChanged(id)
 	return start
 }
@@ -139,10 +154,10 @@ func (all *waiters) take(everyone bool) (due map[string][]*waiter, ok bool) {
 }
 
 func (s *Store) pollWaiters(ctx context.Context) {
-	var lastPoll time.Time
-	var took time.Duration
-	for everyone := true; ; everyone = s.waiters.awaitRead(lastPoll, took) {
+	nextPoll := time.Now()
+	for {
 		began := time.Now()
+		everyone := !began.Before(nextPoll)
 		due, ok := s.waiters.take(everyone)
 		if !ok {
 			return
@@ -154,23 +169,18 @@ func (s *Store) pollWaiters(ctx context.Context) {
 		found, err := s.loadChains(ctx, ids...)
 		s.waiters.deliver(due, found, err)
 		if everyone {
-			lastPoll = time.Now()
-			took = lastPoll.Sub(began)
+			nextPoll = time.Now().Add(min(max(waitPoll, waitPollCost*time.Since(began)), MaxWait/2))
 		}
+		s.waiters.awaitRead(nextPoll)
 	}
 }
 
-// awaitRead returns when the next read is due, and reports whether it is for all ids. The last such read
-// ended at lastPoll, and took that long.
-func (all *waiters) awaitRead(lastPoll time.Time, took time.Duration) (everyone bool) {
+// awaitRead returns when an id has to be read, or at nextPoll.
+func (all *waiters) awaitRead(nextPoll time.Time) {
 	all.mu.Lock()
 	ids := len(all.byID)
-	nextPoll := lastPoll.Add(pollInterval(time.Since(all.newest), took))
 	wake := all.wake
 	all.mu.Unlock()
-	if ids == 0 {
-		return false
-	}
 	if pause := min(time.Duration(ids)*pausePerID, longestPause); pause >= shortestPause {
 		<-time.After(pause)
 	}
@@ -178,14 +188,6 @@ func (all *waiters) awaitRead(lastPoll time.Time, took time.Duration) (everyone 
 	case <-wake:
 	case <-time.After(time.Until(nextPoll)):
 	}
-	return !time.Now().Before(nextPoll)
-}
-
-// pollInterval returns the time between two reads of all ids. It grows with the time for which the newest
-// waiter has waited, so that the result of a short job is found soon and a long job costs few queries.
-func pollInterval(waited, took time.Duration) time.Duration {
-	interval := min(max(waited/2, shortestPoll), longestPoll)
-	return min(max(interval, pollCost*took), MaxWait/2)
 }
 
 func (all *waiters) deliver(due map[string][]*waiter, found snapshot, err error) {

@@ -19,7 +19,8 @@ const (
 
 // SetUrgency applies to the next [Store.Finish] of the claim, on the same goroutine.
 func (runtime) SetUrgency(c *Claim, u durable.Urgency) {
-	if u == durable.Batched && c.job.Key != "" { // until the commit, the next job with that key would be deferred
+	holdsUpAnother := c.job.Key != "" || c.job.Member.Parent != "" // the next job with that key, or the parent
+	if u == durable.Batched && holdsUpAnother {
 		u = durable.Immediate
 	}
 	c.urgency = u

@@ -76,6 +76,16 @@ class Direct(unittest.TestCase):
         self.assertEqual(self.direct.write(b"job"), b"job")
         self.assertFalse(self.direct.take_ack(1, 7, 1))
 
+    def test_raises_the_timeout_of_a_signal_handler(self):
+        def interrupted(*_):
+            raise TimeoutError("the request took too long")
+
+        self.pika._transport._sock = SimpleNamespace(fileno=self.client.fileno, send=interrupted, recv=interrupted)
+        direct = DirectSocket.of(self.pika)
+        self.broker.sendall(ACK)
+        self.assertRaises(TimeoutError, direct.write, b"job")
+        self.assertRaises(TimeoutError, direct.take_ack, 1, 7, 1)
+
     def test_is_not_used_with_tls_or_heartbeats(self):
         for ssl_options, heartbeat in (object(), 0), (None, 60):
             self.pika.params = SimpleNamespace(ssl_options=ssl_options, heartbeat=heartbeat)

@@ -54,7 +54,8 @@ class DirectSocket:
             return data
         try:
             return data[self._socket.send(data) :]
-        except OSError:
+        except OSError as error:
+            _raise_if_from_signal(error)
             return data
 
     def take_ack(self, channel: int, tag: int, timeout: float) -> bool:
@@ -68,9 +69,16 @@ class DirectSocket:
             if frame != _ack(channel, tag, False) and frame != _ack(channel, tag, True):
                 return False
             self._socket.recv(_ACK.size)
-        except OSError:
+        except OSError as error:
+            _raise_if_from_signal(error)
             return False
         return True
+
+
+def _raise_if_from_signal(error: OSError) -> None:
+    """A signal handler may raise TimeoutError after the socket call has succeeded. pika must not repeat that call."""
+    if error.errno is None:
+        raise error
 
 
 def _ack(channel: int, tag: int, multiple: bool) -> bytes:
