@@ -187,6 +187,7 @@ func median(values []float64) float64 { return slices.Sorted(slices.Values(value
 
 func open(b *testing.B, url string) *sql.DB {
 	b.Helper()
+	database.UseFdatasync() // as the program does
 	db, err := database.Open(url, database.Options{})
 	check(b, err)
 	b.Cleanup(func() { _ = db.Close() })

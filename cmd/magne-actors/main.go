@@ -18,6 +18,7 @@ import (
 
 	cmap "github.com/orcaman/concurrent-map"
 
+	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/program/memlimit"
 	"github.com/magne-actors/magne-actors/internal/program/pythonenv"
 )
@@ -27,6 +28,7 @@ func main() {
 	// the default, the empty shards would be the largest part of an idle instance's heap.
 	cmap.SHARD_COUNT = 1
 	memlimit.Set()
+	database.UseFdatasync()
 	pythonenv.Activate()
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

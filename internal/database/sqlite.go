@@ -19,6 +19,19 @@ import (
 // twice the usual size, so that ordinary work does not truncate the log.
 const logLimit = 8 << 20
 
+const (
+	// pageSize applies to new databases. A commit writes about five whole pages, so half of SQLite's default
+	// writes much less. With 1 KiB, large arguments and results would take a fifth longer to store.
+	pageSize = 2048
+	// logSize is the size of the write-ahead log at which a commit copies it into the database. It is SQLite's
+	// default for pages of 4 KiB.
+	logSize = 1000 * 4096
+)
+
+// UseFdatasync makes commits faster without making them less durable, where the system supports that. It applies to
+// all SQLite databases of the process, so a library must not call it.
+func UseFdatasync() { _, _ = sqlite.Fdatasync(true) }
+
 func openSQLite(path string, o Options) (*sql.DB, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -27,6 +40,7 @@ func openSQLite(path string, o Options) (*sql.DB, error) {
 	settings := url.Values{"_busy_timeout": {"5000"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "mode": {"rw"}}
 	if !o.Existing {
 		path = workdir.Resolve(path) // a link to it may be deleted with an old release
+		settings.Add("_pragma", fmt.Sprintf("page_size(%d)", pageSize))
 		settings.Set("_journal_mode", "WAL")
 		settings.Add("_pragma", fmt.Sprintf("journal_size_limit(%d)", logLimit))
 		settings.Add("_pragma", "fullfsync(1)") // on macOS, a plain fsync leaves the data in the drive's cache
