@@ -18,7 +18,7 @@ import (
 func afterOneJob(t *testing.T, test func(*stepsRig)) {
 	tasks := map[string]task.HandlerFunc{
 		"empty": func(context.Context, *task.Message) error { return nil },
-		"fail":  func(context.Context, *task.Message) error { return task.Permanent(errors.New("invalid")) },
+		"fail":  func(context.Context, *task.Message) error { return task.Discard(errors.New("invalid")) },
 		"short": func(context.Context, *task.Message) error {
 			<-time.After(2 * time.Millisecond)
 			return nil

@@ -51,7 +51,7 @@ type Store struct {
 	queue       writeQueue
 	finished    atomic.Int64 // the final outcomes that were written since the sweep last looked
 	sweepEffort atomic.Int32 // see nextEffort
-	sweptRows   atomic.Int64 // the rows that the sweep has changed since its last checkpoint
+	checkpoints checkpoints
 	outage      atomic.Pointer[Outage]
 	recovered   atomic.Pointer[time.Time] // when the last outage ended
 	latency     latency
@@ -82,6 +82,7 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	s := &Store{db: pooler.Wrap(db), options: o, writing: make(lock, 1), finishing: make(lock, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
 	s.pollOffset = rand.N(time.Minute)
 	s.changed = make(chan struct{}, 1)
+	s.checkpoints.due = make(chan struct{}, 1)
 	s.schema = newSchemaState()
 	s.suspended.notice = make(chan struct{}, 1)
 	return s, nil

@@ -14,8 +14,6 @@ const (
 	postgresPage, sqlitePage = 100, 20
 	// busySQLitePage replaces sqlitePage while jobs are running, because they wait for each statement.
 	busySQLitePage = 4
-	// checkpointRows is how many rows the sweep changes in SQLite between two checkpoints.
-	checkpointRows = 100
 	// pauseFactor is how much longer than a statement the pause after it is.
 	pauseFactor = 2
 )
@@ -45,19 +43,16 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		st.args = []any{encode(page)}
 		var took time.Duration
 		if sc.withSteps {
-			_, err = writePage(ctx, sc, statement{sql: "DELETE FROM magne_step WHERE job IN (SELECT id FROM magne_job" + where + ")", args: st.args})
+			_, err = writePage(ctx, sc, len(page), statement{sql: "DELETE FROM magne_step WHERE job IN (SELECT id FROM magne_job" + where + ")", args: st.args})
 		}
 		if err == nil {
-			took, err = writePage(ctx, sc, st)
+			took, err = writePage(ctx, sc, len(page), st)
 		}
 		if err != nil {
 			c.shrunk = min(c.shrunk+2, 10)
 			return changed, err
 		}
 		c.shrunk = max(c.shrunk-1, 0)
-		if !d.postgres {
-			s.checkpointAfter(ctx, len(page))
-		}
 		if err := pause(ctx, timeOfUsualPage(took, usual, len(page))>>effort); err != nil {
 			return changed, err
 		}
@@ -90,34 +85,26 @@ func timeOfUsualPage(took time.Duration, usual, rows int) time.Duration {
 }
 
 // writePostgresPage runs a statement beside the writer, which does not need these rows, and returns its duration.
-func (s *Store) writePostgresPage(ctx context.Context, _ *scan, st statement) (time.Duration, error) {
+func (s *Store) writePostgresPage(ctx context.Context, _ *scan, _ int, st statement) (time.Duration, error) {
 	began := time.Now()
 	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
 	return time.Since(began), err
 }
 
 // writeSQLitePage runs a statement, and returns how long it has kept the writer waiting.
-func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (time.Duration, error) {
+func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, rows int, st statement) (time.Duration, error) {
 	// The keys are spread over the whole index, so most of their pages have to be read from the file. This
 	// query does that without the lock. It only saves time, so its error is ignored.
 	_ = s.poll(ctx, statement{sql: fmt.Sprintf("SELECT count(*) FROM %s WHERE %s {among}", sc.table, sc.key), args: st.args})
 	if err := s.writing.acquire(ctx); err != nil {
 		return 0, err
 	}
+	s.checkpoints.noteSweep(rows)
 	began := time.Now()
 	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
 	took := time.Since(began)
 	s.writing.release()
 	return took, err
-}
-
-// checkpointAfter regularly copies what the sweep has changed from SQLite's log into the database. Otherwise, or
-// if that fails, the commit of a job does it.
-func (s *Store) checkpointAfter(ctx context.Context, rows int) {
-	if s.sweptRows.Add(int64(rows)) >= checkpointRows {
-		s.sweptRows.Store(0)
-		_ = s.read(ctx, statement{sql: "PRAGMA wal_checkpoint(PASSIVE)"})
-	}
 }
 
 // pause leaves the database to the jobs after a statement that took this long.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -50,4 +51,20 @@ func TestIdleSweepsSlowDownOnlyIfRecordsAreKeptLong(t *testing.T) {
 			t.Errorf("keep %v: got %v, want %v", keep, wait, want)
 		}
 	}
+}
+
+func TestCheckpointsRunOnlyWhileRecordsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := checkpoints{due: make(chan struct{}, 10)}
+		c.noteSweep(checkpointEvery / 2)
+		for range 2 {
+			for range 3 * checkpointEvery / 2 {
+				c.noteCommit()
+			}
+			if len(c.due) != 2 {
+				t.Errorf("got %d checkpoints, want 2", len(c.due))
+			}
+			<-time.After(time.Minute)
+		}
+	})
 }
