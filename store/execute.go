@@ -147,7 +147,6 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}
-	s.checkpoints.noteCommit()
 	if durable {
 		return cmp.Or(s.checkFile(ctx), err)
 	}

@@ -47,15 +47,13 @@ type Store struct {
 	// That is finishing for the final outcomes in PostgreSQL, and otherwise writing.
 	writing, finishing lock
 
-	session     session // for SQLite; guarded by writing
-	queue       writeQueue
-	finished    atomic.Int64 // the final outcomes that were written since the sweep last looked
-	sweepEffort atomic.Int32 // see nextEffort
-	checkpoints checkpoints
-	outage      atomic.Pointer[Outage]
-	recovered   atomic.Pointer[time.Time] // when the last outage ended
-	latency     latency
-	waiters     waiters
+	session   session // for SQLite; guarded by writing
+	queue     writeQueue
+	finished  atomic.Int64 // the final outcomes during this sweep for which it has not yet changed a row
+	outage    atomic.Pointer[Outage]
+	recovered atomic.Pointer[time.Time] // when the last outage ended
+	latency   latency
+	waiters   waiters
 
 	values     batchQueue[*stepValue]
 	suspending batchQueue[*suspending]
@@ -82,7 +80,6 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	s := &Store{db: pooler.Wrap(db), options: o, writing: make(lock, 1), finishing: make(lock, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
 	s.pollOffset = rand.N(time.Minute)
 	s.changed = make(chan struct{}, 1)
-	s.checkpoints.due = make(chan struct{}, 1)
 	s.schema = newSchemaState()
 	s.suspended.notice = make(chan struct{}, 1)
 	return s, nil

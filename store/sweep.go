@@ -13,10 +13,8 @@ import (
 // longestDelay is the longest time that a message can wait in the delay queues.
 const longestDelay = 366 * 24 * time.Hour
 
-const (
-	busyInterval = time.Second // from the start of a sweep that has deleted records to the next one
-	maxEffort    = 4
-)
+// busyInterval is the time from the start of a sweep that has deleted records to the start of the next one.
+const busyInterval = time.Second
 
 // keepSweeping deletes expired records until ctx ends. It also runs during an outage, because it may
 // make room in a full database.
@@ -25,7 +23,6 @@ const (
 func (s *Store) keepSweeping(ctx context.Context) {
 	position := new(sweepPosition)
 	wait := s.sweepInterval()
-	var previous time.Duration // how long the last sweep took
 	for {
 		select {
 		case <-ctx.Done():
@@ -42,40 +39,15 @@ func (s *Store) keepSweeping(ctx context.Context) {
 		})
 		began := time.Now()
 		deleted, err := s.sweep(ctx, position)
-		took := time.Since(began)
 		notice.Stop()
-		var effort int32
-		switch {
-		case err != nil:
-			if ctx.Err() == nil && s.Outage() == nil {
-				s.options.Logger.Warn("cannot delete expired job records", "store", s.options.Name, "err", err)
-			} else if deleted > 0 {
-				wait = busyInterval
-			}
+		switch available := s.Outage() == nil; {
+		case err != nil && ctx.Err() == nil && available:
+			s.options.Logger.Warn("cannot delete expired job records", "store", s.options.Name, "err", err)
 		case deleted > 0:
-			effort = nextEffort(s.sweepEffort.Load(), previous, took)
-			wait = busyInterval - took
-		case s.Outage() == nil:
+			wait = busyInterval - time.Since(began)
+		case available:
 			wait = idle
 		}
-		s.sweepEffort.Store(effort)
-		previous = took
-	}
-}
-
-// nextEffort returns the effort for the next sweep, from the durations of the last two. Each level of effort
-// doubles the rows that a page gets for each finished job, and halves the pauses.
-//
-// A sweep deletes what has expired during the previous one, so sweeps that get longer are falling behind. A
-// single long sweep, as after a shorter Keep, does not raise the effort.
-func nextEffort(effort int32, previous, latest time.Duration) int32 {
-	switch {
-	case latest < busyInterval/2:
-		return max(effort-1, 0)
-	case previous > busyInterval && latest > previous:
-		return min(effort+1, maxEffort)
-	default:
-		return effort
 	}
 }
 

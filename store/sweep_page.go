@@ -10,10 +10,8 @@ import (
 // This file changes rows in small pages with pauses between them, so that jobs never wait long for the sweep.
 
 const (
-	// These are the rows that one statement changes in an idle store.
+	// These are the rows that one statement changes in an idle store. In SQLite, jobs wait for each statement.
 	postgresPage, sqlitePage = 100, 20
-	// busySQLitePage replaces sqlitePage while jobs are running, because they wait for each statement.
-	busySQLitePage = 4
 	// pauseFactor is how much longer than a statement the pause after it is.
 	pauseFactor = 2
 )
@@ -24,8 +22,10 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 	if err != nil {
 		return 0, err
 	}
+	usual := sqlitePage
 	writePage := s.writeSQLitePage
 	if d.postgres {
+		usual = postgresPage
 		writePage = s.writePostgresPage
 	}
 	// CASE keeps the planners from choosing an index for the condition.
@@ -34,41 +34,29 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		sql: sc.change + where + " RETURNING 1",
 		row: func(*sql.Rows) error { changed++; return nil },
 	}
-	effort := s.sweepEffort.Load()
 	for len(keys) > 0 {
-		usual := s.usualPage(d)
-		finished := int(s.finished.Swap(0)) << effort
+		finished := int(s.finished.Swap(0))
 		page := keys[:min(pageSize(usual, finished, c.shrunk), len(keys))]
 		keys = keys[len(page):]
+		s.finished.Add(int64(max(finished-len(page), 0)))
 		st.args = []any{encode(page)}
 		var took time.Duration
 		if sc.withSteps {
-			_, err = writePage(ctx, sc, len(page), statement{sql: "DELETE FROM magne_step WHERE job IN (SELECT id FROM magne_job" + where + ")", args: st.args})
+			_, err = writePage(ctx, sc, statement{sql: "DELETE FROM magne_step WHERE job IN (SELECT id FROM magne_job" + where + ")", args: st.args})
 		}
 		if err == nil {
-			took, err = writePage(ctx, sc, len(page), st)
+			took, err = writePage(ctx, sc, st)
 		}
 		if err != nil {
 			c.shrunk = min(c.shrunk+2, 10)
 			return changed, err
 		}
 		c.shrunk = max(c.shrunk-1, 0)
-		if err := pause(ctx, timeOfUsualPage(took, usual, len(page))>>effort); err != nil {
+		if err := s.pauseSweep(ctx, timeOfUsualPage(took, usual, len(page))); err != nil {
 			return changed, err
 		}
 	}
 	return changed, nil
-}
-
-func (s *Store) usualPage(d *dialect) int {
-	switch {
-	case d.postgres:
-		return postgresPage
-	case s.queue.timing.sinceCommit() < busyInterval/10:
-		return busySQLitePage
-	default:
-		return sqlitePage
-	}
 }
 
 // pageSize returns how many rows the next statement changes. It adds one for each job that has finished
@@ -85,26 +73,37 @@ func timeOfUsualPage(took time.Duration, usual, rows int) time.Duration {
 }
 
 // writePostgresPage runs a statement beside the writer, which does not need these rows, and returns its duration.
-func (s *Store) writePostgresPage(ctx context.Context, _ *scan, _ int, st statement) (time.Duration, error) {
+func (s *Store) writePostgresPage(ctx context.Context, _ *scan, st statement) (time.Duration, error) {
 	began := time.Now()
 	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
 	return time.Since(began), err
 }
 
-// writeSQLitePage runs a statement, and returns how long it has kept the writer waiting.
-func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, rows int, st statement) (time.Duration, error) {
-	// The keys are spread over the whole index, so most of their pages have to be read from the file. This
-	// query does that without the lock. It only saves time, so its error is ignored.
+// writeSQLitePage runs a statement, and returns how long it has kept the writer waiting. Two other
+// statements do part of the work without the lock. They only save time, so their errors are ignored.
+func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (time.Duration, error) {
+	// The keys are spread over the whole index, so most of their pages have to be read from the file.
 	_ = s.poll(ctx, statement{sql: fmt.Sprintf("SELECT count(*) FROM %s WHERE %s {among}", sc.table, sc.key), args: st.args})
 	if err := s.writing.acquire(ctx); err != nil {
 		return 0, err
 	}
-	s.checkpoints.noteSweep(rows)
 	began := time.Now()
 	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
 	took := time.Since(began)
 	s.writing.release()
+	if err == nil {
+		// Otherwise the commit of a job would copy the changed pages from the log into the database.
+		_ = s.read(ctx, statement{sql: "PRAGMA wal_checkpoint(PASSIVE)"})
+	}
 	return took, err
+}
+
+// pauseSweep pauses, unless the sweep is behind: jobs are then finishing faster than it deletes records.
+func (s *Store) pauseSweep(ctx context.Context, took time.Duration) error {
+	if s.finished.Load() > scanRows {
+		return ctx.Err()
+	}
+	return pause(ctx, took)
 }
 
 // pause leaves the database to the jobs after a statement that took this long.

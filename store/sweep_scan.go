@@ -14,7 +14,9 @@ import (
 // both, which takes 0.5 s in a large store.
 
 const (
-	scanRows = 1000 // the keys that one query reads at the lowest effort
+	scanRows = 1000 // the keys that one query reads
+	// maxScanRows applies while the sweep is behind. It also limits a page, for which claims wait in SQLite.
+	maxScanRows = 2 * batchRows
 
 	// A scan continues where the last one has ended, and so does not see the rows that have stayed, such as
 	// those of sleeping jobs. It starts from the beginning again after rereadPerRow for each of them.
@@ -96,8 +98,7 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 // so it returns either all of those or none.
 func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (found []candidate, more bool, err error) {
 	began := time.Now()
-	effort := s.sweepEffort.Load()
-	limit := min(scanRows<<effort, 2*batchRows) // also limits a page, for which claims wait in SQLite
+	limit := min(max(scanRows, int(s.finished.Load())), maxScanRows)
 	found, err = s.readCandidates(ctx, sc, fmt.Sprintf("updated > %d AND updated < %d ORDER BY updated LIMIT %d", after, sc.before, limit))
 	if err != nil || len(found) < limit {
 		return found, false, err
@@ -108,7 +109,7 @@ func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (foun
 		found, err = s.readCandidates(ctx, sc, fmt.Sprint("updated = ", last))
 	}
 	if err == nil {
-		err = pause(ctx, time.Since(began)>>effort)
+		err = s.pauseSweep(ctx, time.Since(began))
 	}
 	return found, true, err
 }

@@ -99,8 +99,6 @@ func (s *Store) Run(ctx context.Context) error {
 	defer cancel()
 	// Goroutines: deletes expired records; ends before Run returns.
 	sweeper.Go(func() { s.keepSweeping(ctx) })
-	// Goroutines: runs checkpoints in SQLite; ends before Run returns.
-	sweeper.Go(func() { s.keepCheckpointing(ctx) })
 	check := time.NewTimer(runtime{s}.UntilPoll(checkEvery))
 	defer check.Stop()
 	for due := true; ctx.Err() == nil; {
