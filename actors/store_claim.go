@@ -61,8 +61,14 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	if j.ID == "" {
 		return true
 	}
+	return p.claimJob(x, m, &j, v)
+}
+
+// claimJob is separate from claim because its stack frame is large. With storeJob on top of it, each job's
+// goroutine would have to grow its stack once more.
+func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool {
 	x.record.Store(new(record))
-	c, decision, details, err := p.records.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, j)
+	c, decision, details, err := p.records.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, *j)
 	r := &record{claim: c, claimed: time.Now(), revision: details.Revision, key: j.Key}
 	showRevision(m, details.Revision)
 	r.leased.Store(c != nil)
@@ -83,9 +89,9 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:
-		p.replyFromRecord(x, &j, v)
+		p.replyFromRecord(x, j, v)
 	case decision == store.WasCancelled:
-		r.claim = store.Unclaimed(j, false)
+		r.claim = store.Unclaimed(*j, false)
 		*v = deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
 	case decision == store.Reused && details.Superseded:
 		*v = deadLetter(m.Attempt, reasonIDReused, errSuperseded)
@@ -103,7 +109,7 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 		v.reason = reasonDropped
 		v.err = errDropped
 	}
-	p.reportUnclaimedMember(x, &j, v)
+	p.reportUnclaimedMember(x, j, v)
 	x.record.Store(r)
 	return v.action == 0
 }

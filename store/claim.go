@@ -158,7 +158,7 @@ func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err erro
 	if j.origin.NewRecord {
 		v.record.version = 1
 	}
-	if CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
+	if j.Previous != "" && CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
 		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(j, 0) {
 			v.action = endCancelled
 			return nil, v, err
