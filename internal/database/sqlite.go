@@ -16,17 +16,12 @@ import (
 )
 
 // logLimit is the size to which the write-ahead log shrinks after a long query has made it grow. It is
-// twice the usual size, so that ordinary work does not truncate the log.
+// at least twice the usual size, so that ordinary work does not truncate the log.
 const logLimit = 8 << 20
 
-const (
-	// pageSize applies to new databases. A commit writes about five whole pages, so half of SQLite's default
-	// writes much less. With 1 KiB, large arguments and results would take a fifth longer to store.
-	pageSize = 2048
-	// logSize is the size of the write-ahead log at which a commit copies it into the database. It is SQLite's
-	// default for pages of 4 KiB.
-	logSize = 1000 * 4096
-)
+// pageSize applies to new databases. A commit writes about five whole pages, so half of SQLite's default
+// writes much less. With 1 KiB, large arguments and results would take a fifth longer to store.
+const pageSize = 2048
 
 // UseFdatasync makes commits faster without making them less durable, where the system supports that. It applies to
 // all SQLite databases of the process, so a library must not call it.

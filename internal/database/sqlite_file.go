@@ -30,7 +30,6 @@ func Files(path string) []string { return []string{path, path + "-wal", path + "
 type ownFile struct {
 	connector driver.Connector
 	path      string
-	logPages  int // logSize in pages; the first check sets it
 
 	mu     sync.Mutex
 	held   *sql.DB       // one connection that keeps the files open; nil before the first Connect
@@ -56,14 +55,7 @@ func (f *ownFile) Connect(ctx context.Context) (driver.Conn, error) {
 	if err := f.check(ctx); err != nil {
 		return nil, err
 	}
-	conn, err := f.connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := conn.(driver.ExecerContext).ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", f.logPages), nil); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
+	return f.connector.Connect(ctx)
 }
 
 // Close is called when the sql.DB is closed.
@@ -92,8 +84,7 @@ func (f *ownFile) open(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrCannotCreate, err)
 	}
 	held := sql.OpenDB(f.connector)
-	// Reading the schema's version creates the -wal and -shm files.
-	if err := held.QueryRowContext(ctx, "SELECT ? / page_size FROM pragma_schema_version, pragma_page_size", logSize).Scan(&f.logPages); err != nil {
+	if _, err := held.ExecContext(ctx, "PRAGMA schema_version"); err != nil { // a read creates the -wal and -shm files
 		return errors.Join(err, held.Close())
 	}
 	f.held = held

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestLogHasTheSameSizeInNewAndOldDatabases(t *testing.T) {
+func TestOnlyNewDatabasesGetSmallerPages(t *testing.T) {
 	dir := t.TempDir()
 	old, err := sql.Open("sqlite", filepath.Join(dir, "old.db")+"?_pragma=journal_mode(WAL)")
 	if err != nil {
@@ -17,19 +17,16 @@ func TestLogHasTheSameSizeInNewAndOldDatabases(t *testing.T) {
 	if err := errors.Join(err, old.Close()); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string][2]int{"new.db": {2048, 2000}, "old.db": {4096, 1000}} {
+	for name, want := range map[string]int{"new.db": 2048, "old.db": 4096} {
 		db, err := Open("sqlite:"+filepath.Join(dir, name), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got [2]int
-		err = errors.Join(
-			db.QueryRowContext(t.Context(), "PRAGMA page_size").Scan(&got[0]),
-			db.QueryRowContext(t.Context(), "PRAGMA wal_autocheckpoint").Scan(&got[1]),
-			db.Close(),
-		)
+		var got int
+		err = db.QueryRowContext(t.Context(), "PRAGMA page_size").Scan(&got)
+		err = errors.Join(err, db.Close())
 		if err != nil || got != want {
-			t.Errorf("%s: got the page size and the log's pages %v and %v, want %v", name, got, err, want)
+			t.Errorf("%s: got the page size %v and %v, want %v", name, got, err, want)
 		}
 	}
 }
