@@ -95,9 +95,9 @@ func TestDamagedFile(t *testing.T) {
 	path := filepath.Join(a.Data(), "jobs.db")
 	runJob(a, "before")
 	a.Stop()
-	var page int
+	var page, size int
 	db := open(t, "sqlite:"+path)
-	want(t, "query", db.QueryRowContext(t.Context(), "SELECT rootpage FROM sqlite_schema WHERE name = 'magne_job_task'").Scan(&page), nil)
+	want(t, "query", db.QueryRowContext(t.Context(), "SELECT rootpage, page_size FROM sqlite_schema, pragma_page_size WHERE name = 'magne_job_task'").Scan(&page, &size), nil)
 	want(t, "close", db.Close(), nil)
 	data := must(os.ReadFile(path))(t)
 
@@ -106,7 +106,7 @@ func TestDamagedFile(t *testing.T) {
 	want(t, "exit status", a.Wait(), 1)
 	instance.Contains(t, a.Stderr.String(), path, "Restore a backup")
 
-	clear(data[(page-1)*4096 : page*4096])
+	clear(data[(page-1)*size : page*size])
 	want(t, "damage an index", os.WriteFile(path, data, 0o600), nil)
 	instance.Contains(t, instance.Command(t, nil, "doctor", "-c", a.Config).Stdout, ".clone")
 	a.Again(t, defaultSetup())
