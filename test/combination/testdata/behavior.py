@@ -63,11 +63,9 @@ class Run:
         """The seconds that the run has to sleep, one after the other."""
         if self.spec.get("ms"):
             yield self.spec["ms"] / 1000
-        while (
-            self.action in ("hang", "ignore-cancel")
-            or self.action == "wait"
-            and not os.path.exists(marker("release", self.key))
-        ):
+        while self.action in ("hang", "ignore-cancel"):
+            yield 0.02
+        while self.action == "wait" and not os.path.exists(marker("release", self.key)):
             yield 0.02
 
     def interrupted(self) -> bool:

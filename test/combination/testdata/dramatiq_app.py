@@ -1,6 +1,7 @@
 """The Dramatiq application. Dramatiq itself publishes retries and child jobs."""
 
 import os
+import threading
 import time
 from typing import Any
 
@@ -15,6 +16,8 @@ dramatiq.set_broker(RabbitmqBroker(url=os.environ["BROKER"], middleware=[Retries
 def run_task(spec: Any, padding: str, previous: Any) -> None:
     message: Any = CurrentMessage.get_current_message()
     run = Run(spec, padding, previous, {}, message.options.get("retries", 0) + 1)
+    if run.action == "ignore-cancel":
+        threading.Event().wait()  # an interrupt does not reach a thread that is blocked in C code
     for seconds in run.sleeps():
         time.sleep(seconds)
     run.end()
