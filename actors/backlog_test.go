@@ -87,7 +87,7 @@ func (r *backlogRig) call(ctx context.Context, m *task.Message) error {
 		return errors.New("the service is down")
 	}
 	select {
-	case <-time.After(r.takes):
+	case <-elapsed(r.takes):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -33,7 +33,7 @@ func inGroup(ctx context.Context, branches ...func(context.Context) error) error
 func (j *journal) slowStep(name string, takes time.Duration, broken *atomic.Bool) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := task.Step(ctx, name, func(context.Context) (any, error) {
-			<-time.After(takes)
+			wait(takes)
 			if broken != nil && broken.Load() {
 				return nil, task.Discard(errors.New("it is broken"))
 			}

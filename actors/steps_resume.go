@@ -92,9 +92,11 @@ func (r *resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan
 		} else if n == 0 { // another instance is reserving these jobs
 			pause = 10 * time.Millisecond
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pause > 0 {
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+			}
 		}
 		ended <- g
 	}, func(err error) {

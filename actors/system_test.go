@@ -91,12 +91,23 @@ func (r *rig) finish() error {
 }
 
 // wait lets the bubble's time pass.
-func wait(d time.Duration) { <-time.After(d) }
+func wait(d time.Duration) { <-elapsed(d) }
+
+// elapsed is like time.After, but starts no timer that is already due. Two of those at the same moment in a
+// bubble can crash the race detector: https://github.com/golang/go/issues/78156.
+func elapsed(d time.Duration) <-chan time.Time {
+	if d > 0 {
+		return time.After(d)
+	}
+	now := make(chan time.Time, 1)
+	now <- time.Now()
+	return now
+}
 
 func sleeper(d time.Duration) task.HandlerFunc {
 	return func(ctx context.Context, _ *task.Message) error {
 		select {
-		case <-time.After(d):
+		case <-elapsed(d):
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -396,7 +396,11 @@ func (c *consumer) awaitLastAck(ctx context.Context) error {
 		return err
 	}
 	enough := min(max(minGrace, 10*max(c.cancelTook, time.Since(asked))), maxGrace)
-	t := time.NewTimer(time.Until(last.Add(enough)))
+	left := time.Until(last.Add(enough))
+	if left <= 0 {
+		return nil
+	}
+	t := time.NewTimer(left)
 	defer t.Stop()
 	select {
 	case <-t.C:
