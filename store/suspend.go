@@ -97,15 +97,17 @@ func (s *Store) ResumeDue(ctx context.Context, publish func([]DueJob) (confirmed
 	return total, err
 }
 
-// dueGroups skips from one queue and kind to the next in the index, so its cost does not depend on the
-// number of jobs.
-const dueGroups = `WITH RECURSIVE q (name) AS (
+// withGroups defines g, the queues and kinds that have jobs. It skips from one to the next in the index, so
+// its cost does not depend on the number of jobs.
+const withGroups = `WITH RECURSIVE q (name) AS (
   SELECT MIN(queue) FROM magne_suspended
   UNION ALL SELECT (SELECT MIN(queue) FROM magne_suspended WHERE queue > q.name) FROM q WHERE q.name IS NOT NULL
 ), g (name, kind) AS (
   SELECT name, (SELECT MIN(s.kind) FROM magne_suspended s WHERE s.queue = q.name) FROM q
   UNION ALL SELECT name, (SELECT MIN(s.kind) FROM magne_suspended s WHERE s.queue = g.name AND s.kind > g.kind) FROM g WHERE g.kind IS NOT NULL
-)
+)`
+
+const dueGroups = withGroups + `
 SELECT name, kind FROM g WHERE (
   SELECT 1 FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind AND due >= 0 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1) IS NOT NULL`
 
@@ -224,6 +226,16 @@ func (s *Store) Suspended() map[string]SuspendedJobs {
 	return nil
 }
 
+const (
+	postgresSuspendedCounts = "SELECT queue, kind, COUNT(*), MIN(due), {now} FROM magne_suspended WHERE kind <> 'backlog' GROUP BY queue, kind"
+	// With GROUP BY, SQLite would decode every index entry, also those of backlogs.
+	sqliteSuspendedCounts = withGroups + `
+SELECT name, kind,
+  (SELECT COUNT(*) FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind),
+  (SELECT MIN(due) FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind), {now}
+FROM g WHERE kind <> 'backlog'`
+)
+
 // CountSuspended counts the jobs that sleep or wait. It reads an index entry for each of them.
 //
 // It serves magne-actors itself; applications do not need it.
@@ -231,9 +243,17 @@ func (s *Store) CountSuspended(ctx context.Context) error {
 	if !s.has(jobschema.Steps) {
 		return nil
 	}
+	d, err := s.dialectOf(ctx)
+	if err != nil {
+		return fmt.Errorf("store: count the suspended jobs: %w", err)
+	}
+	query := sqliteSuspendedCounts
+	if d.postgres {
+		query = postgresSuspendedCounts
+	}
 	counts := map[string]SuspendedJobs{}
-	err := s.poll(ctx, statement{
-		sql: "SELECT queue, kind, COUNT(*), MIN(due), {now} FROM magne_suspended WHERE kind <> 'backlog' GROUP BY queue, kind",
+	err = s.poll(ctx, statement{
+		sql: query,
 		row: func(r *sql.Rows) error {
 			var queue string
 			var kind StepKind
