@@ -84,15 +84,20 @@ func TestOutcomeOfADeadLetterIsCommittedImmediately(t *testing.T) {
 	})
 }
 
-func TestOutcomeThatFreesAUniqueKeyIsCommittedImmediately(t *testing.T) {
-	afterOneJob(t, func(r *stepsRig) {
-		c, _, err := r.records.Claim(r.t.Context(), store.Job{ID: "unique", Key: "key"})
-		r.check(err)
-		r.records.Runtime(durable.Access{}).SetUrgency(c, durable.Batched)
-		r.records.Finish(c, store.Outcome{State: store.Done}, nil)
-		synctest.Wait()
-		r.want("state", r.get("unique").State, store.Done)
-	})
+func TestOutcomeThatAnotherJobWaitsForIsCommittedImmediately(t *testing.T) {
+	for _, job := range []store.Job{
+		{ID: "unique", Key: "key"},
+		{ID: "member", Member: store.Membership{Parent: "first", Name: "part"}},
+	} {
+		afterOneJob(t, func(r *stepsRig) {
+			c, _, err := r.records.Claim(r.t.Context(), job)
+			r.check(err)
+			r.records.Runtime(durable.Access{}).SetUrgency(c, durable.Batched)
+			r.records.Finish(c, store.Outcome{State: store.Done}, nil)
+			synctest.Wait()
+			r.want(job.ID, r.get(job.ID).State, store.Done)
+		})
+	}
 }
 
 func TestWaitReturnsWhenTheJobEnds(t *testing.T) {

@@ -35,10 +35,8 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		row: func(*sql.Rows) error { changed++; return nil },
 	}
 	for len(keys) > 0 {
-		finished := int(s.finished.Swap(0))
-		page := keys[:min(pageSize(usual, finished, c.shrunk), len(keys))]
+		page := keys[:s.takePage(usual, c.shrunk, len(keys))]
 		keys = keys[len(page):]
-		s.finished.Add(int64(max(finished-len(page), 0)))
 		st.args = []any{encode(page)}
 		var took time.Duration
 		if sc.withSteps {
@@ -57,6 +55,28 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		}
 	}
 	return changed, nil
+}
+
+// rowsToSweep returns how many rows the sweep will have to change for these final outcomes.
+func rowsToSweep(outcomes []*change) (rows int64) {
+	for _, c := range outcomes {
+		rows++
+		if c.outcome.Next != "" { // noteNextSteps marks its record first
+			rows++
+		}
+		if c.claim.job.Key != "" {
+			rows++
+		}
+	}
+	return rows
+}
+
+// takePage returns the size of the next page. The finished jobs for which it has no room count for the page after it.
+func (s *Store) takePage(usual, shrunk, keys int) int {
+	finished := int(s.finished.Swap(0))
+	size := min(pageSize(usual, finished, shrunk), keys)
+	s.finished.Add(int64(max(finished-size, 0)))
+	return size
 }
 
 // pageSize returns how many rows the next statement changes. It adds one for each job that has finished
@@ -108,6 +128,9 @@ func (s *Store) pauseSweep(ctx context.Context, took time.Duration) error {
 
 // pause leaves the database to the jobs after a statement that took this long.
 func pause(ctx context.Context, took time.Duration) error {
+	if took <= 0 {
+		return ctx.Err()
+	}
 	select {
 	case <-time.After(min(pauseFactor*took, time.Second)):
 		return nil

@@ -79,6 +79,7 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 				keys = append(keys, f.key)
 			}
 		}
+		s.forgetFinished(c, len(keys), len(found))
 		n, err := s.changeInPages(ctx, sc, c, keys)
 		changed += n
 		if err != nil {
@@ -92,6 +93,14 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 	}
 	c.reading = false
 	return changed, nil
+}
+
+// forgetFinished ignores the jobs that finish while a scan from the beginning passes many rows that stay, such
+// as those of sleeping jobs. Otherwise the sweep would seem to be behind, stop pausing, and use its largest pages.
+func (s *Store) forgetFinished(c *cursor, likely, found int) {
+	if c.reading && found-likely > scanRows/2 {
+		s.finished.Store(0)
+	}
 }
 
 // nextCandidates reads the rows that follow a time. The index does not order the rows of one millisecond,

@@ -57,8 +57,7 @@ func (q *writeQueue) add(c *change) {
 	case c.claim.key == "":
 		q.unclaimed.add(c)
 	case c.outcome.State.Final():
-		q.outcomes.add(c)
-		q.timing.add(c.urgency)
+		q.addOutcome(c)
 	default:
 		q.claims.add(c)
 	}
@@ -176,12 +175,13 @@ func (s *Store) flush(ctx context.Context) (err error) {
 				background = nil
 			}
 		}
+		noOutcomes := s.queue.outcomes.empty() // read first, so that the delay applies to the queued outcomes
 		delay := s.batchDelay()
 		switch d := s.dialect.Load(); {
 		case err != nil:
-		case s.queue.outcomes.empty() && s.onlyOutcomesLeft():
+		case noOutcomes && s.onlyOutcomesLeft():
 			return nil
-		case s.queue.outcomes.empty():
+		case noOutcomes:
 		case delay > 0:
 			if s.onlyOutcomesLeft() {
 				s.awaitChange(delay)
@@ -214,7 +214,7 @@ func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
 		return err
 	}
 	if q == &s.queue.outcomes {
-		s.finished.Add(int64(len(batch)))
+		s.finished.Add(rowsToSweep(batch))
 	}
 	s.report(ctx, batch)
 	return nil

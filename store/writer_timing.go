@@ -33,10 +33,12 @@ type outcomeTiming struct {
 	lastCommit time.Time
 }
 
-func (t *outcomeTiming) add(u durable.Urgency) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.queued[u] = true
+// addOutcome holds the lock, so that the writer never sees an outcome without its urgency.
+func (q *writeQueue) addOutcome(c *change) {
+	q.timing.mu.Lock()
+	defer q.timing.mu.Unlock()
+	q.outcomes.add(c)
+	q.timing.queued[c.urgency] = true
 }
 
 func (t *outcomeTiming) beginCommit() {

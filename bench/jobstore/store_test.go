@@ -135,6 +135,8 @@ func benchmarkQuery(b *testing.B, name string, query func(n int) error) {
 	})
 }
 
+var uniqueKeys = flag.Bool("unique", false, "give each job of the benchmark expiry its own unique key")
+
 // benchmarkExpiry writes records as fast as the store accepts them, and keeps each for a second. If
 // nothing were deleted, the size would double between the middle and the end.
 func benchmarkExpiry(b *testing.B, db *sql.DB, sizeQuery string) {
@@ -148,7 +150,11 @@ func benchmarkExpiry(b *testing.B, db *sql.DB, sizeQuery string) {
 	for range 100 {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				if c, _, err := s.Claim(ctx, store.Job{ID: rand.Text(), Queue: "mail", Task: "send"}); err == nil {
+				job := store.Job{ID: rand.Text(), Queue: "mail", Task: "send"}
+				if *uniqueKeys {
+					job.Key = job.ID
+				}
+				if c, _, err := s.Claim(ctx, job); err == nil {
 					s.Finish(c, store.Outcome{State: store.Done}, func(bool) { written.Add(1) })
 				} else if ctx.Err() == nil {
 					b.Error(err)
