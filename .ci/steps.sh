@@ -19,8 +19,8 @@ step() { # COMMAND...
 
 # failures FILE: prints the first lines of each failed test, or else the end of the output.
 failures() {
-	if grep -aqE '^(--- FAIL|panic:)' "$1"; then
-		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |SKIPPED:|FAILED:)'
+	if grep -aqE '^(--- FAIL|panic:|fatal error:)' "$1"; then
+		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |SKIPPED:|FAILED:)'
 		grep -a '^FAILED:' "$1"
 	else
 		grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 40

@@ -114,7 +114,7 @@ func TestReportShowsWhyAPackageFailed(t *testing.T) {
 not JSON
 `))
 	r.summarize()
-	const want = "a.go:1: syntax error\npanic: test timed out\nFAIL\tb\t1s\nnot JSON\nFAILED: a\nFAILED: b\n"
+	const want = "a.go:1: syntax error\npanic: test timed out\nFAIL\tb\t1s\nnot JSON\nFAILED: a\nFAILED: b panic: test timed out\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", &out, want)
 	}

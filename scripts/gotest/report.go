@@ -23,10 +23,15 @@ type report struct {
 	pending map[string]map[string][]string // the output of running tests, by package and test
 	skipped map[string][]string            // the names of skipped tests, by reason
 	results []result
+
+	crashes map[string]string // the crashLine of each failed package
 }
 
 func newReport(out io.Writer, verbose bool) *report {
-	return &report{out: out, verbose: verbose, pending: map[string]map[string][]string{}, skipped: map[string][]string{}}
+	return &report{
+		out: out, verbose: verbose,
+		pending: map[string]map[string][]string{}, skipped: map[string][]string{}, crashes: map[string]string{},
+	}
 }
 
 type event struct {
@@ -75,6 +80,14 @@ func (r *report) end(ended result) {
 	tests := r.pending[ended.Package]
 	output := tests[ended.Test]
 	delete(tests, ended.Test)
+	if ended.Test == "" && ended.Action == "fail" {
+		var interrupted []string // by a panic or a timeout
+		for _, test := range slices.Sorted(maps.Keys(tests)) {
+			interrupted = append(interrupted, tests[test]...)
+		}
+		output = slices.Concat(interrupted, output)
+		r.crashes[ended.Package] = crashLine.FindString(strings.Join(output, ""))
+	}
 	switch {
 	case ended.Test != "" && ended.Action == "skip":
 		reason := skipReason(output)
@@ -88,9 +101,6 @@ func (r *report) end(ended result) {
 		}
 		r.print(output)
 	case ended.Action == "fail":
-		for _, test := range slices.Sorted(maps.Keys(tests)) { // a panic or a timeout has interrupted these
-			r.print(tests[test])
-		}
 		r.print(output)
 	case ended.Test == "" && ended.Action == "pass":
 		r.print(output[max(0, len(output)-1):]) // the line "ok"
@@ -98,6 +108,9 @@ func (r *report) end(ended result) {
 }
 
 func (r *report) print(lines []string) { fmt.Fprint(r.out, strings.Join(lines, "")) }
+
+// crashLine is the line that says why a test binary has died.
+var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error|signal|SIG[A-Z]+|ThreadSanitizer): .*`)
 
 var logLine = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
 
@@ -126,7 +139,8 @@ func (r *report) summarize() {
 	named := map[string]bool{} // the packages that already have a line
 	for _, failed := range r.results {
 		if failed.Action == "fail" && (failed.Test != "" || !named[failed.Package]) {
-			fmt.Fprintln(r.out, "FAILED:", strings.TrimSpace(failed.Package+" "+failed.Test))
+			what := cmp.Or(failed.Test, r.crashes[failed.Package])
+			fmt.Fprintln(r.out, "FAILED:", strings.TrimSpace(failed.Package+" "+what))
 			named[failed.Package] = true
 		}
 	}
