@@ -7,12 +7,11 @@ import copy
 import dataclasses
 import datetime
 import heapq
-import inspect
 import json
 import math
 import time
 import uuid
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Set, Tuple, TypeVar, Union, cast
+from typing import Any, Callable, Dict, List, Optional, Sequence, Set, Tuple, TypeVar, Union, cast
 
 import magne_worker
 from magne_worker import (
@@ -28,7 +27,6 @@ from magne_worker import (
     _Executor,
     _number,
     _registry,
-    _result_json,
     _Run,
     _Steps,
 )
@@ -36,8 +34,10 @@ from magne_worker import (
 from ._chain import Step
 from ._decoding_task import DecodingTask
 from ._fake_durable import DurableJob, Timeline
+from ._fake_loop import entered_on, private_loop
 from ._fake_records import Records
 from ._fake_unique import CLOCK_MARGIN, unique_key
+from ._fake_values import as_json, check_arguments
 from ._job import Job, JobFailed, timed_out
 from ._jobs import BaseJobs, Outcome
 from ._outbox import Outbox
@@ -243,7 +243,7 @@ class BaseFake(BaseJobs):
                 raise
             self.sent += task.unsent()
         self._succeeded[self._unique_key(sent)] = self._timeline.now
-        plain = _as_json(result, decodes)
+        plain = as_json(result, decodes)
         following = _next_step(sent, plain) if sent.then else None
         if following:
             self.sent.append(following)
@@ -382,7 +382,7 @@ class BaseFake(BaseJobs):
             name = step["task"]
             worker = self._worker_of(name)
             if worker is not None:
-                _check_arguments(worker._tasks[name], step)
+                check_arguments(worker._tasks[name], step)
             elif name not in self.results:
                 known = ", ".join(sorted(task for worker in self._workers for task in worker._tasks))
                 raise ValueError(
@@ -429,7 +429,7 @@ class BaseFake(BaseJobs):
     async def _reply(self, sent: Sent, blocking: bool) -> bytes:
         """Run a called job, or all steps of a called chain."""
         if not self._workers:
-            plain = _as_json(self.results.get(sent.then[-1]["task"] if sent.then else sent.task), True)
+            plain = as_json(self.results.get(sent.then[-1]["task"] if sent.then else sent.task), True)
             self._records[sent.id] = {
                 "state": "done",
                 "task": sent.task,
@@ -455,31 +455,6 @@ def _count_run(sent: Sent, runs: int) -> int:
             f"a job of {sent.task} has not ended after {_RUN_LIMIT} waits: for an endless loop, use advance"
         )
     return runs + 1
-
-
-def _check_arguments(task: magne_worker._Task, step: Dict[str, Any]) -> None:
-    if not task.decodes:
-        with contextlib.suppress(ValueError):  # a builtin has no signature
-            try:
-                inspect.signature(task.function, follow_wrapped=False).bind(*step["args"], **step["kwargs"])
-            except TypeError as e:
-                raise TypeError(f"task {task.name}: {e}") from None
-    elif "into" in step:  # one argument is not known yet
-        task.check(step["args"], step["kwargs"])
-    else:
-        try:
-            task.decode(step["args"], step["kwargs"])
-        except Discard as e:
-            raise TypeError(str(e)) from None
-
-
-def _as_json(result: Any, decodes: bool) -> Any:
-    """Return a result as a caller would receive it."""
-    body = _result_json(result, decodes)
-    try:
-        return json.loads(body)
-    except ValueError:
-        return body.decode(errors="replace")
 
 
 def _next_step(sent: Sent, result: Any) -> Sent:
@@ -622,14 +597,14 @@ class _Runner:
         async with contextlib.AsyncExitStack() as stack:
             self.fake._runners.append(self)
             stack.callback(self.fake._runners.remove, self)
-            loop = stack.enter_context(_private_loop()) if self.blocking else asyncio.get_running_loop()
+            loop = stack.enter_context(private_loop()) if self.blocking else asyncio.get_running_loop()
             for worker in self.fake._workers:
                 self.executors[worker] = _Executor(worker, loop, manage_django=False)
                 if self.lifespan:
                     stack.enter_context(worker._started())
                 if self.lifespan and worker._async_lifespans:
                     if self.blocking:
-                        stack.enter_context(_entered(loop, worker._started_on_loop()))
+                        stack.enter_context(entered_on(loop, worker._started_on_loop()))
                     else:
                         await stack.enter_async_context(worker._started_on_loop())
             self.stack = stack.pop_all()
@@ -649,53 +624,3 @@ class _Runner:
         if task._mistake is not None:
             raise task._mistake
         return result
-
-
-@contextlib.contextmanager
-def _private_loop() -> Iterator[Any]:
-    """Run an event loop in a thread, which also works if the test's thread has a running loop."""
-    import asyncio
-    import concurrent.futures
-
-    started: concurrent.futures.Future[Any] = concurrent.futures.Future()
-
-    async def serve() -> None:
-        stop = asyncio.Event()
-        started.set_result((asyncio.get_running_loop(), stop))
-        await stop.wait()
-
-    with concurrent.futures.ThreadPoolExecutor(1, "fake") as thread:
-        thread.submit(lambda: asyncio.run(serve()))
-        loop, stop = started.result()
-        try:
-            yield loop
-        finally:
-            loop.call_soon_threadsafe(stop.set)
-
-
-@contextlib.contextmanager
-def _entered(loop: Any, manager: Any) -> Iterator[None]:
-    """Enter an async context manager on another thread's loop.
-
-    It is entered and left in one asyncio task, as task groups require.
-    """
-    import asyncio
-    import concurrent.futures
-
-    entered: concurrent.futures.Future[Any] = concurrent.futures.Future()
-
-    async def hold() -> None:
-        async with manager:
-            leave = asyncio.Event()
-            entered.set_result(leave)
-            await leave.wait()
-
-    holding = asyncio.run_coroutine_threadsafe(hold(), loop)
-    concurrent.futures.wait([entered, holding], return_when=concurrent.futures.FIRST_COMPLETED)
-    if not entered.done():
-        holding.result()  # raises the error of the startup code
-    try:
-        yield
-    finally:
-        loop.call_soon_threadsafe(entered.result().set)
-        holding.result()

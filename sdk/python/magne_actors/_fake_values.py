@@ -1,0 +1,35 @@
+"""Checks the arguments and converts the results of a fake's jobs, as a worker would."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+from typing import Any, Dict
+
+from magne_worker import Discard, _result_json, _Task
+
+
+def check_arguments(task: _Task, step: Dict[str, Any]) -> None:
+    if not task.decodes:
+        with contextlib.suppress(ValueError):  # a builtin has no signature
+            try:
+                inspect.signature(task.function, follow_wrapped=False).bind(*step["args"], **step["kwargs"])
+            except TypeError as e:
+                raise TypeError(f"task {task.name}: {e}") from None
+    elif "into" in step:  # one argument is not known yet
+        task.check(step["args"], step["kwargs"])
+    else:
+        try:
+            task.decode(step["args"], step["kwargs"])
+        except Discard as e:
+            raise TypeError(str(e)) from None
+
+
+def as_json(result: Any, decodes: bool) -> Any:
+    """Return a result as a caller would receive it."""
+    body = _result_json(result, decodes)
+    try:
+        return json.loads(body)
+    except ValueError:
+        return body.decode(errors="replace")
