@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -125,7 +126,7 @@ func TestCommandsUpdateTheRecords(t *testing.T) {
 		cancel := func(args ...string) (warnings string) {
 			testenv.Eventually(t, "a message is cancelled", func() (bool, any) {
 				out := instance.Command(t, nil, append([]string{"delayed", "cancel", "--yes", "-c", a.Config}, args...)...)
-				warnings = out.Stderr
+				warnings = withoutProgress(out.Stderr)
 				return out.Code == 0, out
 			})
 			return warnings
@@ -177,4 +178,9 @@ func TestCommandsUpdateTheRecords(t *testing.T) {
 		a.Stop()
 		instance.Contains(t, cancel("named"), "may still say waiting")
 	})
+}
+
+// withoutProgress removes the progress lines of a command that has taken more than two seconds.
+func withoutProgress(stderr string) string {
+	return regexp.MustCompile(`(?m)^scanned \d+ of \d+, .*\n`).ReplaceAllString(stderr, "")
 }

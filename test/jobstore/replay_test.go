@@ -61,7 +61,7 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 			return instance.Command(t, nil, "dlq", "replay", "work", "--reason", "cancelled", "--reason", "max_attempts", "-c", a.Config).Want(t, 0).Stderr
 		}
 		a.Look(0, "pause", "work")
-		want(t, "the warnings of the replay", replay(), "")
+		want(t, "the warnings of the replay", withoutProgress(replay()), "")
 		want(t, "waiting jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Waiting}))(t).Jobs), 3)
 		a.Look(0, "job", "cancel", "cancelled")
 		a.Look(0, "resume", "work")
