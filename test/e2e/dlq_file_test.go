@@ -29,14 +29,14 @@ func odd() amqp091.Table {
 // TestDlqExportImport: what was exported and imported is the same, bytes and types.
 func TestDlqExportImport(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue, dir := grave(r), t.TempDir()
+		queue, dir := declareWithDeadLetters(r), t.TempDir()
 		whole := amqp091.Publishing{
 			MessageId: "whole", ContentType: "a/b", ContentEncoding: "gzip", CorrelationId: "c", ReplyTo: "r", Type: "t", AppId: "app", Priority: 3,
 			DeliveryMode: amqp091.Persistent, Timestamp: time.Unix(1_700_000_000, 0), Headers: odd(), Body: []byte("\x00\xff\n"),
 		}
 		r.Publish(instance.Dead(queue), whole)
 		for i := range 20 {
-			bury(r, queue, fmt.Sprint(i), []string{"timeout", "panic"}[i%2], "x", nil)
+			putDeadLetter(r, queue, fmt.Sprint(i), []string{"timeout", "panic"}[i%2], "x", nil)
 		}
 		file := filepath.Join(dir, "out.jsonl")
 		type exported struct{ Ready, Exported int }
@@ -112,9 +112,9 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 // An edit replaces one dead letter. A failed edit changes nothing.
 func TestDlqEdit(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		for i := range 3 {
-			bury(r, queue, fmt.Sprint("id-", i), "discarded", "no widht", amqp091.Table{"mine": int16(i)})
+			putDeadLetter(r, queue, fmt.Sprint("id-", i), "discarded", "no widht", amqp091.Table{"mine": int16(i)})
 		}
 		edit := func(editor string, code int, id string) instance.Result {
 			t.Helper()

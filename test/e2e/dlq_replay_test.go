@@ -27,10 +27,10 @@ type replayReport struct {
 // The selected dead letters run again, with headers that show their origin. The others stay.
 func TestDlqReplay(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		for i := range 30 {
 			reason := []string{"timeout", "panic", "decode"}[i%3]
-			bury(r, queue, fmt.Sprint("id-", i), reason, fmt.Sprint("error ", i), amqp091.Table{
+			putDeadLetter(r, queue, fmt.Sprint("id-", i), reason, fmt.Sprint("error ", i), amqp091.Table{
 				"mine": amqp091.Table{"deep": []any{int8(1), amqp091.Table{"x": nil}}}, "x-magne-lost": int64(2), "x-autopsy": "killed",
 				"x-death": []any{amqp091.Table{"queue": queue, "reason": "rejected", "count": int64(1)}},
 			})
@@ -137,9 +137,9 @@ func TestDlqReplayRuns(t *testing.T) {
 // TestDlqUnroutable: nothing is removed when the destination is missing or full.
 func TestDlqUnroutable(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		for i := range 300 { // more than may be unconfirmed
-			bury(r, queue, fmt.Sprint(i), "timeout", "late", nil)
+			putDeadLetter(r, queue, fmt.Sprint(i), "timeout", "late", nil)
 		}
 		got := dlqOf(t, r, "replay", queue, "--all", "--to", "no-such-queue", "-o", "json").Want(t, 1)
 		if report := instance.Decode[replayReport](t, got.Stdout); report.Replayed != 0 || report.Failed == 0 ||
@@ -189,7 +189,7 @@ func counted(r *instance.Queues, queue string, into map[string]int) {
 // duplicates are fewer than the window of unconfirmed copies.
 func TestDlqReplayKilled(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		const n = 2000
 		fill(r, instance.Dead(queue), n, func(i int) amqp091.Publishing { return amqp091.Publishing{MessageId: fmt.Sprint(i)} })
 		args := []string{"dlq", "replay", "--url", r.URL, queue, "--all"}
@@ -269,7 +269,7 @@ func settledDown(r *instance.Queues, queue string, n int) (total map[string]int)
 // TestDlqMany reads and replays thousands of dead letters within a reasonable time.
 func TestDlqMany(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		const n = 2_000 // each is a round trip
 		fill(r, instance.Dead(queue), n, func(i int) amqp091.Publishing {
 			return amqp091.Publishing{MessageId: fmt.Sprint(i), Headers: amqp091.Table{"x-reason": "timeout", "x-error": fmt.Sprintf("after %d s", i), "x-queue": queue}, Body: []byte("{}")}
@@ -317,9 +317,9 @@ func fill(r *instance.Queues, queue string, n int, message func(i int) amqp091.P
 
 func TestDlqDrop(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		for i := range 9 {
-			bury(r, queue, fmt.Sprint(i), []string{"timeout", "panic", "decode"}[i%3], "x", nil)
+			putDeadLetter(r, queue, fmt.Sprint(i), []string{"timeout", "panic", "decode"}[i%3], "x", nil)
 		}
 		dlqOf(t, r, "drop", queue, "--yes").Want(t, 2) // no dead letters are selected
 		dlqOf(t, r, "drop", queue, "--all").Want(t, 2) // it needs a confirmation, and there is no terminal

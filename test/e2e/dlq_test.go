@@ -45,8 +45,8 @@ func dlqOf(t testing.TB, r *instance.Queues, args ...string) instance.Result {
 	return instance.Command(t, nil, slices.Concat([]string{"dlq", args[0], "--url", r.URL}, args[1:])...)
 }
 
-// grave declares a queue with its queue of dead letters, as run does.
-func grave(r *instance.Queues) (queue string) {
+// declareWithDeadLetters declares a queue with its queue of dead letters, as run does.
+func declareWithDeadLetters(r *instance.Queues) (queue string) {
 	r.T.Helper()
 	queue = r.Name("")
 	r.Declare(queue, nil)
@@ -54,8 +54,8 @@ func grave(r *instance.Queues) (queue string) {
 	return queue
 }
 
-// bury publishes a dead letter as a worker does.
-func bury(r *instance.Queues, queue, id, reason, message string, more amqp091.Table) {
+// putDeadLetter publishes a dead letter as a worker does.
+func putDeadLetter(r *instance.Queues, queue, id, reason, message string, more amqp091.Table) {
 	r.T.Helper()
 	headers := amqp091.Table{
 		"x-attempt": int64(3), "x-reason": reason, "x-error": message, "x-queue": queue, "x-node": "host", "x-first-seen": "2026-11-01T10:00:00Z",
@@ -130,13 +130,13 @@ func TestDlqList(t *testing.T) {
 // queue is as before.
 func TestDlqShow(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
-		queue := grave(r)
+		queue := declareWithDeadLetters(r)
 		for i := range 40 { // more than a quorum queue takes back at once
-			bury(r, queue, fmt.Sprint("id-", i), "max_attempts", fmt.Sprintf("dial tcp 10.0.0.%d:5432: connection refused", i), amqp091.Table{
+			putDeadLetter(r, queue, fmt.Sprint("id-", i), "max_attempts", fmt.Sprintf("dial tcp 10.0.0.%d:5432: connection refused", i), amqp091.Table{
 				"x-first-seen": time.Date(2026, 11, 1, 0, i, 0, 0, time.UTC).Format(time.RFC3339),
 			})
 		}
-		bury(r, queue, "odd", "worker_lost", "killed", amqp091.Table{
+		putDeadLetter(r, queue, "odd", "worker_lost", "killed", amqp091.Table{
 			"x-magne-lost": int64(3), "x-autopsy": "signal: killed\nlast \x1b[31mwords", "x-replays": int32(1), "x-first-reason": "timeout",
 			"deep": amqp091.Table{"a": []any{amqp091.Table{"b": int8(1)}}}, "bytes": []byte{0xff}, "x-error": int32(7),
 		})

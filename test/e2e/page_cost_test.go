@@ -16,7 +16,7 @@ import (
 
 var pageCost = flag.Duration("page-cost", 0, "measure what the page costs, with it closed and open for this `time` each")
 
-// TestPageCost prints the figures in bench/results/README.md, and checks that the web UI shows all workers.
+// TestPageCost prints the cost of the web UI, and checks that the web UI shows all workers.
 func TestPageCost(t *testing.T) {
 	if *pageCost == 0 {
 		t.Skip("-page-cost 1m runs it")

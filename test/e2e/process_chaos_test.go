@@ -86,15 +86,15 @@ func figures(a *instance.App) map[string]float64 {
 	return sums
 }
 
-// belongings counts the resources that an instance could leak when processes die.
-type belongings struct {
+// resources counts the resources that an instance could leak when processes die.
+type resources struct {
 	children, threads       int
 	goroutines, descriptors map[string]int
 }
 
-func belongingsOf(a *instance.App) belongings {
+func resourcesOf(a *instance.App) resources {
 	a.T.Helper()
-	b := belongings{children: children(a), goroutines: goroutines(a), threads: threads(a), descriptors: map[string]int{}}
+	b := resources{children: children(a), goroutines: goroutines(a), threads: threads(a), descriptors: map[string]int{}}
 	for _, fd := range entries(a, "fd") {
 		to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", a.Cmd.Process.Pid, fd.Name()))
 		if err != nil {
@@ -110,7 +110,7 @@ func belongingsOf(a *instance.App) belongings {
 }
 
 // within reports whether b is no more than before.
-func (b belongings) within(before belongings) bool {
+func (b resources) within(before resources) bool {
 	return b.children <= before.children && len(more(before.goroutines, b.goroutines)) == 0 && len(more(before.descriptors, b.descriptors)) == 0
 }
 
@@ -211,14 +211,14 @@ func (c *chaos) account(tasks int) {
 
 // nothingLeft waits until there are the workers that there should be, and no more of
 // anything than before, and logs how much there is.
-func (c *chaos) nothingLeft(before belongings, workers int) {
+func (c *chaos) nothingLeft(before resources, workers int) {
 	c.T.Helper()
 	// These are made when they are needed, and kept: one for each task that a worker has had at
 	// once, and one for each exchange that was published to.
 	const module = "github.com/magne-actors/magne-actors/"
 	before.goroutines[module+"actors.(*slotWorker).runLoop"] += 2 * workers
 	before.goroutines[module+"broker/amqp.(*confirmChannel).run"] += 2
-	var now belongings
+	var now resources
 	defer func() {
 		if c.T.Failed() {
 			c.T.Logf("goroutines:\n%s", fromSocket(c.App, "/debug/pprof/goroutine?debug=2"))
@@ -226,7 +226,7 @@ func (c *chaos) nothingLeft(before belongings, workers int) {
 	}()
 	testenv.Eventually(c.T, fmt.Sprintf("%d workers, and no more of anything than before", workers), func() (bool, any) {
 		have := len(marked(c.mark))
-		now = belongingsOf(c.App)
+		now = resourcesOf(c.App)
 		return have == workers && now.within(before), fmt.Sprintf("%d workers, %d children, before %d, more goroutines: %v, more descriptors: %v",
 			have, now.children, before.children, more(before.goroutines, now.goroutines), more(before.descriptors, now.descriptors))
 	})
@@ -288,7 +288,7 @@ func TestProcessChaos(t *testing.T) {
 	tasks := numberOf(t, "CHAOS_TASKS", 2000)
 	c := startChaos(t, "", 8)
 	c.warmUp()
-	before := belongingsOf(c.App)
+	before := resourcesOf(c.App)
 	instance.PublishNumbers(t, c.App, "record", 0, tasks)
 	c.killWorkers(tasks, 50)
 	c.Empty("p")

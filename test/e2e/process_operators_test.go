@@ -37,7 +37,7 @@ type operators struct {
 	errors []string
 }
 
-// operator runs one operation after another until storm ends.
+// operator runs one operation after another until runAll ends.
 type operator struct {
 	*operators
 	*rand.Rand
@@ -99,7 +99,7 @@ var acts = []func(*operator){
 	func(o *operator) {
 		o.post("pause", "/v1/pause/p")
 		o.rest(50 * time.Millisecond)
-		for code := 0; code != http.StatusOK; o.breathe() { // the pool may just be replaced
+		for code := 0; code != http.StatusOK; o.pauseBriefly() { // the pool may just be replaced
 			code, _ = o.post("resume", "/v1/resume/p")
 		}
 	},
@@ -176,10 +176,10 @@ func (o *operator) act(thing func(*operator)) {
 	}
 }
 
-// breathe pauses between two attempts, even after storm has ended.
-func (o *operator) breathe() { <-time.After(testenv.PollInterval) }
+// pauseBriefly pauses between two attempts, even after runAll has ended.
+func (o *operator) pauseBriefly() { <-time.After(testenv.PollInterval) }
 
-// rest waits for up to d, or until the storm is over.
+// rest waits for up to d, or until runAll ends.
 func (o *operator) rest(d time.Duration) {
 	select {
 	case <-o.ctx.Done():
@@ -187,8 +187,8 @@ func (o *operator) rest(d time.Duration) {
 	}
 }
 
-// storm has all operators at work until all but the last tasks are accounted for.
-func (o *operators) storm(tasks int) {
+// runAll runs all operators until all but the last tasks are accounted for.
+func (o *operators) runAll(tasks int) {
 	o.T.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -217,9 +217,9 @@ func (o *operators) untilDone(n int) {
 	}
 }
 
-// calm restores the pool's initial settings. The last request takes effect, even if earlier ones are still in
+// restore restores the pool's initial settings. The last request takes effect, even if earlier ones are still in
 // progress.
-func (o *operators) calm(workers int) {
+func (o *operators) restore(workers int) {
 	o.T.Helper()
 	for _, command := range [][]string{{"reload"}, {"resume", "p"}, {"limit", "p", "high=64"}, {"scale", "p", strconv.Itoa(workers)}} {
 		testenv.Eventually(o.T, strings.Join(command, " "), func() (bool, any) {
@@ -252,11 +252,11 @@ func TestProcessOperators(t *testing.T) {
 	o.warmUp()
 	o.r.Task(o.queue, "env", 0) // a channel for dead letters is opened with the first one
 	o.r.Take(instance.Dead(o.queue), 1)
-	o.calm(4)
-	before := belongingsOf(o.chaos.App)
+	o.restore(4)
+	before := resourcesOf(o.chaos.App)
 	instance.PublishNumbers(t, o.App, "record", 0, tasks)
-	o.storm(tasks)
-	o.calm(4)
+	o.runAll(tasks)
+	o.restore(4)
 	o.untilDone(tasks)
 	o.Empty("p")
 	o.Healthy()
@@ -265,7 +265,7 @@ func TestProcessOperators(t *testing.T) {
 	for _, text := range o.errors {
 		t.Error(text)
 	}
-	o.reckon(tasks)
+	o.checkOutcomes(tasks)
 	instance.Contains(t, o.Look(0, "why", "pool:p"), "4 of 4 workers")
 	allUp(o.chaos.App, "p", 4)
 	o.nothingLeft(before, 4)
@@ -273,9 +273,9 @@ func TestProcessOperators(t *testing.T) {
 	noneMarked(t, o.mark)
 }
 
-// reckon fails the test unless each task was done or cancelled, and each delivery
+// checkOutcomes fails the test unless each task was done or cancelled, and each delivery
 // settled at most once.
-func (o *operators) reckon(tasks int) {
+func (o *operators) checkOutcomes(tasks int) {
 	o.T.Helper()
 	letters := o.r.Take(instance.Dead(o.queue), o.r.Ready(instance.Dead(o.queue)))
 	over := maps.Clone(o.done)
