@@ -59,11 +59,11 @@ func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery, pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery or python3-pika is missing: %v %s", err, out)
 	}
-	want := "magne-node-run,magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
+	want := "magne-python-run,magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
 	var got []string
 	for _, r := range compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work empty,send,features,wait -n 50 -runs 1 -only "+want+" -url "+testenv.RabbitMQ(t)) {
 		got = append(got, r.System)
-		embedded := r.System == "magne-embedded" || r.System == "magne-node-run"
+		embedded := r.System == "magne-embedded" || r.System == "magne-python-run"
 		if r.Done != 50 || r.TasksPerS+r.MeanMS <= 0 || r.PSSMiB <= 0 || (r.Broker == serverEmbedded) != embedded {
 			t.Errorf("a figure is missing or wrong: %#v", r)
 		}

@@ -15,10 +15,23 @@ func firstTaskTargets() []*target {
 	}
 	redis := bullMQStore()
 	redis.server = serverRedisFsync
+	embedded := quorumStore()
+	embedded.ids = true
+	embedded.server = serverEmbedded
 	return []*target{
+		{ // jobs can be queued in advance only on a separate broker
+			Target: report.Target{
+				Name: "magne-python-sqlite", Label: "magne-actors, Python, SQLite, separate broker",
+				About: "The set-up of the README, with default settings and a worker for each core. The broker is a separate process here.",
+			},
+			works: []string{report.Empty, report.Latency}, estimatedRate: 3000, modules: []string{"python"}, uses: usesSQLite, store: embedded,
+			command: func(t *trial) string {
+				return fmt.Sprintf("PROGRAM=python3 APP=app_magne.py WORKERS=%d magne-actors run -c records.yaml", t.processes())
+			},
+		},
 		{
 			Target: report.Target{Name: "magne-python-run", Label: "magne-actors, Python, SQLite", About: "The set-up of the README, with default settings and a worker for each core."},
-			works:  works(report.Wait, report.Call), estimatedRate: 3000, slots: 1, modules: []string{"python"},
+			works:  works(report.Wait, report.Call), estimatedRate: 3000, slots: 1, modules: []string{"python", "pika"},
 			store:   store{server: serverInProcess, client: "python3 tasks.py"},
 			command: func(t *trial) string { return fmt.Sprint("magne-actors run tasks:worker --workers ", t.processes()) },
 		},
@@ -32,7 +45,7 @@ func firstTaskTargets() []*target {
 		},
 		{
 			Target: report.Target{Name: "magne-node-run", Label: "magne-actors, Node.js, SQLite", About: "The set-up of the README, with one worker process and a concurrency of 100."},
-			works:  works(report.Wait, report.Call), estimatedRate: 12_000, slots: 100, oneProcess: true, modules: []string{"node"},
+			works:  works(report.Wait, report.Call), estimatedRate: 12_000, slots: 100, oneProcess: true, modules: []string{"node", "amqplib"},
 			store:   store{server: serverInProcess, client: "node worker.js", bulk: true},
 			command: fixedCommand("CONCURRENCY=100 magne-actors run worker.js --workers 1"),
 		},

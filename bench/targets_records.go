@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/magne-actors/magne-actors/bench/internal/report"
@@ -43,8 +42,6 @@ func largePools() []*target {
 func smallPools() []*target {
 	ours := quorumStore()
 	ours.ids = true
-	embedded := ours
-	embedded.server = serverEmbedded
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-postgres-10", Label: "magne-actors, Go, PostgreSQL, concurrency 10", About: "As above, with a concurrency of 10."},
@@ -55,16 +52,6 @@ func smallPools() []*target {
 			Target:        report.Target{Name: "river-10", Label: "River, concurrency 10", Against: "magne-postgres-10", About: "As above, with 10 workers."},
 			works:         []string{report.Empty},
 			estimatedRate: 3000, store: riverStore(), single: true, shortSlots: 10, command: goCommand("peers river work"),
-		},
-		{
-			Target: report.Target{
-				Name: "magne-python-sqlite", Label: "magne-actors, Python, SQLite, separate broker",
-				About: "The set-up of the README, with default settings and a worker for each core. The broker is a separate process here.",
-			},
-			works: []string{report.Empty, report.Latency}, estimatedRate: 3000, modules: []string{"python"}, uses: usesSQLite, store: embedded,
-			command: func(t *trial) string {
-				return fmt.Sprintf("PROGRAM=python3 APP=app_magne.py WORKERS=%d magne-actors run -c records.yaml", t.processes())
-			},
 		},
 	}
 }

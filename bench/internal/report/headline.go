@@ -14,7 +14,7 @@ func headlineColumns() []series {
 		{"jobs per second", Live, 0, Rate()},
 		{"one send, ms", OneSend, 0, Mean()},
 		{"memory with servers, MiB", Latency, 0, totalMemory()},
-		{"p99 latency, ms", Latency, 0, P99()},
+		{"median latency, ms", Latency, 0, P50()},
 	}
 }
 

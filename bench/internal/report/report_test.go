@@ -35,7 +35,7 @@ func publishable() *report.Report {
 		r.Runs = append(r.Runs,
 			report.Run{Work: report.Live, System: system, N: 10, Done: 10, TasksPerS: rate, Concurrency: 2000, Command: "work fast", Copies: 2},
 			report.Run{Work: report.OneSend, System: system, N: 10, Done: 10, MeanMS: 0.5, MedianMS: 0.4},
-			report.Run{Work: report.Latency, System: system, N: 10, Done: 10, P99MS: 3, PSSMiB: 20, TotalMiB: 150})
+			report.Run{Work: report.Latency, System: system, N: 10, Done: 10, MedianMS: 3, PSSMiB: 20, TotalMiB: 150})
 	}
 	r.Runs = slices.Repeat(r.Runs, report.LeastRuns)
 	return r
