@@ -49,7 +49,7 @@ type Store struct {
 
 	session   session // for SQLite; guarded by writing
 	queue     writeQueue
-	finished  atomic.Int64 // the rowsToSweep of the outcomes during this sweep, less the rows that it has changed
+	pace      sweepPace
 	outage    atomic.Pointer[Outage]
 	recovered atomic.Pointer[time.Time] // when the last outage ended
 	latency   latency

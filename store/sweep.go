@@ -79,7 +79,7 @@ type sweepPosition struct {
 }
 
 func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err error) {
-	s.finished.Store(0)
+	s.pace.reset()
 	// All statements use the same time, so that no step expires before noteNextSteps has seen it.
 	now, err := s.now(ctx)
 	if err == nil {

@@ -35,7 +35,7 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		row: func(*sql.Rows) error { changed++; return nil },
 	}
 	for len(keys) > 0 {
-		page := keys[:s.takePage(usual, c.shrunk, len(keys))]
+		page := keys[:s.pace.takePage(usual, c.shrunk, len(keys))]
 		keys = keys[len(page):]
 		st.args = []any{encode(page)}
 		var took time.Duration
@@ -55,41 +55,6 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		}
 	}
 	return changed, nil
-}
-
-// rowsToSweep returns how many rows the sweep will have to change for these final outcomes.
-func rowsToSweep(outcomes []*change) (rows int64) {
-	for _, c := range outcomes {
-		rows++
-		if c.outcome.Next != "" { // noteNextSteps marks its record first
-			rows++
-		}
-		if c.claim.job.Key != "" {
-			rows++
-		}
-	}
-	return rows
-}
-
-// takePage returns the size of the next page. The finished jobs for which it has no room count for the page after it.
-func (s *Store) takePage(usual, shrunk, keys int) int {
-	finished := int(s.finished.Swap(0))
-	size := min(pageSize(usual, finished, shrunk), keys)
-	s.finished.Add(int64(max(finished-size, 0)))
-	return size
-}
-
-// pageSize returns how many rows the next statement changes. It adds one for each job that has finished
-// since the last statement, so that the sweep keeps up with a busy store. Pages shrink after
-// a failure, because records with many steps may take too long to delete together.
-func pageSize(usual, finished, shrunk int) int {
-	return max((usual+finished)>>shrunk, 1)
-}
-
-// timeOfUsualPage returns how long a statement would have taken with at most the usual rows. The pause depends
-// only on that. Otherwise more jobs would finish after a larger page, and the pages would keep growing.
-func timeOfUsualPage(took time.Duration, usual, rows int) time.Duration {
-	return took * time.Duration(usual) / time.Duration(max(rows, usual))
 }
 
 // writePostgresPage runs a statement beside the writer, which does not need these rows, and returns its duration.
@@ -116,25 +81,4 @@ func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (ti
 		_ = s.read(ctx, statement{sql: "PRAGMA wal_checkpoint(PASSIVE)"})
 	}
 	return took, err
-}
-
-// pauseSweep pauses, unless the sweep is behind: jobs are then finishing faster than it deletes records.
-func (s *Store) pauseSweep(ctx context.Context, took time.Duration) error {
-	if s.finished.Load() > scanRows {
-		return ctx.Err()
-	}
-	return pause(ctx, took)
-}
-
-// pause leaves the database to the jobs after a statement that took this long.
-func pause(ctx context.Context, took time.Duration) error {
-	if took <= 0 {
-		return ctx.Err()
-	}
-	select {
-	case <-time.After(min(pauseFactor*took, time.Second)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -66,6 +66,7 @@ type candidate struct {
 // error, the next call continues at the same place.
 func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, err error) {
 	for more := true; more; {
+		began := time.Now()
 		var found []candidate
 		if found, more, err = s.nextCandidates(ctx, sc, c.after); err != nil {
 			return changed, err
@@ -79,7 +80,11 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 				keys = append(keys, f.key)
 			}
 		}
-		s.forgetFinished(c, len(keys), len(found))
+		if more {
+			if err := s.pauseScan(ctx, time.Since(began), len(keys)); err != nil {
+				return changed, err
+			}
+		}
 		n, err := s.changeInPages(ctx, sc, c, keys)
 		changed += n
 		if err != nil {
@@ -95,19 +100,10 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 	return changed, nil
 }
 
-// forgetFinished ignores the jobs that finish while a scan from the beginning passes many rows that stay, such
-// as those of sleeping jobs. Otherwise the sweep would seem to be behind, stop pausing, and use its largest pages.
-func (s *Store) forgetFinished(c *cursor, likely, found int) {
-	if c.reading && found-likely > scanRows/2 {
-		s.finished.Store(0)
-	}
-}
-
 // nextCandidates reads the rows that follow a time. The index does not order the rows of one millisecond,
 // so it returns either all of those or none.
 func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (found []candidate, more bool, err error) {
-	began := time.Now()
-	limit := min(max(scanRows, int(s.finished.Load())), maxScanRows)
+	limit := min(max(scanRows, s.pace.behindBy()), maxScanRows)
 	found, err = s.readCandidates(ctx, sc, fmt.Sprintf("updated > %d AND updated < %d ORDER BY updated LIMIT %d", after, sc.before, limit))
 	if err != nil || len(found) < limit {
 		return found, false, err
@@ -116,9 +112,6 @@ func (s *Store) nextCandidates(ctx context.Context, sc *scan, after int64) (foun
 	found = found[:slices.IndexFunc(found, func(f candidate) bool { return f.updated == last })]
 	if len(found) == 0 {
 		found, err = s.readCandidates(ctx, sc, fmt.Sprint("updated = ", last))
-	}
-	if err == nil {
-		err = s.pauseSweep(ctx, time.Since(began))
 	}
 	return found, true, err
 }

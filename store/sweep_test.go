@@ -10,7 +10,7 @@ func TestSweepPausesUnlessItIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for finished, want := range map[int64]time.Duration{100: 2 * time.Millisecond, 2000: 0} {
 			var s Store
-			s.finished.Store(finished)
+			s.pace.recent.Store(finished)
 			began := time.Now()
 			if err := s.pauseSweep(t.Context(), time.Millisecond); err != nil || time.Since(began) != want {
 				t.Errorf("%d jobs ahead: got a pause of %v and %v, want %v", finished, time.Since(began), err, want)

@@ -214,7 +214,7 @@ func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
 		return err
 	}
 	if q == &s.queue.outcomes {
-		s.finished.Add(rowsToSweep(batch))
+		s.pace.recent.Add(rowsToSweep(batch))
 	}
 	s.report(ctx, batch)
 	return nil

@@ -2,6 +2,7 @@ package store
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -29,33 +30,34 @@ func TestPageShrinksToOneRowAfterFailures(t *testing.T) {
 	}
 }
 
-func TestJobsThatExceedAPageCountForTheNext(t *testing.T) {
-	var s Store
-	s.finished.Store(1500)
-	for i, want := range []int{1000, 500 + sqlitePage, sqlitePage} {
-		if got := s.takePage(sqlitePage, 0, 1000); got != want {
-			t.Errorf("page %d: got %d rows, want %d", i+1, got, want)
+func TestJobsThatExceedAPageCountForTheNextPages(t *testing.T) {
+	var p sweepPace
+	for i, c := range []struct{ finished, want int }{{1500, 1000}, {300, 620}, {300, 500}, {300, 320}} {
+		p.recent.Add(int64(c.finished))
+		if got := p.takePage(20, 0, 1000); got != c.want {
+			t.Errorf("page %d: got %d rows, want %d", i+1, got, c.want)
 		}
 	}
 }
 
-func TestRereadingRowsThatStayDoesNotEnlargeThePages(t *testing.T) {
-	for name, c := range map[string]struct {
-		reading             bool
-		likely, found, want int
-	}{
-		"sleeping jobs":             {true, 3, 1000, sqlitePage},
-		"expired records":           {true, 990, 1000, 900 + sqlitePage},
-		"a few sleeping jobs":       {true, 0, 10, 900 + sqlitePage},
-		"rows since the last sweep": {false, 0, 1000, 900 + sqlitePage},
-	} {
+func TestLongScanKeepsPausingAndIsFollowedByASmallPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var s Store
-		s.finished.Store(900)
-		s.forgetFinished(&cursor{reading: c.reading}, c.likely, c.found)
-		if got := s.takePage(sqlitePage, 0, 1000); got != c.want {
-			t.Errorf("%s: got %d rows, want %d", name, got, c.want)
+		began := time.Now()
+		for range 500 {
+			s.pace.recent.Add(10)
+			if err := s.pauseScan(t.Context(), time.Millisecond, 0); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
+		if got := time.Since(began); got != time.Second {
+			t.Errorf("got pauses of %v, want 1s", got)
+		}
+		s.pace.recent.Add(10)
+		if got := s.pace.takePage(20, 0, maxScanRows); got != 40 {
+			t.Errorf("got %d rows, want 40", got)
+		}
+	})
 }
 
 func TestStepsOfChainsAndUniqueJobsCountTwiceForTheSweep(t *testing.T) {
