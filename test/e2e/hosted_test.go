@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -121,8 +122,14 @@ func (h *hosting) runThroughCrashesAndADeployment() {
 }
 
 func (h *hosting) endHealthy() {
-	if list := h.command(0, "dlq", "list"); !regexp.MustCompile(`dead\.work +2 `).MatchString(list) || regexp.MustCompile(`deliver +[1-9]`).MatchString(list) {
-		h.t.Errorf("got other dead letters than the unknown task and the poison message:\n%s", list)
+	// A crash after the poison message has been republished, and before its ack, leaves two copies of it.
+	shown := instance.Command(h.t, nil, "dlq", "show", "work", "-o", "json", "-c", h.config).Want(h.t, 0).Stdout
+	others := slices.DeleteFunc(instance.Decode[[]deadLetter](h.t, shown), func(l deadLetter) bool { return l.ID == "poison" })
+	if len(others) != 1 || others[0].ID != "dead-letter" {
+		h.t.Errorf("got the dead letters %+v beside the poison message, want only the unknown task", others)
+	}
+	if list := h.command(0, "dlq", "list"); regexp.MustCompile(`deliver +[1-9]`).MatchString(list) {
+		h.t.Errorf("got delayed jobs that were not delivered:\n%s", list)
 	}
 	instance.Contains(h.t, h.command(0, "dlq", "show", "work", "poison"), "instance_lost")
 	instance.Contains(h.t, h.command(0, "delayed", "list"), "next-hour")
