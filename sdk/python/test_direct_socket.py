@@ -1,5 +1,6 @@
 """DirectSocket reads only the expected ack, and leaves everything else to pika."""
 
+import errno
 import socket
 import unittest
 from types import SimpleNamespace
@@ -85,6 +86,15 @@ class Direct(unittest.TestCase):
         self.broker.sendall(ACK)
         self.assertRaises(TimeoutError, direct.write, b"job")
         self.assertRaises(TimeoutError, direct.take_ack, 1, 7, 1)
+
+    def test_nothing_can_be_written_after_an_error(self):
+        def failed(_):
+            raise TimeoutError(errno.ETIMEDOUT, "the request took too long")
+
+        sock = SimpleNamespace(fileno=self.client.fileno, send=failed, shutdown=self.client.shutdown)
+        self.pika._transport._sock = sock
+        self.assertEqual(DirectSocket.of(self.pika).write(b"job"), b"job")
+        self.assertRaises(BrokenPipeError, self.client.send, b"job")
 
     def test_is_not_used_with_tls_or_heartbeats(self):
         for ssl_options, heartbeat in (object(), 0), (None, 60):

@@ -5,6 +5,7 @@ Everything else is left in the socket for pika: other frames, incomplete ones, a
 
 from __future__ import annotations
 
+import contextlib
 import select
 import socket
 import struct
@@ -54,8 +55,12 @@ class DirectSocket:
             return data
         try:
             return data[self._socket.send(data) :]
+        except BlockingIOError:
+            return data
         except OSError as error:
             _raise_if_from_signal(error)
+            with contextlib.suppress(OSError):  # the data may have been written, so pika must not write it again
+                self._socket.shutdown(socket.SHUT_WR)
             return data
 
     def take_ack(self, channel: int, tag: int, timeout: float) -> bool:
