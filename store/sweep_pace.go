@@ -58,17 +58,17 @@ func timeOfUsualPage(took time.Duration, usual, rows int) time.Duration {
 	return took * time.Duration(usual) / time.Duration(max(rows, usual))
 }
 
-// pauseScan pauses after a query that has found this many rows to change. A long scan of rows that stay, such
-// as those of sleeping jobs, always pauses.
-func (s *Store) pauseScan(ctx context.Context, took time.Duration, keys int) error {
-	if keys > 0 {
+// pauseScan pauses after a query that has found rows, of which some are likely to change. If most of them
+// stay, such as those of sleeping jobs, it pauses even when the sweep is behind.
+func (s *Store) pauseScan(ctx context.Context, took time.Duration, likely, found int) error {
+	if 2*likely >= found {
 		return s.pauseSweep(ctx, took)
 	}
 	s.pace.earlier.Add(s.pace.recent.Swap(0))
 	return pause(ctx, took)
 }
 
-// pauseSweep pauses, unless the sweep is behind: jobs are then finishing faster than it deletes records.
+// pauseSweep pauses, unless the sweep has to catch up with the jobs that have finished since it began.
 func (s *Store) pauseSweep(ctx context.Context, took time.Duration) error {
 	if s.pace.behindBy() > scanRows {
 		return ctx.Err()

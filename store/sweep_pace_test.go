@@ -46,7 +46,7 @@ func TestLongScanKeepsPausingAndIsFollowedByASmallPage(t *testing.T) {
 		began := time.Now()
 		for range 500 {
 			s.pace.recent.Add(10)
-			if err := s.pauseScan(t.Context(), time.Millisecond, 0); err != nil {
+			if err := s.pauseScan(t.Context(), time.Millisecond, 1, scanRows); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -81,7 +81,7 @@ func (s *Store) advance(ctx context.Context, sc *scan, c *cursor) (changed int, 
 			}
 		}
 		if more {
-			if err := s.pauseScan(ctx, time.Since(began), len(keys)); err != nil {
+			if err := s.pauseScan(ctx, time.Since(began), len(keys), len(found)); err != nil {
 				return changed, err
 			}
 		}

@@ -184,9 +184,13 @@ func (all *waiters) awaitRead(nextPoll time.Time) {
 	if pause := min(time.Duration(ids)*pausePerID, longestPause); pause >= shortestPause {
 		<-time.After(pause)
 	}
+	left := time.Until(nextPoll)
+	if left <= 0 {
+		return
+	}
 	select {
 	case <-wake:
-	case <-time.After(time.Until(nextPoll)):
+	case <-time.After(left):
 	}
 }
 
