@@ -138,8 +138,8 @@ func (r *report) summarize() {
 	}
 	named := map[string]bool{} // the packages that already have a line
 	for _, failed := range r.results {
-		if failed.Action == "fail" && (failed.Test != "" || !named[failed.Package]) {
-			what := cmp.Or(failed.Test, r.crashes[failed.Package])
+		what := cmp.Or(failed.Test, r.crashes[failed.Package])
+		if failed.Action == "fail" && (what != "" || !named[failed.Package]) {
 			fmt.Fprintln(r.out, "FAILED:", strings.TrimSpace(failed.Package+" "+what))
 			named[failed.Package] = true
 		}

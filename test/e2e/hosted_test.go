@@ -136,12 +136,12 @@ func (h *hosting) endHealthy() {
 	if report := instance.Command(h.t, nil, "doctor", "-c", h.config, "--management", h.management).Stdout; strings.Contains(report, "of magne-actors") {
 		h.t.Errorf("got a policy that still affects the queues magne.v1.*:\n%s", report)
 	}
-	for _, a := range h.apps {
+	for i := range h.apps { // await may replace an instance
 		h.await("status --strict succeeds", func() (bool, any) {
-			result := instance.Command(h.t, nil, "status", "--strict", "--socket", a.Socket)
+			result := instance.Command(h.t, nil, "status", "--strict", "--socket", h.apps[i].Socket)
 			return result.Code == 0, result.Stdout
 		})
-		a.Stop()
+		h.apps[i].Stop()
 	}
 }
 
