@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -67,6 +68,12 @@ func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
 	})
 }
 
+func (r *stepsRig) replayedWithRetrySteps() broker.Publication {
+	p := r.replayed("dead", "")
+	p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
+	return p
+}
+
 func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
 	var j journal
 	var broken atomic.Bool
@@ -77,11 +84,61 @@ func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
 		r.awaitState("a", store.Failed)
 		broken.Store(false)
 		r.replay("a", store.Failed)
-		p := r.replayed("dead", "")
-		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
-		r.broker.Put("work", p)
+		r.broker.Put("work", r.replayedWithRetrySteps())
 		r.awaitState("a", store.Done)
 		r.want("steps", &j, "unlock ship")
+	})
+}
+
+// shipOrRefund returns a task that refunds and fails if it cannot ship.
+func (j *journal) shipOrRefund(broken *atomic.Bool) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := j.slowStep("ship", 0, broken)(ctx); err != nil {
+			return errors.Join(err, j.step(ctx, "refund", nil))
+		}
+		return nil
+	}
+}
+
+// The broker delivers the message again if its ack is lost.
+func TestRefundedJobDoesNotShipWhenItsMessageArrivesAgain(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, j.shipOrRefund(&broken), func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.send("a", "order")
+		wait(time.Minute)
+		r.want("steps", &j, "refund")
+		r.awaitState("a", store.Failed)
+	})
+}
+
+func TestRetryStepsAppliesOnceToEachReplay(t *testing.T) {
+	var j journal
+	var cannotReserve, broken atomic.Bool
+	cannotReserve.Store(true)
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+			return err
+		}
+		return j.shipOrRefund(&broken)(ctx)
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		cannotReserve.Store(false)
+		replay := r.replayedWithRetrySteps()
+		r.broker.Put("work", replay)
+		wait(time.Minute)
+		r.want("steps after the replay", &j, "reserve refund")
+		broken.Store(false)
+		r.broker.Put("work", replay)
+		wait(time.Minute)
+		r.want("steps after its duplicate", &j, "reserve refund")
+		r.broker.Put("work", r.replayedWithRetrySteps())
+		r.awaitState("a", store.Done)
+		r.want("steps after the next replay", &j, "reserve refund ship")
 	})
 }
 

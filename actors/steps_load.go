@@ -238,7 +238,8 @@ func (s *steps) hashOfArguments() string {
 func (s *steps) replay() durable.Replay {
 	headers := s.task.run.message.Headers
 	replays := count(headers[job.HeaderReplays], 0)
-	return durable.Replay{Count: replays, SentAgain: s.pool.records.steps.SentAgain(s.claim), Forced: count(headers[job.HeaderRetrySteps], -1) == replays}
+	forced := replays > 0 && count(headers[job.HeaderRetrySteps], 0) == replays
+	return durable.Replay{Count: replays, SentAgain: s.pool.records.steps.SentAgain(s.claim), Forced: forced}
 }
 
 // keepFailures records that a step has begun after the failure with this number, before a replay deletes that step's rows.

@@ -3,6 +3,7 @@ package durable
 import (
 	"encoding/json"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -17,10 +18,21 @@ type Replay struct {
 
 // Follows reports whether the row is a failure from before the replay.
 func (p Replay) Follows(r Row) (f Failure, ok bool) {
-	if r.Kind != KindFailure || json.Unmarshal(r.Value, &f) != nil {
+	if f, ok = failureOf(r); !ok {
 		return f, false
 	}
 	return f, p.SentAgain || p.Count > f.Replays
+}
+
+// hasRecorded reports whether the row is a failure from a run of this replay.
+func (p Replay) hasRecorded(r Row) bool {
+	f, ok := failureOf(r)
+	return ok && f.Replays == p.Count
+}
+
+func failureOf(r Row) (f Failure, ok bool) {
+	ok = r.Kind == KindFailure && json.Unmarshal(r.Value, &f) == nil
+	return f, ok
 }
 
 // Forgets returns a function that reports whether the replay deletes a row, or nil if it deletes none. A failure
@@ -30,8 +42,10 @@ func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, kept int) {
 	if p.Count == 0 && !p.SentAgain {
 		return nil, 0
 	}
+	// A duplicate of a forced replay must keep the failures that the replay's first run has handled.
+	forced := p.Forced && !slices.ContainsFunc(rows, p.hasRecorded)
 	handled := 0
-	if !p.Forced {
+	if !forced {
 		handled = lastBeginning(rows)
 	}
 	steps := map[string]bool{}
@@ -44,7 +58,7 @@ func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, kept int) {
 			kept = max(kept, r.Number)
 		}
 	}
-	if p.Forced {
+	if forced {
 		first = 0
 	} else if len(steps) == 0 {
 		return nil, kept
