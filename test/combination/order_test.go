@@ -18,6 +18,7 @@ func fixedFeatures() []feature {
 	return []feature{
 		{name: dramatiq},
 		{name: durable},
+		{name: goWorker},
 		{name: classic, apply: func(g *generator) { g.set("priorities: 1") }},
 		{name: ackTimeout, apply: func(g *generator) {
 			long := g.job(0, "wait")

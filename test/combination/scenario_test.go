@@ -107,9 +107,16 @@ func generate(seed uint64) *scenario {
 	})
 }
 
-// generateWith returns a scenario that has exactly the named features.
+// generateWith returns a scenario that has exactly the named features. It ignores an empty name.
 func generateWith(seed uint64, names ...string) *scenario {
-	return build(seed, slices.Concat(features(), fixedFeatures(), interferenceFeatures()), func(_ *generator, f feature) bool { return slices.Contains(names, f.name) })
+	all := slices.Concat(features(), fixedFeatures(), interferenceFeatures())
+	s := build(seed, all, func(_ *generator, f feature) bool { return slices.Contains(names, f.name) })
+	for _, name := range names {
+		if name != "" && !s.has(name) {
+			panic(fmt.Sprintf("the feature %q is unknown: add it to fixedFeatures", name))
+		}
+	}
+	return s
 }
 
 func build(seed uint64, all []feature, chosen func(*generator, feature) bool) *scenario {
