@@ -31,7 +31,7 @@ func attemptOf(d *broker.Delivery) int {
 }
 
 // count reads a numeric header. It returns least if the value is missing, invalid or smaller than
-// least, which must not be negative.
+// least. The argument least must not be negative.
 func count(header any, least int) int {
 	var n int64
 	switch v := header.(type) {

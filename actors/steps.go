@@ -282,12 +282,16 @@ func (s *steps) begin(r stepRequest) (json.RawMessage, error) {
 			return nil, err
 		}
 	}
+	after, err := s.recordBeginning(r.Name)
+	if err != nil {
+		return nil, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == r.Name {
 		s.failed = ""
 	}
-	s.running[r.Name] = runningStep{s.pool.tracer.Step(s.task, r.Name), s.reportedFailure}
+	s.running[r.Name] = runningStep{s.pool.tracer.Step(s.task, r.Name), after}
 	return nil, nil
 }
 

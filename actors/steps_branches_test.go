@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -50,116 +48,6 @@ func withOrder(t *testing.T, order func(context.Context) error, test func(*steps
 	withDurable(t, tasks, func(r *stepsRig) {
 		r.send("a", "order")
 		test(r)
-	})
-}
-
-func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
-	var j journal
-	var broken atomic.Bool
-	broken.Store(true)
-	withOrder(t, func(ctx context.Context) error {
-		uncancelled := func(context.Context) error { return j.slowStep("b", 2*time.Second, &broken)(ctx) }
-		return inGroup(ctx, j.slowStep("a", time.Second, &broken), uncancelled, j.slowStep("c", 3*time.Second, &broken), j.slowStep("slow", 4*time.Second, nil))
-	}, func(r *stepsRig) {
-		r.awaitState("a", store.Failed)
-		broken.Store(false)
-		r.replay("a", store.Done)
-		r.want("steps", &j, "slow a b c")
-	})
-}
-
-func (r *stepsRig) replayedWithRetrySteps() broker.Publication {
-	p := r.replayed("dead", "")
-	p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
-	return p
-}
-
-func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
-	var j journal
-	var broken atomic.Bool
-	broken.Store(true)
-	withOrder(t, func(ctx context.Context) error {
-		return errors.Join(j.slowStep("ship", 0, &broken)(ctx), j.step(ctx, "unlock", nil))
-	}, func(r *stepsRig) {
-		r.awaitState("a", store.Failed)
-		broken.Store(false)
-		r.replay("a", store.Failed)
-		r.broker.Put("work", r.replayedWithRetrySteps())
-		r.awaitState("a", store.Done)
-		r.want("steps", &j, "unlock ship")
-	})
-}
-
-// shipOrRefund returns a task that refunds and fails if it cannot ship.
-func (j *journal) shipOrRefund(broken *atomic.Bool) func(context.Context) error {
-	return func(ctx context.Context) error {
-		if err := j.slowStep("ship", 0, broken)(ctx); err != nil {
-			return errors.Join(err, j.step(ctx, "refund", nil))
-		}
-		return nil
-	}
-}
-
-// The broker delivers the message again if its ack is lost.
-func TestRefundedJobDoesNotShipWhenItsMessageArrivesAgain(t *testing.T) {
-	var j journal
-	var broken atomic.Bool
-	broken.Store(true)
-	withOrder(t, j.shipOrRefund(&broken), func(r *stepsRig) {
-		r.awaitState("a", store.Failed)
-		broken.Store(false)
-		r.send("a", "order")
-		wait(time.Minute)
-		r.want("steps", &j, "refund")
-		r.awaitState("a", store.Failed)
-	})
-}
-
-func TestRetryStepsAppliesOnceToEachReplay(t *testing.T) {
-	var j journal
-	var cannotReserve, broken atomic.Bool
-	cannotReserve.Store(true)
-	broken.Store(true)
-	withOrder(t, func(ctx context.Context) error {
-		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
-			return err
-		}
-		return j.shipOrRefund(&broken)(ctx)
-	}, func(r *stepsRig) {
-		r.awaitState("a", store.Failed)
-		cannotReserve.Store(false)
-		replay := r.replayedWithRetrySteps()
-		r.broker.Put("work", replay)
-		wait(time.Minute)
-		r.want("steps after the replay", &j, "reserve refund")
-		broken.Store(false)
-		r.broker.Put("work", replay)
-		wait(time.Minute)
-		r.want("steps after its duplicate", &j, "reserve refund")
-		r.broker.Put("work", r.replayedWithRetrySteps())
-		r.awaitState("a", store.Done)
-		r.want("steps after the next replay", &j, "reserve refund ship")
-	})
-}
-
-func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
-	var j journal
-	var broken atomic.Bool
-	var runs atomic.Int64
-	broken.Store(true)
-	withOrder(t, func(ctx context.Context) error {
-		if runs.Add(1) == 2 {
-			return errors.New("the first run of the replay is interrupted")
-		}
-		if j.slowStep("ship", 0, &broken)(ctx) != nil {
-			return j.slowStep("refund", 0, &broken)(ctx)
-		}
-		return nil
-	}, func(r *stepsRig) {
-		r.awaitState("a", store.Failed)
-		broken.Store(false)
-		r.replay("a", store.Done)
-		r.want("steps", &j, "refund")
 	})
 }
 

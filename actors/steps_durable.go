@@ -39,6 +39,7 @@ type durableRun struct {
 
 	lastFailure      int       // the number of the last step that has failed for good
 	reportedFailure  int       // the same among those that the task has been told about
+	handledUpTo      int       // see durable.HandledUpTo
 	readBegan        time.Time // of the last periodic read of signals and members
 	hasUnsentMembers bool
 	delayedChildren  bool // a sleep has ended while child jobs or members were unsent

@@ -103,12 +103,12 @@ func (s *steps) halfOfTimeLimit() time.Time {
 	return time.Now().Add(limit / 2)
 }
 
-// isRecordedByRun is false for the rows that senders of signals and failure hooks write.
+// isRecordedByRun is false for the rows that senders of signals, failure hooks and replays write.
 func isRecordedByRun(r durable.Row) bool {
 	if r.Kind == string(store.StepSignal) {
 		return r.Waited
 	}
-	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook
+	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook && r.Kind != durable.KindForced
 }
 
 func isSignalRow(r durable.Row) bool {
@@ -137,6 +137,9 @@ func (s *steps) index(rows []durable.Row) {
 	}
 	s.base = s.numbered
 	s.reportedFailure = s.lastFailure
+	if s.lastFailure > 0 {
+		s.handledUpTo = durable.HandledUpTo(rows)
+	}
 }
 
 func (s *steps) recommendDurable() {
@@ -185,8 +188,8 @@ func (s *steps) loadDurable(rows, earlier []durable.Row) ([]durable.Row, error) 
 			return !isSignalRow(r) && !marksCurrentRound
 		})
 	}
-	if forgets, kept := s.replay().Forgets(rows); forgets != nil {
-		if err := s.keepFailures(kept); err != nil {
+	if forgets, added := s.replay().Forgets(rows); forgets != nil {
+		if _, err := s.put(added...); err != nil {
 			return nil, err
 		}
 		remove(forgets)
@@ -236,18 +239,13 @@ func (s *steps) hashOfArguments() string {
 }
 
 func (s *steps) replay() durable.Replay {
-	headers := s.task.run.message.Headers
-	replays := count(headers[job.HeaderReplays], 0)
-	forced := replays > 0 && count(headers[job.HeaderRetrySteps], 0) == replays
-	return durable.Replay{Count: replays, SentAgain: s.pool.records.steps.SentAgain(s.claim), Forced: forced}
-}
-
-// keepFailures records that a step has begun after the failure with this number, before a replay deletes that step's rows.
-func (s *steps) keepFailures(last int) (err error) {
-	if last > 0 {
-		_, err = s.put(durable.Row{Kind: durable.KindBegan, Name: durable.Pair("", strconv.Itoa(last)), Number: last})
+	message := s.task.run.message
+	replay := durable.Replay{Count: count(message.Headers[job.HeaderReplays], 0), SentAgain: s.pool.records.steps.SentAgain(s.claim)}
+	if replay.Count > 0 && count(message.Headers[job.HeaderRetrySteps], 0) == replay.Count {
+		// The count alone is not unique, because it starts again when the job is sent again.
+		replay.Forced = fmt.Sprintf("%d/%d", replay.Count, headerTime(message, job.HeaderReplayedAt).UnixMilli())
 	}
-	return err
+	return replay
 }
 
 // The limits on the values that a run gets together. For a large value, the time of a request matters little.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -11,45 +12,38 @@ import (
 
 // Replay describes how a job has come to run again.
 type Replay struct {
-	Count     int  // how often it has been replayed
-	SentAgain bool // it was sent again with the id of its dead letter
-	Forced    bool // the operator wants all failed and cancelled steps to run again
+	Count     int    // how often it has been replayed
+	SentAgain bool   // it was sent again with the id of its dead letter
+	Forced    string // identifies a replay with --retry-steps, and is empty for any other
 }
 
 // Follows reports whether the row is a failure from before the replay.
 func (p Replay) Follows(r Row) (f Failure, ok bool) {
-	if f, ok = failureOf(r); !ok {
+	if r.Kind != KindFailure || json.Unmarshal(r.Value, &f) != nil {
 		return f, false
 	}
 	return f, p.SentAgain || p.Count > f.Replays
 }
 
-// hasRecorded reports whether the row is a failure from a run of this replay.
-func (p Replay) hasRecorded(r Row) bool {
-	f, ok := failureOf(r)
-	return ok && f.Replays == p.Count
-}
-
-func failureOf(r Row) (f Failure, ok bool) {
-	ok = r.Kind == KindFailure && json.Unmarshal(r.Value, &f) == nil
-	return f, ok
-}
-
-// Forgets returns a function that reports whether the replay deletes a row, or nil if it deletes none. A failure
-// stays if a step or a child job began after it, because that may have been a refund. kept is the number of the
-// last failure that stays.
-func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, kept int) {
+// Forgets returns a function that reports whether the replay deletes a row, or nil if it deletes none. The caller
+// must record the added rows before it deletes any.
+func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, added []Row) {
 	if p.Count == 0 && !p.SentAgain {
-		return nil, 0
+		return nil, nil
 	}
-	// A duplicate of a forced replay must keep the failures that the replay's first run has handled.
-	forced := p.Forced && !slices.ContainsFunc(rows, p.hasRecorded)
-	handled := 0
-	if !forced {
-		handled = lastBeginning(rows)
+	isDuplicate := slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindForced && r.Name == p.Forced })
+	if p.Forced != "" && !isDuplicate {
+		return p.forgetsAll(rows)
 	}
+	return p.forgetsUnhandled(rows)
+}
+
+// forgetsUnhandled keeps a failure if a step or a child job began after it, because that may have been a refund.
+func (p Replay) forgetsUnhandled(rows []Row) (forgets func(Row) bool, added []Row) {
+	handled := HandledUpTo(rows)
 	steps := map[string]bool{}
 	first := math.MaxInt
+	kept := 0
 	for _, r := range rows {
 		if _, earlier := p.Follows(r); earlier && r.Number > handled {
 			steps[r.Name] = true
@@ -58,17 +52,49 @@ func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, kept int) {
 			kept = max(kept, r.Number)
 		}
 	}
-	if forced {
-		first = 0
-	} else if len(steps) == 0 {
-		return nil, kept
+	if len(steps) == 0 {
+		return nil, nil
 	}
+	if kept > 0 { // the step that has handled this failure may be among the deleted ones
+		added = []Row{{Kind: KindBegan, Name: Pair("", strconv.Itoa(kept)), Number: kept}}
+	}
+	return rowsOf(steps, first), added
+}
+
+// forgetsAll deletes all failures and cancellations.
+func (p Replay) forgetsAll(rows []Row) (forgets func(Row) bool, added []Row) {
+	handled := HandledUpTo(rows)
+	steps := map[string]bool{}
+	forced := Row{Kind: KindForced, Name: p.Forced}
+	for _, r := range rows {
+		if r.Kind == KindFailure {
+			steps[r.Name] = true
+		}
+		failedOrStopped := r.Kind == KindFailure || IsStoppedStep(r.Name)
+		if failedOrStopped && r.Number <= handled {
+			forced.Value = json.RawMessage("true")
+		}
+	}
+	return rowsOf(steps, 0), []Row{forced}
+}
+
+// rowsOf selects the rows of some steps, and the records of the branches that were stopped after a row's number.
+func rowsOf(steps map[string]bool, stoppedAfter int) func(Row) bool {
 	return func(r Row) bool {
 		if IsStoppedStep(r.Name) {
-			return r.Number > first
+			return r.Number > stoppedAfter
 		}
 		return steps[stepOf(r)]
-	}, kept
+	}
+}
+
+// HandledUpTo returns the number up to which the task may have handled its failures. There is no limit once
+// --retry-steps has deleted a handled failure, because the refund is then recorded before the next failure.
+func HandledUpTo(rows []Row) int {
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindForced && r.Value != nil }) {
+		return math.MaxInt
+	}
+	return lastBeginning(rows)
 }
 
 // lastBeginning returns the highest number of a row that may have existed when a step or a child job began.

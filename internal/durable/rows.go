@@ -23,7 +23,8 @@ const (
 	KindHook    = "hook"    // a failure hook has read the results; its name is the failed job's revision, if any, and its value the id of the hook's job
 
 	KindGathered = "gathered" // the end of a gather; its number is its place among the outcomes
-	KindBegan    = "began"    // a step that was running when another failed; its number is that of the last failure before it began
+	KindBegan    = "began"    // the first step after a failure, or one that was running during a failure; its number is that of the last failure before it began
+	KindForced   = "forced"   // a replay with --retry-steps; its name is Replay.Forced, and its value is true if it has deleted a handled failure
 )
 
 // The states that a job's timeline has besides those of store.StepState.
@@ -45,7 +46,9 @@ type Row struct {
 }
 
 // IsBookkeeping reports whether the row only describes other rows, and so does not count as a step.
-func (r Row) IsBookkeeping() bool { return r.Kind == KindGathered || r.Kind == KindBegan }
+func (r Row) IsBookkeeping() bool {
+	return r.Kind == KindGathered || r.Kind == KindBegan || r.Kind == KindForced
+}
 
 // Special values of Row.Number.
 const (

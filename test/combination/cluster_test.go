@@ -234,7 +234,11 @@ func (c *cluster) poolConfig(i int) []string {
 		command, env["PYTHONPATH"] = append(command, "-S", worker+".py"), filepath.Join(c.sdk, "python")
 	}
 	if c.has(goWorker) {
-		command = []string{os.Args[0]}
+		self, err := os.Executable()
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		command = []string{self}
 	}
 	return append(lines, "process: "+string(marshal(object{"command": command, "cwd": testdata, "env": env})))
 }

@@ -46,7 +46,7 @@ func TestDurableSteps(t *testing.T) {
 			o.checkOutcomes()
 			violations, repeated := checkSteps(o.stepJournal())
 			report(t, violations)
-			t.Logf("%d jobs; %d interrupted steps ran again", o.sent, repeated)
+			t.Logf("%d jobs; %d interrupted steps ran again", o.sent+len(o.programJobs), repeated)
 		})
 	}
 }
