@@ -75,8 +75,9 @@ type steps struct {
 
 // runningStep is a function that has begun.
 type runningStep struct {
-	span  trace.Span // nil if tracing is off
-	after int        // the number of the last failure that the task had got by then
+	span   trace.Span // nil if tracing is off
+	after  int        // the number of the last failure that the task had got by then
+	marked bool       // recordBeginning has written a row for it
 }
 
 func keyOfRow(r durable.Row) store.StepKey {
@@ -282,7 +283,7 @@ func (s *steps) begin(r stepRequest) (json.RawMessage, error) {
 			return nil, err
 		}
 	}
-	after, err := s.recordBeginning(r.Name)
+	step, err := s.recordBeginning(r.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +292,8 @@ func (s *steps) begin(r stepRequest) (json.RawMessage, error) {
 	if s.failed == r.Name {
 		s.failed = ""
 	}
-	s.running[r.Name] = runningStep{s.pool.tracer.Step(s.task, r.Name), after}
+	step.span = s.pool.tracer.Step(s.task, r.Name)
+	s.running[r.Name] = step
 	return nil, nil
 }
 
@@ -321,10 +323,13 @@ func (s *steps) finish(name, failure string) ([]durable.Row, error) {
 	}
 	delete(s.running, name)
 	s.pool.tracer.EndStep(step.span, failure)
+	if step.marked { // its row stays now, so later steps need none
+		s.handledUpTo = max(s.handledUpTo, step.after)
+	}
 	if step.after == s.lastFailure || durable.IsStoppedStep(name) {
 		return nil, nil
 	}
-	return []durable.Row{{Kind: durable.KindBegan, Name: name, Number: step.after}}, nil
+	return []durable.Row{durable.Marker(durable.KindBegan, name, step.after)}, nil
 }
 
 // fail ends a function without recording anything, so the task may try the step again.

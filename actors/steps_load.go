@@ -108,7 +108,7 @@ func isRecordedByRun(r durable.Row) bool {
 	if r.Kind == string(store.StepSignal) {
 		return r.Waited
 	}
-	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook && r.Kind != durable.KindForced
+	return r.Kind != durable.KindInbox && r.Kind != durable.KindHook && r.Kind != durable.KindRetrySteps
 }
 
 func isSignalRow(r durable.Row) bool {
@@ -185,7 +185,7 @@ func (s *steps) loadDurable(rows, earlier []durable.Row) ([]durable.Row, error) 
 				return true
 			}
 			marksCurrentRound := r.Kind == durable.KindRound && r.Name == strconv.Itoa(s.round)
-			return !isSignalRow(r) && !marksCurrentRound
+			return !isSignalRow(r) && !marksCurrentRound && r.Kind != durable.KindRetrySteps
 		})
 	}
 	if forgets, added := s.replay().Forgets(rows); forgets != nil {
@@ -243,7 +243,7 @@ func (s *steps) replay() durable.Replay {
 	replay := durable.Replay{Count: count(message.Headers[job.HeaderReplays], 0), SentAgain: s.pool.records.steps.SentAgain(s.claim)}
 	if replay.Count > 0 && count(message.Headers[job.HeaderRetrySteps], 0) == replay.Count {
 		// The count alone is not unique, because it starts again when the job is sent again.
-		replay.Forced = fmt.Sprintf("%d/%d", replay.Count, headerTime(message, job.HeaderReplayedAt).UnixMilli())
+		replay.RetryStepsID = fmt.Sprintf("%d/%d", replay.Count, headerTime(message, job.HeaderReplayedAt).UnixMilli())
 	}
 	return replay
 }

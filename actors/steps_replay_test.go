@@ -166,10 +166,16 @@ func TestUnnecessaryRetryStepsDoesNotAffectLaterReplays(t *testing.T) {
 
 func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
 	var j journal
+	var failures atomic.Int64
+	failures.Store(1)
 	var broken atomic.Bool
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
-		err := j.slowStep("ship", 0, &broken)(ctx)
+		retried := func(context.Context) error { // its second attempt begins after the failure, and is no refund
+			_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{Initial: 200 * time.Millisecond}), "label", failsWhile(&failures))
+			return err
+		}
+		err := inGroup(ctx, j.slowStep("ship", 10*time.Millisecond, &broken), retried)
 		if err != nil {
 			_, err = task.Step(ctx, "refund", func(context.Context) ([]byte, error) {
 				j.add("refund")
@@ -182,5 +188,69 @@ func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
 		broken.Store(false)
 		r.replay("a", store.Failed)
 		r.want("steps", &j, "refund refund")
+	})
+}
+
+func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	late := func(name string) func(context.Context) error {
+		return func(ctx context.Context) error {
+			wait(2 * time.Second)
+			_, err := task.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, ctx.Err() })
+			return err
+		}
+	}
+	withOrder(t, func(ctx context.Context) error {
+		return inGroup(ctx, j.slowStep("a", time.Second, &broken), late("b"), late("c"))
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.replay("a", store.Done)
+		r.want("steps", &j, "a")
+	})
+}
+
+func TestDuplicateOfAReplayIsRecognizedAfterARestart(t *testing.T) {
+	var j journal
+	var cannotReserve, broken atomic.Bool
+	cannotReserve.Store(true)
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if j.String() != "" {
+			return j.shipOrRefund(&broken)(ctx)
+		}
+		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+			return err
+		}
+		return task.Restart(ctx, 1)
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		cannotReserve.Store(false)
+		replay := r.replayedWithRetrySteps()
+		r.deliver(replay, store.Failed)
+		broken.Store(false)
+		r.deliver(replay, store.Failed)
+		r.want("steps", &j, "reserve refund")
+	})
+}
+
+func TestRefundDoesNotStartInACancelledJob(t *testing.T) {
+	var j journal
+	var cancelled atomic.Bool
+	withOrder(t, func(ctx context.Context) error {
+		err := j.step(ctx, "ship", task.Discard(errors.New("no stock")))
+		for !cancelled.Load() {
+			<-time.After(time.Millisecond)
+		}
+		return errors.Join(err, j.step(ctx, "refund", nil))
+	}, func(r *stepsRig) {
+		r.within(time.Minute, "the failure is recorded", func() bool { return len(r.get("a").Steps) == 1 })
+		_, err := r.records.Cancel(r.t.Context(), "a")
+		cancelled.Store(true)
+		r.check(err)
+		r.awaitState("a", store.Cancelled)
+		r.want("steps", &j, "ship")
 	})
 }

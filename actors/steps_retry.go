@@ -91,33 +91,6 @@ func (s *steps) attemptFailed(r stepRequest) (json.RawMessage, error) {
 	return failure, err
 }
 
-// recordBeginning writes a row before the first step that follows a failure. That step may be a refund, which
-// can take effect without recording a result. It returns the number of the last failure that the task has got.
-func (s *steps) recordBeginning(step string) (after int, err error) {
-	s.mu.Lock()
-	after = s.reportedFailure
-	needed := after > s.handledUpTo && !durable.IsStoppedStep(step) && !s.hasBegun(step)
-	s.mu.Unlock()
-	if !needed {
-		return after, nil
-	}
-	if _, err := s.put(durable.Row{Kind: durable.KindBegan, Name: step, Number: after}); err != nil {
-		return 0, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.handledUpTo = max(s.handledUpTo, after)
-	return after, nil
-}
-
-// hasBegun reports whether an earlier attempt of a step is recorded. The caller holds the mutex.
-func (s *steps) hasBegun(step string) bool {
-	retries, _ := s.attempts(durable.KindRetry, step)
-	snoozes, _ := s.attempts(durable.KindSnooze, step)
-	_, began := s.known[store.StepKey{Kind: durable.KindBegan, Name: step}]
-	return began || retries > 0 || snoozes > 0
-}
-
 func errorOfAttempt(a *durable.Attempt, r stepRequest) error {
 	err := &process.TaskError{Kind: cmp.Or(a.Kind, "error"), Message: r.Message, Bases: a.Bases}
 	switch {
@@ -199,7 +172,7 @@ func (s *steps) explainFailure(v *verdict) {
 	}
 	for _, row := range s.history {
 		if f, earlier := s.replay().Follows(row); earlier && f.Kind == v.kind {
-			v.err = fmt.Errorf("%w (the step %q has not run again, because later steps may have handled its recorded error; "+
+			v.err = fmt.Errorf("%w (the step %q has not run again, because other steps may have handled its recorded error; "+
 				"to run it anyway, use `dlq replay --retry-steps`)", v.err, row.Name)
 			return
 		}

@@ -12,9 +12,9 @@ import (
 
 // Replay describes how a job has come to run again.
 type Replay struct {
-	Count     int    // how often it has been replayed
-	SentAgain bool   // it was sent again with the id of its dead letter
-	Forced    string // identifies a replay with --retry-steps, and is empty for any other
+	Count        int    // how often it has been replayed
+	SentAgain    bool   // it was sent again with the id of its dead letter
+	RetryStepsID string // identifies a replay with --retry-steps, and is empty for any other
 }
 
 // Follows reports whether the row is a failure from before the replay.
@@ -26,13 +26,13 @@ func (p Replay) Follows(r Row) (f Failure, ok bool) {
 }
 
 // Forgets returns a function that reports whether the replay deletes a row, or nil if it deletes none. The caller
-// must record the added rows before it deletes any.
+// must record the added rows first.
 func (p Replay) Forgets(rows []Row) (forgets func(Row) bool, added []Row) {
 	if p.Count == 0 && !p.SentAgain {
 		return nil, nil
 	}
-	isDuplicate := slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindForced && r.Name == p.Forced })
-	if p.Forced != "" && !isDuplicate {
+	isDuplicate := slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindRetrySteps && r.Name == p.RetryStepsID })
+	if p.RetryStepsID != "" && !isDuplicate {
 		return p.forgetsAll(rows)
 	}
 	return p.forgetsUnhandled(rows)
@@ -56,7 +56,7 @@ func (p Replay) forgetsUnhandled(rows []Row) (forgets func(Row) bool, added []Ro
 		return nil, nil
 	}
 	if kept > 0 { // the step that has handled this failure may be among the deleted ones
-		added = []Row{{Kind: KindBegan, Name: Pair("", strconv.Itoa(kept)), Number: kept}}
+		added = []Row{Marker(KindBegan, Pair("", strconv.Itoa(kept)), kept)}
 	}
 	return rowsOf(steps, first), added
 }
@@ -65,20 +65,24 @@ func (p Replay) forgetsUnhandled(rows []Row) (forgets func(Row) bool, added []Ro
 func (p Replay) forgetsAll(rows []Row) (forgets func(Row) bool, added []Row) {
 	handled := HandledUpTo(rows)
 	steps := map[string]bool{}
-	forced := Row{Kind: KindForced, Name: p.Forced}
+	wasHandled := false
 	for _, r := range rows {
 		if r.Kind == KindFailure {
 			steps[r.Name] = true
 		}
 		failedOrStopped := r.Kind == KindFailure || IsStoppedStep(r.Name)
 		if failedOrStopped && r.Number <= handled {
-			forced.Value = json.RawMessage("true")
+			wasHandled = true
 		}
 	}
-	return rowsOf(steps, 0), []Row{forced}
+	added = []Row{Marker(KindRetrySteps, p.RetryStepsID, 0)}
+	if wasHandled {
+		added = append(added, Marker(KindBegan, allHandled, 0))
+	}
+	return rowsOf(steps, 0), added
 }
 
-// rowsOf selects the rows of some steps, and the records of the branches that were stopped after a row's number.
+// rowsOf selects the rows of the named steps, and the rows of stopped branches with a number above stoppedAfter.
 func rowsOf(steps map[string]bool, stoppedAfter int) func(Row) bool {
 	return func(r Row) bool {
 		if IsStoppedStep(r.Name) {
@@ -88,10 +92,13 @@ func rowsOf(steps map[string]bool, stoppedAfter int) func(Row) bool {
 	}
 }
 
-// HandledUpTo returns the number up to which the task may have handled its failures. There is no limit once
-// --retry-steps has deleted a handled failure, because the refund is then recorded before the next failure.
+// allHandled is the name of a row that makes every failure count as handled. It is needed after --retry-steps
+// has deleted a handled failure. The refund is already recorded, so it writes no row after the next failure.
+var allHandled = Pair("", "all")
+
+// HandledUpTo returns a row number. The task may have handled each failure with that number or a lower one.
 func HandledUpTo(rows []Row) int {
-	if slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindForced && r.Value != nil }) {
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == KindBegan && r.Name == allHandled }) {
 		return math.MaxInt
 	}
 	return lastBeginning(rows)

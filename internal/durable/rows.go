@@ -22,9 +22,9 @@ const (
 	KindSent    = "sent"    // a child job; its name is from Pair, with the job's task and id
 	KindHook    = "hook"    // a failure hook has read the results; its name is the failed job's revision, if any, and its value the id of the hook's job
 
-	KindGathered = "gathered" // the end of a gather; its number is its place among the outcomes
-	KindBegan    = "began"    // the first step after a failure, or one that was running during a failure; its number is that of the last failure before it began
-	KindForced   = "forced"   // a replay with --retry-steps; its name is Replay.Forced, and its value is true if it has deleted a handled failure
+	KindGathered   = "gathered"    // the end of a gather; its number is its place among the outcomes
+	KindBegan      = "began"       // the first step after a failure, or one that was running during a failure; its number is that of the last failure before it began
+	KindRetrySteps = "retry-steps" // a replay with --retry-steps; its name is Replay.RetryStepsID
 )
 
 // The states that a job's timeline has besides those of store.StepState.
@@ -47,7 +47,12 @@ type Row struct {
 
 // IsBookkeeping reports whether the row only describes other rows, and so does not count as a step.
 func (r Row) IsBookkeeping() bool {
-	return r.Kind == KindGathered || r.Kind == KindBegan || r.Kind == KindForced
+	return r.Kind == KindGathered || r.Kind == KindBegan || r.Kind == KindRetrySteps
+}
+
+// Marker returns a row that needs no value. It gets one anyway, because release 0.5.0 would list it as timed out.
+func Marker(kind, name string, number int) Row {
+	return Row{Kind: kind, Name: name, Number: number, Value: json.RawMessage("true")}
 }
 
 // Special values of Row.Number.

@@ -1,0 +1,57 @@
+package actors
+
+import (
+	"context"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file records that a task has begun to handle the failure of a step, so that a replay keeps that failure.
+
+// recordBeginning writes a row before a step that directly follows a failure. That step may be a refund, which
+// can take effect without recording a result.
+func (s *steps) recordBeginning(name string) (step runningStep, err error) {
+	s.mu.Lock()
+	step.after = s.reportedFailure
+	step.marked = step.after > s.handledUpTo && !durable.IsStoppedStep(name) && !s.hasBegun(name)
+	s.mu.Unlock()
+	if !step.marked {
+		return step, nil
+	}
+	if _, err := s.put(durable.Marker(durable.KindBegan, name, step.after)); err != nil {
+		return step, err
+	}
+	s.noticeCancellation()
+	if s.task.Err() != nil {
+		return step, context.Cause(s.task)
+	}
+	return step, nil
+}
+
+// hasBegun reports whether an earlier attempt of a step is recorded. The caller holds the mutex.
+func (s *steps) hasBegun(step string) bool {
+	retries, _ := s.attempts(durable.KindRetry, step)
+	snoozes, _ := s.attempts(durable.KindSnooze, step)
+	_, began := s.known[store.StepKey{Kind: durable.KindBegan, Name: step}]
+	return began || retries > 0 || snoozes > 0
+}
+
+// forgetBeginnings deletes the rows of recordBeginning for the withdrawn operations. A step that the failure of
+// another branch has cancelled has not handled that failure.
+func (s *steps) forgetBeginnings(withdrawn []string) error {
+	var rows []durable.Row
+	s.mu.Lock()
+	for _, operation := range withdrawn {
+		name, isStep := strings.CutPrefix(operation, durable.Operation(task.StepBegin, ""))
+		if step := s.running[name]; isStep && step.marked {
+			step.marked = false
+			s.running[name] = step
+			rows = append(rows, durable.Row{Kind: durable.KindBegan, Name: name})
+		}
+	}
+	s.mu.Unlock()
+	return s.task.untilAnswered(func() error { return s.pool.records.steps.DeleteRows(s.task, s.claim, rows) })
+}
