@@ -76,7 +76,7 @@ func TestChaosOfOperators(t *testing.T) {
 	if wrong := b.Wrong(); len(wrong) > 0 || lost > 0 || len(b.Ready("dead")) > 0 {
 		t.Errorf("%d settled wrongly (%.3q), %d lost, %d dead-lettered, want none", len(wrong), wrong, lost, len(b.Ready("dead")))
 	}
-	for _, what := range []string{"restart", "scale", "pause", "limit", "replace", "crash"} {
+	for _, what := range chaosOperations {
 		if done[what] == 0 {
 			t.Errorf("the chaos had no %s", what)
 		}
@@ -88,10 +88,16 @@ func unlimitedRoot() *supervisor.Spec {
 	return &supervisor.Spec{Strategy: supervisor.RestForOne, Intensity: 100_000, Period: time.Second}
 }
 
-// operate does what operators do, 80 times, and counts in done what succeeded.
+var chaosOperations = []string{"restart", "scale", "pause", "limit", "replace", "crash"}
+
+// operate does what operators do, and counts in done what succeeded. An operation is often refused while the
+// supervisors recover from a crash, so operate continues after 80 operations until each kind has succeeded.
 func operate(ctx context.Context, s *System, b *fakebroker.Broker, pool Pool, done map[string]int) {
 	nodes := []string{"broker", "pools", "work", "router:work", "pool:work", "work/1", "work/2"}
-	for i := range 80 {
+	for i := range 8000 {
+		if i >= 80 && !slices.ContainsFunc(chaosOperations, func(what string) bool { return done[what] == 0 }) {
+			return
+		}
 		what, err := "", error(nil)
 		switch i % 8 {
 		case 0, 1:
