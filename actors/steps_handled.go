@@ -2,11 +2,9 @@ package actors
 
 import (
 	"context"
-	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
-	"github.com/magne-actors/magne-actors/task"
 )
 
 // This file records that a task has begun to handle the failure of a step, so that a replay keeps that failure.
@@ -39,19 +37,14 @@ func (s *steps) hasBegun(step string) bool {
 	return began || retries > 0 || snoozes > 0
 }
 
-// forgetBeginnings deletes the rows of recordBeginning for the withdrawn operations. A step that the failure of
-// another branch has cancelled has not handled that failure.
-func (s *steps) forgetBeginnings(withdrawn []string) error {
-	var rows []durable.Row
+// forgetBeginning deletes the row of recordBeginning for a step that was cancelled before its function started.
+func (s *steps) forgetBeginning(name string) error {
 	s.mu.Lock()
-	for _, operation := range withdrawn {
-		name, isStep := strings.CutPrefix(operation, durable.Operation(task.StepBegin, ""))
-		if step := s.running[name]; isStep && step.marked {
-			step.marked = false
-			s.running[name] = step
-			rows = append(rows, durable.Row{Kind: durable.KindBegan, Name: name})
-		}
-	}
+	marked := s.running[name].marked
 	s.mu.Unlock()
+	if !marked {
+		return nil
+	}
+	rows := []durable.Row{{Kind: durable.KindBegan, Name: name}}
 	return s.task.untilAnswered(func() error { return s.pool.records.steps.DeleteRows(s.task, s.claim, rows) })
 }

@@ -118,7 +118,7 @@ func (s *steps) poll(r stepRequest) (json.RawMessage, error) {
 		return nil, misuse("it needs a list of operations")
 	}
 	waits := s.withdraw(withdrawn)
-	if err := s.forgetBeginnings(withdrawn); err != nil {
+	if err := s.forgetBeginning(r.Name); err != nil {
 		return nil, err
 	}
 	if err := s.update(waits); err != nil {

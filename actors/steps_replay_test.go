@@ -254,3 +254,31 @@ func TestRefundDoesNotStartInACancelledJob(t *testing.T) {
 		r.want("steps", &j, "ship")
 	})
 }
+
+func TestRefundThatIsCancelledWhileItRunsPreventsShipping(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	refund := func(ctx context.Context) error {
+		_, err := task.Step(ctx, "refund", func(ctx context.Context) (any, error) {
+			wait(3 * time.Second)
+			return nil, ctx.Err()
+		})
+		return err
+	}
+	approval := func(ctx context.Context) error {
+		_, err := task.WaitFor[any](ctx, "ok", time.Second)
+		return err
+	}
+	withOrder(t, func(ctx context.Context) error {
+		if err := j.slowStep("ship", 0, &broken)(ctx); err != nil {
+			return errors.Join(err, inGroup(ctx, refund, approval))
+		}
+		return nil
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.replay("a", store.Failed)
+		r.want("steps", &j, "")
+	})
+}

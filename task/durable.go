@@ -215,7 +215,7 @@ func (d *durableRun) attemptFailed(ctx context.Context, begin StepRequest, err e
 	case ctx.Err() != nil && d.stopped() != nil: // the suspension has interrupted it, so the attempt does not count
 		return d.stopped()
 	case d.hasFailedSibling(ctx) && interrupted:
-		return d.cancel(ctx, begin)
+		return d.cancel(ctx, begin, !wasActive)
 	}
 	failure, err := d.runner.RunStep(failedAttempt(ctx, begin.Name, err))
 	switch {

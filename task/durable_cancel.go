@@ -50,11 +50,16 @@ func (d *durableRun) hasFailedSibling(ctx context.Context) bool {
 	return isRecorded && d.isCancelled(ctx) && !isHandlerGoroutine()
 }
 
-// cancel ends an operation, and returns the error for its caller.
-func (d *durableRun) cancel(ctx context.Context, r StepRequest) error {
+// cancel ends an operation, and returns the error for its caller. beforeStart says that the operation is a step
+// whose context had ended before its function was called.
+func (d *durableRun) cancel(ctx context.Context, r StepRequest, beforeStart bool) error {
 	operation := durable.Operation(r.Op, r.Name)
 	withdrawn, _ := json.Marshal([]string{operation}) // strings cannot fail
-	if _, err := d.runner.RunStep(StepRequest{Op: durable.OpPoll, Value: withdrawn}); err != nil {
+	poll := StepRequest{Op: durable.OpPoll, Value: withdrawn}
+	if beforeStart {
+		poll.Name = r.Name
+	}
+	if _, err := d.runner.RunStep(poll); err != nil {
 		return d.note(err)
 	}
 	c := &d.cancelled

@@ -41,7 +41,7 @@ func (d *durableRun) await(ctx context.Context, r StepRequest) (json.RawMessage,
 		case r.Op == StepBegin && !wasActive: // its function does not need the context
 			return nil, d.note(ErrSuspended)
 		case cancelled, d.hasFailedSibling(ctx):
-			return nil, d.cancel(ctx, r)
+			return nil, d.cancel(ctx, r, false)
 		case r.Op == StepBegin && ctx.Err() != nil: // the next run has a new context for the retry
 			return nil, d.note(ErrSuspended)
 		}
