@@ -23,6 +23,7 @@ func play(role string) error {
 		return serveWithSDK()
 	}
 	w := &badWorker{faults: faults(), in: os.NewFile(mwp.FdIn, "in"), out: os.NewFile(mwp.FdOut, "out")}
+	defer runtime.KeepAlive(w) // otherwise the garbage collector closes the pipes of a worker that hangs
 	w.w = mwp.NewWriter(w.out, mwp.Limits{})
 	hello := mwp.Frame{
 		Type: mwp.Hello, Proto: mwp.Proto, Concurrency: 1, Tasks: []string{"ok", "hang"},

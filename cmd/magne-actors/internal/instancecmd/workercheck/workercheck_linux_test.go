@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -57,6 +58,7 @@ func play(role string) error {
 		syscall.CloseOnExec(4)
 	}
 	b := &bad{role: role, in: bufio.NewReader(os.NewFile(3, "in")), out: os.NewFile(4, "out")}
+	defer runtime.KeepAlive(b) // otherwise the garbage collector closes the pipes of a worker that hangs
 	return b.run()
 }
 
