@@ -3,6 +3,8 @@ package actors
 import (
 	"context"
 	"errors"
+	"net"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -195,15 +197,22 @@ func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
 	var j journal
 	var broken atomic.Bool
 	broken.Store(true)
-	late := func(name string) func(context.Context) error {
+	late := func(name string, errorOf func(context.Context) error) func(context.Context) error {
 		return func(ctx context.Context) error {
 			wait(2 * time.Second)
-			_, err := task.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, ctx.Err() })
+			_, err := task.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, errorOf(ctx) })
 			return err
 		}
 	}
+	dial := func(ctx context.Context) error { // package net has its own text for a cancellation
+		if ctx.Err() == nil {
+			return nil
+		}
+		_, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(t.TempDir(), "unused"))
+		return err
+	}
 	withOrder(t, func(ctx context.Context) error {
-		return inGroup(ctx, j.slowStep("a", time.Second, &broken), late("b"), late("c"))
+		return inGroup(ctx, j.slowStep("a", time.Second, &broken), late("b", context.Context.Err), late("c", context.Cause), late("d", dial))
 	}, func(r *stepsRig) {
 		r.awaitState("a", store.Failed)
 		broken.Store(false)

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -208,7 +207,7 @@ func (d *durableRun) step(ctx context.Context, name string, call func() (json.Ra
 
 // attemptFailed returns nil if the step is tried again. wasActive says that its context had not ended when it began.
 func (d *durableRun) attemptFailed(ctx context.Context, begin StepRequest, err error, wasActive bool) error {
-	interrupted := wasActive || errors.Is(err, context.Cause(ctx)) || strings.Contains(err.Error(), context.Canceled.Error()) // gRPC keeps only the text
+	interrupted := wasActive || reportsCancellation(ctx, err)
 	switch {
 	case ErrorKind(err) == KindStepError:
 		return d.note(err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,6 +49,14 @@ func (d *durableRun) hasFailedSibling(ctx context.Context) bool {
 	cause := context.Cause(ctx)
 	isRecorded := errors.Is(cause, ErrStepFailed) || errors.Is(cause, ErrWaitTimeout)
 	return isRecorded && d.isCancelled(ctx) && !isHandlerGoroutine()
+}
+
+// reportsCancellation reports whether err says that ctx was cancelled.
+func reportsCancellation(ctx context.Context, err error) bool {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx)) {
+		return true
+	}
+	return strings.Contains(err.Error(), context.Canceled.Error()) // gRPC keeps only the text
 }
 
 // cancel ends an operation, and returns the error for its caller. beforeStart says that the operation is a step
