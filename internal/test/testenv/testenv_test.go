@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ func beOrphaner() int {
 		fmt.Println("error:", err)
 		return 1
 	}
+	defer runtime.KeepAlive(n) // otherwise the garbage collector closes the watchdog's pipe, which stops the node
 	fmt.Println(n.URL, n.Dir)
 	select {}
 }

@@ -58,7 +58,7 @@ func play(role string) error {
 		syscall.CloseOnExec(4)
 	}
 	b := &bad{role: role, in: bufio.NewReader(os.NewFile(3, "in")), out: os.NewFile(4, "out")}
-	defer runtime.KeepAlive(b) // otherwise the garbage collector closes the pipes of a worker that hangs
+	defer runtime.KeepAlive(*b) // otherwise the garbage collector closes the pipes that a role no longer uses
 	return b.run()
 }
 
