@@ -128,7 +128,7 @@ func (a *analysis) checkDuplicates(h *history) string {
 	}
 	runs := map[int]int{} // by attempt, without those that have a reason to be repeated
 	for _, r := range h.runs {
-		if n := runs[r.start.Attempt]; n >= a.copies(h, r.from) {
+		if n := runs[r.start.Attempt]; n >= a.copiesOfAttempt(h, r.start.Attempt, r.from) {
 			return fmt.Sprintf("ran attempt %d again, and no fault explains it", r.start.Attempt)
 		}
 		if !r.lost && r.result() != "snooze" {

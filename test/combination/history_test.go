@@ -196,13 +196,41 @@ func (a *analysis) disconnects(h *history) []span {
 	return found
 }
 
-// copies is how many messages of the job can exist at a position in the journal. Each
-// disconnect can double them: a message is republished, and the ack of the original is lost.
-// A Celery worker publishes retries and child jobs itself, so its death can do the same.
+// copies is how many messages of the job can exist at a position in the journal.
 func (a *analysis) copies(h *history, position int) int {
+	return a.copiesOfAttempt(h, len(h.Plan), position)
+}
+
+// copiesOfAttempt is copies for one attempt. A disconnect can lose the acks of both a message and its
+// sender, which then sends one more copy. Only the other disconnects can double that copy.
+func (a *analysis) copiesOfAttempt(h *history, attempt, position int) int {
 	if a.has(ackTimeout) { // on a busy machine, any job can reach the timeout
 		return a.instances
 	}
+	doubled := 1 << min(a.doublings(h, position), 16)
+	return doubled + h.resends(attempt, position)*(doubled/2)
+}
+
+// resends is how often the sender of an attempt has run again before a position in the journal. The
+// sender is the previous attempt, or the parent.
+func (h *history) resends(attempt, position int) int {
+	var senders []*run
+	sends := func(r *run) bool { return r.result() == "ok" }
+	switch {
+	case attempt > 1:
+		senders = h.runs
+		sends = func(r *run) bool { return r.start.Attempt == attempt-1 && r.result() != "snooze" }
+	case h.parent != nil:
+		senders = h.parent.runs
+	}
+	sent := count(senders, func(r *run) bool { return r.from < position && !r.lost && sends(r) })
+	return max(sent-1, 0)
+}
+
+// doublings is how often the messages of the job can have doubled before a position in the journal. Each
+// disconnect can do that: a message is republished, and the ack of the original is lost.
+// A Celery worker publishes retries and child jobs itself, so its death can do the same.
+func (a *analysis) doublings(h *history, position int) int {
 	doublings := count(a.disconnects(h), func(s span) bool { return s.from < position })
 	if h.root().outbox { // the relay may also publish its row again, as it does if it cannot delete it
 		doublings = 2*doublings + count(a.spans, func(s span) bool { return s.name == outage && a.has(postgres) && s.from < position })
@@ -217,7 +245,7 @@ func (a *analysis) copies(h *history, position int) int {
 			doublings += h.lostRuns()
 		}
 	}
-	return 1 << min(doublings, 16)
+	return doublings
 }
 
 // delayed reports whether the machine was so slow that the job may have reached the pool's

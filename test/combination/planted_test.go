@@ -96,6 +96,35 @@ func (e *example) repeatAfter(fault string, instances, n int, features ...string
 	}
 }
 
+// repeatChild has a and its child b succeed. After a connection cut, each runs that many more times.
+func (e *example) repeatChild(parentRuns, childRuns int) {
+	e.b.parent = e.a
+	e.succeed(e.a)
+	e.run(e.b, 1, 1, "ok")
+	e.fault(cutConnection)
+	for range parentRuns {
+		e.run(e.a, 1, 2, "ok")
+	}
+	for range childRuns {
+		e.run(e.b, 1, 2, "ok")
+	}
+}
+
+// repeatRetry has a succeed in its second attempt. After a connection cut, each attempt runs that many more times.
+func (e *example) repeatRetry(firstRuns, secondRuns int) {
+	e.a.Plan = []string{"fail", "ok"}
+	e.publish(e.a)
+	e.run(e.a, 1, 1, "fail")
+	e.run(e.a, 2, 1, "ok")
+	e.fault(cutConnection)
+	for range firstRuns {
+		e.run(e.a, 1, 2, "fail")
+	}
+	for range secondRuns {
+		e.run(e.a, 2, 2, "ok")
+	}
+}
+
 func (e *example) deadLetter(j *job, reason string) {
 	e.dead = append(e.dead, deadLetter{key: j.Key, reason: reason})
 }
@@ -162,6 +191,11 @@ func TestChecker(t *testing.T) {
 		{"runs five times on three instances after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 3, 4, rabbitMQ) }},
 		{"runs three times on one instance after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 1, 2, rabbitMQ) }},
 		{"runs three times on three instances after a kill -9 of the broker", "duplicates", func(e *example) { e.repeatAfter(killBroker, 3, 2, rabbitMQ) }},
+		{"child is redelivered, and its parent sends it again", "", func(e *example) { e.repeatChild(1, 2) }},
+		{"child runs three times although its parent ran once", "duplicates", func(e *example) { e.repeatChild(0, 2) }},
+		{"child runs four times although its parent ran twice", "duplicates", func(e *example) { e.repeatChild(1, 3) }},
+		{"retry is redelivered, and the first attempt sends it again", "", func(e *example) { e.repeatRetry(1, 2) }},
+		{"retry runs three times although the first attempt ran once", "duplicates", func(e *example) { e.repeatRetry(0, 2) }},
 		{"runs twice before a cut", "duplicates", func(e *example) { e.succeed(e.a); e.run(e.a, 1, 2, "ok"); e.fault(cutConnection) }},
 		{"published after a cut, runs twice", "duplicates", func(e *example) { e.fault(cutConnection); e.succeed(e.a); e.run(e.a, 1, 2, "ok") }},
 		{"runs twice after a reload", "duplicates", func(e *example) { e.succeed(e.a); e.fault("reload"); e.run(e.a, 1, 2, "ok") }},
