@@ -33,7 +33,7 @@
 //   - duplicates: a job runs an attempt twice only if its process was killed, or after a
 //     connection cut, a broker restart or a kill -9 that was not over when the job was published.
 //     Another job's timeout or cancellation is no such reason, even in the same process. A child
-//     job or a retry may run once more if that fault has also made its sender run again.
+//     job or a retry may run more often if that fault has also made its sender run again.
 //   - attempts: a job uses an attempt only when it fails by itself.
 //   - replies: each caller gets one reply, which agrees with the outcome.
 //   - payload: bodies, headers and the results in a chain arrive complete.

@@ -208,23 +208,32 @@ func (a *analysis) copiesOfAttempt(h *history, attempt, position int) int {
 		return a.instances
 	}
 	doubled := 1 << min(a.doublings(h, position), 16)
-	return doubled + h.resends(attempt, position)*(doubled/2)
+	return doubled + a.resends(h, attempt, position)*(doubled/2)
 }
 
-// resends is how often the sender of an attempt has run again before a position in the journal. The
-// sender is the previous attempt, or the parent.
-func (h *history) resends(attempt, position int) int {
-	var senders []*run
-	sends := func(r *run) bool { return r.result() == "ok" }
+// resends is how often the sender of an attempt has sent it again before a position in the journal. It is 0
+// unless a disconnect can have affected the first message.
+func (a *analysis) resends(h *history, attempt, position int) int {
+	senders := h.senders(attempt)
+	sent := count(senders, func(r *run) bool { return r.to < position })
+	affectsFirst := func(s span) bool { return senders[0].from < s.to && s.from < position }
+	if sent < 2 || !slices.ContainsFunc(a.disconnects(h), affectsFirst) {
+		return 0
+	}
+	return sent - 1
+}
+
+// senders returns the runs that can have sent an attempt: those of the previous attempt, or of the parent.
+func (h *history) senders(attempt int) []*run {
 	switch {
 	case attempt > 1:
-		senders = h.runs
-		sends = func(r *run) bool { return r.start.Attempt == attempt-1 && r.result() != "snooze" }
+		return slices.DeleteFunc(slices.Clone(h.runs), func(r *run) bool {
+			return r.start.Attempt != attempt-1 || r.end == nil || r.result() == "snooze"
+		})
 	case h.parent != nil:
-		senders = h.parent.runs
+		return slices.DeleteFunc(slices.Clone(h.parent.runs), func(r *run) bool { return r.result() != "ok" })
 	}
-	sent := count(senders, func(r *run) bool { return r.from < position && !r.lost && sends(r) })
-	return max(sent-1, 0)
+	return nil
 }
 
 // doublings is how often the messages of the job can have doubled before a position in the journal. Each

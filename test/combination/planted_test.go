@@ -194,6 +194,14 @@ func TestChecker(t *testing.T) {
 		{"child is redelivered, and its parent sends it again", "", func(e *example) { e.repeatChild(1, 2) }},
 		{"child runs three times although its parent ran once", "duplicates", func(e *example) { e.repeatChild(0, 2) }},
 		{"child runs four times although its parent ran twice", "duplicates", func(e *example) { e.repeatChild(1, 3) }},
+		{"child runs three times although the cut came before it was sent", "duplicates", func(e *example) {
+			e.b.parent = e.a
+			e.publish(e.a)
+			e.fault(cutConnection)
+			for _, j := range []*job{e.a, e.a, e.b, e.b, e.b} {
+				e.run(j, 1, 1, "ok")
+			}
+		}},
 		{"retry is redelivered, and the first attempt sends it again", "", func(e *example) { e.repeatRetry(1, 2) }},
 		{"retry runs three times although the first attempt ran once", "duplicates", func(e *example) { e.repeatRetry(0, 2) }},
 		{"runs twice before a cut", "duplicates", func(e *example) { e.succeed(e.a); e.run(e.a, 1, 2, "ok"); e.fault(cutConnection) }},
