@@ -15,7 +15,7 @@ import (
 
 var (
 	random  = flag.Int("cases", batch, "the number of random cases for each style and target")
-	release = flag.Bool("release", false, "also test compiled TypeScript, and the program and the SDKs of release 0.5.0")
+	release = flag.Bool("release", false, "also test compiled TypeScript, and the program and the SDKs of release 0.6.0")
 )
 
 // batch is how many cases an instance runs at the same time.
@@ -99,12 +99,12 @@ func TestInstance(t *testing.T) {
 	})
 }
 
-// TestUpgrade has only cases that release 0.5.0 runs correctly. The Go worker is always that of this commit.
+// TestUpgrade upgrades from release 0.6.0 and rolls back to it. The Go worker is always that of this commit.
 func TestUpgrade(t *testing.T) {
 	if !*release {
 		return // it builds that release, so it belongs to `make check-release`
 	}
-	old := instance.Release(t, "9c790561")
+	old := instance.Release(t, "deda26ec")
 	program := filepath.Join(old, "magne-actors")
 	sdk := filepath.Join(old, "sdk")
 	forStyles(t, func(t *testing.T, s style) {
@@ -113,7 +113,7 @@ func TestUpgrade(t *testing.T) {
 			func() { d.start(instance.Program(t), sdk) },
 			func() { d.start(program, testenv.File(t, "sdk")) },
 		} {
-			cases := randomCases(i*batch, batch, false)
+			cases := randomCases(i*batch, batch, s.isOrdered())
 			d.start(program, sdk)
 			d.run(cases, upgradeOne, d.startCurrent, func() { d.start(program, sdk) }, d.startCurrent)
 			check(t, cases, 0)

@@ -127,6 +127,20 @@ func TestLimitsWithRelease050(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	released := filepath.Join(instance.Release(t, "9c790561"), "magne-actors")
+	testLimitsWithRelease(t, released)
+	t.Run("it refuses a key that it cannot read", func(t *testing.T) {
+		a := writeTasksWithKeys(t)
+		instance.Follow(t, instance.Prepare(a.Dir, released, "run", "-c", a.Config)).Says("needs-newer-magne-actors:kwarg:product")
+	})
+}
+
+func TestLimitsWithRelease060(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "deda26ec"), "magne-actors"))
+}
+
+func testLimitsWithRelease(t *testing.T, released string) {
 	t.Run("a mixed fleet", func(t *testing.T) {
 		onBoth(t, func(t *testing.T, r *instance.Queues) {
 			l := newLimitedApp(t, r)
@@ -151,9 +165,5 @@ func TestLimitsWithRelease050(t *testing.T) {
 			l.storeBacklog(current)
 			l.finish(current, backlogRunning)
 		})
-	})
-	t.Run("it refuses a key that it cannot read", func(t *testing.T) {
-		a := writeTasksWithKeys(t)
-		instance.Follow(t, instance.Prepare(a.Dir, released, "run", "-c", a.Config)).Says("needs-newer-magne-actors:kwarg:product")
 	})
 }

@@ -63,6 +63,10 @@ func TestPostgres(t *testing.T) {
 		exec(t, admin, "CREATE DATABASE stored_durable")
 		testStoredDurableJobsInPostgres(t, server.URL+"&dbname=stored_durable")
 	})
+	t.Run("the dump of a release with limited jobs", func(t *testing.T) {
+		exec(t, admin, "CREATE DATABASE stored_limits")
+		testStoredLimitedJobsInPostgres(t, server.URL+"&dbname=stored_limits")
+	})
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, open(t, server.URL), "connect", server.Stop, server.Start)
 	})

@@ -72,7 +72,7 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 	want(t, "the dead letters", instance.Dial(t, broker).Ready(instance.Dead("work")), 0)
 	instance.Command(t, nil, "dlq", "import", storedDurable(t, name+"-queue.jsonl"), "--url", broker).Want(t, 0)
 
-	for id, result := range map[string]string{
+	wantResults(t, a, map[string]string{
 		"branches":       "old question, yes, old thanks; old question, no, new thanks; new bill",
 		"loop":           "old 0, a; old 1, b; old 2, c; new 3, d",
 		"backoff":        "old payment of Müller 😀, new shipment",
@@ -81,7 +81,13 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 		"restarted":      "old 0, a; old 1, b; new 2, c; from the first round",
 		"replaced":       "old second text, a",
 		"being-replaced": "new second text",
-	} {
+	})
+}
+
+// wantResults waits for the end of each job, and compares its result.
+func wantResults(t *testing.T, a *instance.App, results map[string]string) {
+	t.Helper()
+	for id, result := range results {
 		awaitStatus(t, a, id, func(r store.Record) bool { return r.State.Final() })
 		var got string
 		r := must(jobsOf(a).Get(t.Context(), id))(t)

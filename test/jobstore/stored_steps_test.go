@@ -48,8 +48,8 @@ func testStoredSteps(t *testing.T, db *sql.DB, records string) {
 }
 
 // moveAndCompare moves all times to the present, so that a test does not depend on today's date. It then
-// compares the records with those that the release has read.
-func moveAndCompare(t *testing.T, db *sql.DB, records []byte) {
+// compares the records with those that the release has read, and returns how far it has moved the times.
+func moveAndCompare(t *testing.T, db *sql.DB, records []byte) time.Duration {
 	var newest int64
 	if err := db.QueryRowContext(t.Context(), "SELECT MAX(updated) FROM magne_job").Scan(&newest); err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) {
 	passed := time.Since(time.UnixMilli(newest)).Truncate(time.Second)
 	age(t, db, -passed)
 	exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
-	exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d", passed.Milliseconds()))
+	exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
 
 	s := must(store.Open(t.Context(), db, store.Options{}))(t)
 	for line := range strings.Lines(string(records)) {
@@ -69,6 +69,7 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) {
 			t.Errorf("-stored +read:\n%s", diff)
 		}
 	}
+	return passed
 }
 
 // movedBy adds d to every time in a JSON value.
