@@ -91,10 +91,15 @@ func (l *runner) reloadFailed(ctx context.Context, err error) error {
 	if !ok || !l.withoutFile(ctx) {
 		return l.invalid(err, "")
 	}
+	return l.notReloaded(refused, "if a program could not be loaded, the instance's stderr says why")
+}
+
+// notReloaded prints why an instance without a file has refused a reload.
+func (l *runner) notReloaded(refused *control.InvalidError, hint string) error {
 	for _, each := range refused.Mistakes {
 		fmt.Fprintln(l.Stderr, treeview.Clean(each))
 	}
-	return exit.UsageError(errors.New("the instance was not reloaded"), "nothing was changed; if a program could not be loaded, the instance's stderr says why")
+	return exit.UsageError(errors.New("the instance was not reloaded"), "nothing was changed; %s", hint)
 }
 
 func NewDiffCmd(e *term.Env) *cobra.Command {

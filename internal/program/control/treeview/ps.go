@@ -1,6 +1,7 @@
 package treeview
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -74,6 +75,24 @@ func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 		}
 	}
 	return slots
+}
+
+// SharingWith returns the other pools that use the shared processes of a pool.
+func SharingWith(root *supervisor.Node, pool string) (others []string) {
+	groups := map[string]string{}
+	for _, n := range Flat(root) {
+		if n.Shares != "" {
+			base, _ := control.CutReplica(n.ID)
+			groups[path.Dir(base)] = n.Shares
+		}
+	}
+	for name, group := range groups {
+		if name != pool && group == groups[pool] {
+			others = append(others, name)
+		}
+	}
+	slices.Sort(others)
+	return others
 }
 
 // sharedBy returns the supervisor of the shared processes that a worker uses, or nil.
