@@ -197,6 +197,23 @@ func TestBacklogJobsNameTheirLimitAndEndBeforeTheirTurn(t *testing.T) {
 	}
 }
 
+func TestTwoExhaustedQuotasOfAPoolShareOneWarning(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/h"}, 0, func(r *backlogRig) {
+		r.start(func(o *Options) {
+			o.Pools[0].Mux.Handle("other", task.HandlerFunc(r.call))
+			o.Pools[0].Mux.SetPolicy("other", r.policy)
+		})
+		wait(time.Second)
+		r.put("a", 1, 3)
+		r.put("b", 1, 3, func(p *broker.Publication) { p.Body = []byte(`{"task":"other"}`) })
+		r.runsAfter(3*time.Second, 2)
+		all := supervisor.Warnings(r.system.Tree())
+		if len(all) != 1 || strings.Count(all[0].Cause+all[0].Remedy, "task:call") != 2 || strings.Count(all[0].Cause+all[0].Remedy, "task:other") != 2 {
+			t.Errorf("got %+v, want one warning that names both quotas", all)
+		}
+	})
+}
+
 func TestBacklogQuotaSurvivesARestartAndFollowsChanges(t *testing.T) {
 	withBacklog(t, task.Policy{RateLimit: "1/h", Per: "arg:0"}, 0, func(r *backlogRig) {
 		stop := r.start()

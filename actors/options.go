@@ -305,8 +305,9 @@ type Size struct {
 	// Running, if not 0, is the most tasks that the pools with this Share run at the same time. The
 	// pools take turns. Unlike a Throttle, it applies to this System only.
 	Running int
-	// SharedProcesses gives the first Min workers no process of their own. While one has jobs, it uses one
-	// of the processes that all such pools with equal process options share.
+	// SharedProcesses gives workers 2 to Min no process of their own. While one has jobs, it uses one of the
+	// processes that all such pools with equal process options share. The first worker has its own process, so
+	// that the pool never depends on the others.
 	SharedProcesses bool
 }
 

@@ -71,8 +71,8 @@ type poolConfig struct {
 
 	taskThrottles *configuredThrottles
 
-	shared   *sharedProcesses // nil without Size.SharedProcesses
-	jobsWait chan struct{}    // wakes the autoscaler of such a pool; its capacity is 1
+	shared   *sharedProcesses // nil unless some of its workers use shared processes
+	jobsWait chan struct{}    // wakes the autoscaler; its capacity is 1
 }
 
 // poolControl is written by operator commands, the pool's supervisors and the System's services.
@@ -82,6 +82,9 @@ type poolControl struct {
 	limits         atomic.Pointer[limits]
 	size           atomic.Int64                    // desired number of workers
 	sizing         atomic.Pointer[Size]            // nil without autoscaling
+	configuredSize atomic.Pointer[Size]            // sizing without the changes of Scale
+	growsFrom      atomic.Int64                    // the former size while workers are being added; otherwise 0
+	added          lastAddition                    // by autoscaling
 	processOptions atomic.Pointer[process.Options] // options for the next worker process
 	companion      atomic.Pointer[process.Slot]    // the sidecar process, or nil
 	declared       atomic.Pointer[scheduleSet]     // schedules of the newest worker process
@@ -174,7 +177,8 @@ func slotsOf(p *pool) int {
 
 // isSerial reports whether the pool runs one task at a time, and so keeps the order of its queue.
 func (p *pool) isSerial() bool {
-	mayGrow := p.shared != nil && slotsOf(p) > 1
+	size := p.sizing.Load()
+	mayGrow := size != nil && size.Share == "" && size.Max > 1
 	return p.workerSlots() == 1 && p.size.Load() == 1 && !mayGrow
 }
 
@@ -248,6 +252,7 @@ func newPool(o Pool, log *slog.Logger) *pool {
 	p.outcomes.waits.setBounds(waitBounds())
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
+	p.configuredSize.Store(o.Size)
 	p.processOptions.Store(o.Process)
 	p.size.Store(int64(o.Workers))
 	p.workers.grow(o.Workers, p.freshWorker)
@@ -293,6 +298,7 @@ type workerRow struct {
 	starts atomic.Int64
 
 	restarts localRestarts
+	optional atomic.Bool // autoscaling has added the worker, and it has not come up yet
 
 	slot    *process.Slot    // mode process
 	oneshot *process.Oneshot // mode oneshot

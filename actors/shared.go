@@ -17,6 +17,7 @@ import (
 
 // This file lends worker processes to the pools with Size.SharedProcesses. A process runs the jobs of one worker
 // at a time, so a timeout or a crash ends no job of another pool. shared_tree.go starts and stops the processes.
+// Each pool also has a process of its own, because the long jobs of other pools can occupy all shared ones.
 
 // sharedProcesses is a group of worker processes. Any goroutine may use it.
 type sharedProcesses struct {
@@ -24,6 +25,7 @@ type sharedProcesses struct {
 	system  *System
 	first   *pool         // the pool whose options the processes have
 	allBusy chan struct{} // wakes the autoscaler; its capacity is 1
+	added   lastAddition
 
 	mu        sync.Mutex // Mutex: held only to choose a process and to send messages
 	slots     []*sharedSlot
@@ -39,6 +41,7 @@ type sharedSlot struct {
 	row      *workerRow           // the worker that has those jobs; guarded likewise
 	user     atomic.Pointer[pool] // the pool of those jobs, or of the last one
 	restarts localRestarts
+	optional atomic.Bool // autoscaling has added the slot, and it has not come up yet
 }
 
 // declarations are what a worker process reports about its program.

@@ -30,10 +30,19 @@ func TestAutoscalingHurriesOnlyAfterASuccessfulStart(t *testing.T) {
 	for want, err := range map[int]error{7: nil, 3: errors.New("no such module")} {
 		s := sizer{Size: Size{Max: 8}.withDefaults()}
 		now := time.Now()
-		s.noteStart(err, now)
-		s.next(load{workers: 3, waiting: 4}, now)
-		if got := s.next(load{workers: 3, waiting: 4}, now.Add(time.Second)); got != want {
+		l := load{workers: 3, waiting: 4, added: addition{now, err}}
+		s.next(l, now)
+		if got := s.next(l, now.Add(time.Second)); got != want {
 			t.Errorf("after the result %v: got %d workers, want %d", err, got, want)
 		}
+	}
+}
+
+func TestAutoscalingTriesAFailedStartAgainWithoutLoad(t *testing.T) {
+	s := sizer{Size: Size{Max: 8}.withDefaults()}
+	now := time.Now()
+	l := load{workers: 1, idle: 1, added: addition{now, errors.New("no such module")}}
+	if got := s.next(l, now.Add(growthPause)); got != 2 || s.mayRest(l) {
+		t.Errorf("got %d workers and resting %v, want 2 and false", got, s.mayRest(l))
 	}
 }

@@ -19,12 +19,17 @@ import (
 // This file supervises the processes that pools share, and keeps one of them free.
 
 // least returns how many processes always run: enough for two busy pools.
-func (g *sharedProcesses) least() int { return 2 * g.first.Size.Min }
+func (g *sharedProcesses) least() int { return 2 * (g.first.Size.Min - 1) }
+
+// sharesProcesses reports whether the pool has workers without a process of their own.
+func (p *Pool) sharesProcesses() bool {
+	return p.Size != nil && p.Size.SharedProcesses && p.Size.Min > 1
+}
 
 // share gives p the group of an equal pool among others, or a new one. A burst shares nothing, because
 // each of its pools must end if the program does not start.
 func (s *System) share(p *pool, others []*pool) (isNew bool) {
-	if p.Size == nil || !p.Size.SharedProcesses || s.opts.Burst != nil {
+	if !p.sharesProcesses() || s.opts.Burst != nil {
 		return false
 	}
 	i := slices.IndexFunc(others, func(q *pool) bool { return q.shared != nil && sameProcesses(&p.Pool, &q.Pool) })
@@ -37,7 +42,7 @@ func (s *System) share(p *pool, others []*pool) (isNew bool) {
 		}
 		p.shared.grow(p.shared.least())
 	}
-	for _, w := range p.workers.all() {
+	for _, w := range p.workers.all()[1:] {
 		w.slot = nil
 		w.borrows = p
 	}
@@ -92,7 +97,10 @@ func (g *sharedProcesses) children() []supervisor.Child {
 		Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 15 * time.Second, Jitter: 0.2, ResetAfter: 10 * time.Second},
 	}
 	return []supervisor.Child{
-		{ID: g.id, Kind: treenode.Supervisor, Supervisor: &spec, Size: g.least(), Template: g.slotChild},
+		{
+			ID: g.id, Kind: treenode.Supervisor, Supervisor: &spec, Size: g.least(), Template: g.slotChild,
+			Inspect: func(n *supervisor.Node) { g.added.inspect(g.id, n) },
+		},
 		{ID: "size:" + g.id, Kind: treenode.Control, Producer: supervisor.Service(g.system.log, g.autoscale)},
 	}
 }
@@ -112,14 +120,16 @@ func (g *sharedProcesses) all() []*sharedSlot {
 // slotChild returns the specification of process n, counted from 1.
 func (g *sharedProcesses) slotChild(n int) supervisor.Child {
 	s := g.all()[n-1]
+	s.optional.Store(n > g.least())
 	return supervisor.Child{
 		ID: g.slotID(n - 1), Kind: treenode.Slot, Shutdown: g.first.WorkerShutdown, Producer: s.Actor, Down: s.restarts.onDown,
+		Up:   func(*actor.PID, int) { s.optional.Store(false) },
 		Kill: func(*actor.PID, int) { _ = s.Kill() }, // fails only if the process has already exited
 		Inspect: func(node *supervisor.Node) {
 			s.restarts.inspect(node)
 			s.Inspect(node)
 			node.Running = nil // the worker that uses the process counts its jobs
-			node.Scaling = n > g.least() && isStartingOrStopping(node)
+			node.Scaling = s.optional.Load() || n > g.least() && isStartingOrStopping(node)
 		},
 	}
 }
@@ -160,12 +170,8 @@ func (g *sharedProcesses) newSlot(id string) *sharedSlot {
 		g.report()
 	})
 	s.WatchCrashes(func(c process.Crash) {
-		if p := s.user.Load(); p != nil {
+		if p := s.user.Load(); p != nil && !s.optional.Load() {
 			p.processCrashes(&s.restarts, id, treenode.Slot)(c)
-			return
-		}
-		for _, p := range g.pools() { // the program does not start, which concerns them all
-			p.outcomes.noteCrash(c)
 		}
 	})
 	return s
@@ -182,7 +188,7 @@ func (g *sharedProcesses) load() (l load, most int) {
 			free++
 		}
 	}
-	l = load{workers: g.size, idle: max(free-1, 0), lastBusy: g.slots[g.size-1].jobs > 0}
+	l = load{workers: g.size, idle: max(free-1, 0), lastBusy: g.slots[g.size-1].jobs > 0, added: g.added.get()}
 	if free == 0 {
 		for _, b := range g.borrowers {
 			if b.reported.Running == 0 && b.pool.backlog.Load() > 0 {
@@ -200,14 +206,17 @@ func (g *sharedProcesses) autoscale(ctx context.Context) error {
 	for resting := false; awaitLoadCheck(ctx, resting, g.allBusy); {
 		l, most := g.load()
 		sizes.Max = most
+		if l.workers == most {
+			g.added.forget()
+		}
 		next := sizes.next(l, time.Now())
-		resting = l.workers == sizes.Min && l.waiting == 0
+		resting = sizes.mayRest(l)
 		switch {
 		case g.system.stop.draining.Load():
 		case next > l.workers:
 			g.grow(next)
 			err := g.scale(ctx, next)
-			sizes.noteStart(err, time.Now())
+			g.added.note(err)
 			if err != nil {
 				_ = g.scale(ctx, g.shrink(l.workers)) // it logs its error
 			}

@@ -270,6 +270,7 @@ func (j *jobStore) holds(p *pool) string {
 
 // inspect adds a warning for each pool that the store stops.
 func (j *jobStore) inspect(n *supervisor.Node) {
+	defer func() { n.Warnings = mergeWarnings(n.Warnings) }()
 	n.Detail = j.Options().Name
 	n.Warnings = slices.Concat(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load())), j.resumer.current(), j.observer.warnings(time.Now()))
 	h := j.hold.Load()

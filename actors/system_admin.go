@@ -39,14 +39,14 @@ func (t changeLock) unlock() { <-t }
 // a multiple of them under adaptive prefetch, both watermarks change in proportion. The size survives
 // a restart of the pool. A parked pool is not scaled, and the error wraps supervisor.ErrNotRunning.
 //
-// For a pool with Size.SharedProcesses, Scale only sets Size.Max.
+// For a pool with a Size, Scale only sets Size.Max, and does not wait. It refuses a pool with Size.Share.
 func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	p, err := s.pools.find(name)
 	if err != nil {
 		return err
 	}
-	if p.Size != nil && !p.Size.SharedProcesses {
-		return fmt.Errorf("actors: scale %s: it is autoscaled from %d to %d workers: change size in the configuration", p.Name, p.Size.Min, p.Size.Max)
+	if p.Size != nil && p.Size.Share != "" {
+		return fmt.Errorf("actors: scale %s: it is autoscaled together with other pools, up to %d workers in all: change size in the configuration", p.Name, p.Size.Max)
 	}
 	if err := checkWorkers(&p.Pool, workers); err != nil {
 		return fmt.Errorf("actors: scale %s: %w", p.Name, err)
@@ -63,8 +63,8 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 		newLimits(min(l.base/slots*workers*each, MaxHigh), l.rise, workers*each).set(p)
 	}
 	if p.Size != nil {
-		size := *p.sizing.Load()
-		size.Min = min(p.Size.Min, workers)
+		size := *p.configuredSize.Load()
+		size.Min = min(size.Min, workers)
 		size.Max = workers
 		p.sizing.Store(&size)
 		wake(p.jobsWait)
@@ -82,6 +82,10 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 // the old number.
 func (p *pool) scale(ctx context.Context, workers int) error {
 	old := p.size.Swap(int64(workers))
+	if int64(workers) > old {
+		p.growsFrom.Store(old)
+		defer p.growsFrom.Store(0)
+	}
 	err := p.system.Scale(ctx, "pool:"+p.Name, workers)
 	if errors.Is(err, supervisor.ErrNotRunning) {
 		p.size.Store(old)
@@ -420,6 +424,7 @@ func (s *System) Recycle(ctx context.Context, id string) error {
 		return err
 	}
 	if err = slot.Recycle(ctx); err == nil {
+		s.noteProgramStarts(slot)
 		return nil
 	}
 	n := s.system.Inspect(id)

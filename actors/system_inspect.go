@@ -3,7 +3,9 @@ package actors
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -252,7 +254,34 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 		n.CrashSignal = c.Signal
 	}
 	p.outcomes.interruptions.inspect(p.Name, n)
+	p.added.inspect(p.Name, n)
 	p.inspectIntake(n, paused)
+	n.Warnings = mergeWarnings(n.Warnings)
+}
+
+// mergeWarnings combines the warnings with the same kind and name, such as those of two quotas in one pool.
+// Views and metrics identify a warning by these two fields.
+func mergeWarnings(all []supervisor.Warning) (merged []supervisor.Warning) {
+	for _, w := range all {
+		i := slices.IndexFunc(merged, func(m supervisor.Warning) bool { return m.Kind == w.Kind && m.Name == w.Name })
+		if i < 0 {
+			merged = append(merged, w)
+			continue
+		}
+		merged[i].Cause += " " + w.Cause
+		merged[i].Remedy = addSentences(merged[i].Remedy, w.Remedy)
+	}
+	return merged
+}
+
+// addSentences appends to text the sentences of more that it lacks.
+func addSentences(text, more string) string {
+	for sentence := range strings.SplitAfterSeq(more, ". ") {
+		if sentence = strings.TrimSpace(sentence); !strings.Contains(text, sentence) {
+			text += " " + sentence
+		}
+	}
+	return text
 }
 
 func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
@@ -280,9 +309,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 			n.Shares = p.shared.id
 			n.Detail = "uses " + n.Shares
 		}
-		if size := p.sizing.Load(); size != nil && i >= size.Min {
-			n.Scaling = isStartingOrStopping(n)
-		}
+		n.Scaling = p.isScaling(i, n)
 		s.inspectQuarantine(n)
 	}
 }

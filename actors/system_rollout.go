@@ -117,6 +117,8 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 		want.set(p)
 	}
 	p.sizing.Store(o.Size)
+	p.configuredSize.Store(o.Size)
+	p.added.forget()
 	wake(p.jobsWait)
 	if o.Size != nil || int(p.size.Load()) == o.Workers {
 		return nil
@@ -126,7 +128,7 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 
 // keepsGroup reports whether p would use the same shared processes with the options o, or none as before.
 func (s *System) keepsGroup(p *pool, o Pool) bool {
-	shares := o.Size != nil && o.Size.SharedProcesses
+	shares := o.sharesProcesses()
 	if p.shared == nil {
 		return !shares
 	}

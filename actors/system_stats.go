@@ -32,6 +32,7 @@ type PoolStats struct {
 	Rise                                          int64 // upper limit of High under adaptive prefetch; 0 if High is fixed
 	InFlight, Queued, Running, Workers, Abandoned int64 // current values
 	Size                                          int64 // desired number of workers; Workers is how many are up
+	MaxSize                                       int64 // the limit of Size if the pool is autoscaled; otherwise 0
 
 	Pauses       int64 // times that the high watermark was reached
 	Delivered    int64
@@ -236,6 +237,9 @@ func (p *pool) stats() PoolStats {
 	}
 	limits := p.limits.Load()
 	s.Size = p.size.Load()
+	if size := p.sizing.Load(); size != nil {
+		s.MaxSize = int64(size.Max)
+	}
 	s.High = int64(limits.high)
 	s.Low = int64(limits.low)
 	s.Rise = int64(limits.rise)

@@ -148,10 +148,14 @@ func (p *pool) routerChild() supervisor.Child {
 func (p *pool) workerChild(n int) supervisor.Child {
 	i := n - 1
 	state := p.grow(i)
+	state.optional.Store(p.isAutoscaled(i))
 	c := supervisor.Child{
-		ID: p.workerID(i), Kind: treenode.Worker, Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown,
+		ID: p.workerID(i), Kind: treenode.Worker, Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown, Optional: state.optional.Load(),
 		Producer: func() actor.Actor { return p.worker(i) },
-		Up:       func(pid *actor.PID, _ int) { p.toRouter(&workerUp{i, state.starts.Add(1), pid}) },
+		Up: func(pid *actor.PID, _ int) {
+			state.optional.Store(false)
+			p.toRouter(&workerUp{i, state.starts.Add(1), pid})
+		},
 		Down: func(e supervisor.Exit) {
 			state.restarts.onDown(e)
 			p.toRouter(&workerDown{i, state.starts.Load()})

@@ -77,10 +77,12 @@ func (p *pool) freshWorker(i int) *workerRow {
 	switch p.Mode {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
-		s.slot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "slot"))
-		if p.shared != nil { // it starts on demand, perhaps with code that nobody has meant to deploy yet
-			s.slot.NeverFatal()
-		}
+		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
+		s.slot.WatchCrashes(func(c process.Crash) {
+			if !s.optional.Load() { // otherwise the warning program_not_starting reports it
+				noteCrash(c)
+			}
+		})
 	case Oneshot:
 		s.oneshot = process.NewOneshot(*p.processOptions.Load())
 		s.oneshot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "worker"))

@@ -15,9 +15,10 @@ import (
 type load struct {
 	workers int // current number of workers
 	idle    int // workers with an empty mailbox
-	waiting int // runs that wait for a free slot, not counting suspects and throttled runs
+	waiting int // workers needed for the runs that wait for a free slot, not counting suspects and throttled runs
 
-	lastBusy bool // the worker that would be removed has jobs, which that would interrupt
+	lastBusy bool     // the worker that would be removed has jobs, which that would interrupt
+	added    addition // the latest attempt to add workers
 }
 
 // sizer decides how many workers an autoscaled pool has. It reads no clock; the caller passes the
@@ -25,7 +26,6 @@ type load struct {
 type sizer struct {
 	Size
 	waitingSince, idleSince time.Time // zero while the condition does not hold
-	started, failed         time.Time // see noteStart
 }
 
 const (
@@ -33,20 +33,11 @@ const (
 	growthPause   = 30 * time.Second // after a failed start, none is tried for this long
 )
 
-// noteStart records the result of adding processes. The program on disk may be broken while the running
-// processes are healthy, so failed starts must stay below the restart limit.
-func (s *sizer) noteStart(err error, now time.Time) {
-	if err == nil {
-		s.started = now
-	} else {
-		s.failed = now
-	}
-}
-
 // next returns the number of workers that the pool should have now.
 //
 // It adds one each time deliveries have waited for ScaleUpAfter, and immediately while fewer than
 // Spare workers are idle. It removes one when more than Spare workers have been idle for IdleTTL.
+// After a failed start it tries again even without load, to learn when the program has been corrected.
 func (s *sizer) next(l load, now time.Time) int {
 	since := func(t *time.Time, so bool) time.Duration {
 		switch {
@@ -60,16 +51,17 @@ func (s *sizer) next(l load, now time.Time) int {
 	}
 	waited := since(&s.waitingSince, l.waiting > 0)
 	idled := since(&s.idleSince, l.waiting == 0 && l.idle > s.Spare)
-	needsMore := waited >= s.ScaleUpAfter || l.idle < s.Spare
+	failed := l.added.err != nil
+	needsMore := waited >= s.ScaleUpAfter || l.idle < s.Spare || failed
 	switch {
 	case l.workers < s.Min:
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
-	case now.Before(s.failed.Add(growthPause)):
+	case failed && now.Before(l.added.at.Add(growthPause)):
 	case l.workers < s.Max && needsMore:
 		s.waitingSince = time.Time{}
-		if now.Before(s.started.Add(trustStartFor)) {
+		if s.Share == "" && now.Before(l.added.at.Add(trustStartFor)) {
 			return min(l.workers+max(l.waiting, 1), s.Max)
 		}
 		return l.workers + 1
@@ -78,6 +70,11 @@ func (s *sizer) next(l load, now time.Time) int {
 		return l.workers - 1
 	}
 	return l.workers
+}
+
+// mayRest reports whether nothing needs to change until jobs wait.
+func (s *sizer) mayRest(l load) bool {
+	return l.workers == s.Min && l.waiting == 0 && l.added.err == nil && s.Spare == 0 && s.Share == ""
 }
 
 func (s Size) withDefaults() Size {
@@ -90,7 +87,7 @@ func (s Size) withDefaults() Size {
 
 const (
 	loadCheckEvery = 50 * time.Millisecond // how often the scaler measures the load
-	scaleLimit     = time.Minute           // how long the scaler waits for a resize, which then continues in the background
+	scaleLimit     = time.Minute           // how long the scaler waits for workers to stop, which then continues in the background
 )
 
 // services returns the pool's autoscaler and burst watcher, if it has them. They are its last
@@ -123,6 +120,9 @@ func (s *scaler) run(ctx context.Context) error {
 			s.shares.Leave(s.Name)
 			continue
 		}
+		if size >= s.sizer.Max {
+			s.added.forget()
+		}
 		l := s.load(size)
 		next := s.sizer.next(l, time.Now())
 		if s.sizer.Share != "" {
@@ -130,10 +130,14 @@ func (s *scaler) run(ctx context.Context) error {
 				Share: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
 			})
 		}
-		if next != size {
-			s.resize(ctx, size, next)
+		switch {
+		case next > size:
+			s.addWorkers(ctx, size, next)
+		case next < size:
+			s.removeWorkers(ctx, size, next)
+		default:
+			resting = s.sizer.mayRest(l) && s.backlog.Load() == 0
 		}
-		resting = s.shared != nil && next == s.sizer.Min && s.backlog.Load() == 0
 	}
 	return nil
 }
@@ -163,44 +167,43 @@ func wake(c chan<- struct{}) {
 	}
 }
 
-// isStartingOrStopping reports whether a worker is changing its state without having failed.
-func isStartingOrStopping(n *supervisor.Node) bool {
-	changing := n.State == treenode.Starting || n.State == treenode.Stopping || n.State == treenode.Draining
-	return changing && *n.Restarts == n.LocalRestarts
-}
-
 func (s *scaler) load(size int) load {
-	l := load{workers: size, waiting: int(s.backlog.Load() - s.suspects.Load() - s.throttle.waiting.Load())}
+	runs := int(s.backlog.Load() - s.suspects.Load() - s.throttle.waiting.Load())
+	each := s.workerSlots()
+	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.added.get()}
 	for i, w := range s.workers.all() {
-		if i < size && w.mailboxFill.Load() == 0 {
-			l.idle++
-		} else if i == size-1 {
-			l.lastBusy = true
+		if w.mailboxFill.Load() > 0 {
+			l.idle = max(l.idle-1, 0)
+			l.lastBusy = i >= size-1 // a failed start can leave a gap in the numbers
 		}
 	}
 	return l
 }
 
-func (s *scaler) resize(ctx context.Context, size, next int) {
+// addWorkers blocks until each new worker is up or has failed to start.
+func (s *scaler) addWorkers(ctx context.Context, size, next int) {
 	s.log.Info("autoscaling the pool", "workers", size, "to", next)
-	ctx, cancel := context.WithTimeout(ctx, scaleLimit)
-	defer cancel()
 	err := s.scale(ctx, next)
 	if ctx.Err() != nil {
 		return
 	}
-	if err != nil {
-		s.log.Warn("cannot change the number of workers", "to", next, "err", err)
-	}
-	if !s.sizer.SharedProcesses || next < size {
+	if err == nil {
+		s.added.note(nil)
 		return
 	}
-	s.sizer.noteStart(err, time.Now())
-	for err != nil && next > size && !s.load(next).lastBusy {
-		next--
+	s.log.Warn("cannot change the number of workers", "to", next, "err", err)
+	if n := s.system.Inspect("pool:" + s.Name); n != nil && n.State == treenode.Up && len(n.Children) < next {
+		s.size.Store(int64(len(n.Children))) // the supervisor has removed those that did not start
+		s.added.note(err)
 	}
-	if err != nil {
-		_ = s.scale(ctx, next) // it fails only if the pool has been parked meanwhile
+}
+
+func (s *scaler) removeWorkers(ctx context.Context, size, next int) {
+	s.log.Info("autoscaling the pool", "workers", size, "to", next)
+	ctx, cancel := context.WithTimeout(ctx, scaleLimit)
+	defer cancel()
+	if err := s.scale(ctx, next); err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot change the number of workers", "to", next, "err", err)
 	}
 }
 

@@ -13,8 +13,8 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.shared", kind: boolean, def: "false", modes: process,
-			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. Its first two workers use processes that it shares " +
-				"with the other such pools that have the same process settings. See docs/workers.md.",
+			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. It keeps one process, and its second worker uses " +
+				"processes that it shares with the other such pools that have the same process settings. See docs/reference/workers.md.",
 		},
 		{
 			path: "pools.<pool>.unknown_task_wait", kind: duration, def: "0s", lo: "0s", hi: "720h", modes: process,
@@ -76,7 +76,7 @@ func sizeKeys() []key {
 		{path: "pools.<pool>.size.spare", kind: whole, def: "0", lo: "0", hi: "10000", doc: "The number of idle processes to keep ready in addition to min."},
 		{
 			path: "pools.<pool>.size.mode", kind: text, def: "dynamic", enum: []string{"static", "dynamic"},
-			later: map[string]string{"ondemand": "a pool keeps at least one process; use dynamic with min: 1, or shared: true instead of size"},
+			later: map[string]string{"ondemand": "a pool keeps at least one process; use dynamic with min: 1"},
 			doc:   "How the pool is sized. static: always max processes. dynamic: between min and max, depending on the load.",
 		},
 		{
@@ -85,7 +85,7 @@ func sizeKeys() []key {
 		},
 		{
 			path: "pools.<pool>.size.scale_up_after", kind: duration, def: "200ms", lo: "1ms", hi: "1h",
-			doc: "A process is added when messages have waited this long.",
+			doc: "Processes are added when messages have waited this long.",
 		},
 		{
 			path: "pools.<pool>.size.max_starting", kind: whole, reload: ActionRestart, rule: "the number of CPUs", lo: "1", hi: "10000", shown: "2",

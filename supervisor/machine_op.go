@@ -132,8 +132,8 @@ func (m *machine) onAdd(ev evAdd) {
 		k := m.add(n)
 		// A child from System.Add that fails to start is removed again, and the caller gets the
 		// error. A child that was added by scaling is restarted like any other, so that the requested
-		// size is reached.
-		k.fresh = m.spec.Strategy != Dynamic
+		// size is reached, unless it is optional.
+		k.fresh = m.spec.Strategy != Dynamic || n.spec.Optional
 		m.do(actAdd{k.key, n})
 		m.requests.await(k, ev.req, up, k.gen+1)
 		if m.plan.step == none {

@@ -121,6 +121,22 @@ func TestAfterFailedStartsOneChildAtATimeIsTried(t *testing.T) {
 	})
 }
 
+func TestAnOptionalChildThatFailsToStartIsRemoved(t *testing.T) {
+	inBubble(t, func(tr *tree) {
+		tr.run(supervisor.Spec{}, tr.pool("p", 1, func(s *supervisor.Spec) { s.Intensity = -1 }, func(c *supervisor.Child) {
+			id := c.ID
+			c.Optional = true
+			c.Producer = func() actor.Actor { return &lateProbe{probe: probe{tr: tr, id: id}, broken: id == "p/2"} }
+		}))
+		if err := tr.sys.Scale(tr.t.Context(), "p", 3); err == nil {
+			t.Error("got no error for p/2")
+		}
+		if got := tr.ids("p") + " " + tr.state("p"); got != "p/1 p/3 up" {
+			t.Errorf("got %s, want p/1 p/3 up", got)
+		}
+	})
+}
+
 // lateProbe is a Starter that takes 10 ms.
 type lateProbe struct {
 	probe

@@ -140,6 +140,10 @@ type Child struct {
 	// child must be Transient or Temporary.
 	Significant bool
 
+	// Optional is for a child that System.Scale adds. If its first start fails, it is removed instead of
+	// restarted, and that does not count towards the restart limit.
+	Optional bool
+
 	// Supervisor, if set, makes this child a supervisor of Children. Producer must then be nil.
 	Supervisor *Spec
 	Children   []Child

@@ -17,6 +17,11 @@ const elevenQueues = `
 import os, time
 from magne_actors import Jobs, Worker, current
 
+if os.path.exists("broken"):
+    raise ImportError("no module named missing")
+while os.path.exists("slow"):
+    time.sleep(0.02)
+
 VERSION = "old"
 worker = Worker(jobs=Jobs(queue="work"))
 
@@ -27,11 +32,13 @@ def where():
 for n in range(10):
     worker.add(where, f"task{n}", queue=f"q{n}")
 
-@worker.task
 def hold():
     print("holding in", current().headers["magne-queue"])
     while not os.path.exists("enough"):
         time.sleep(0.02)
+
+worker.add(hold, "hold")
+worker.add(hold, "limited", max_running=3)
 
 @worker.task(retry=1)
 def fails():
@@ -71,18 +78,49 @@ func (p *project) heldJobsAreDone(n int) {
 	})
 }
 
-func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
+// byDefaultAndShared runs a test on the program with eleven queues, without and with shared processes.
+func byDefaultAndShared(t *testing.T, test func(t *testing.T, p *project, shared bool)) {
 	t.Parallel()
 	testenv.Program(t, "python3")
-	p := newProject(t, sourceProgram{file: "tasks.py", text: elevenQueues})
-	p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
+	for name, shared := range map[string]bool{"default": false, "shared": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t, sourceProgram{file: "tasks.py", text: elevenQueues}, "MAGNE_SUPERVISION_DEFAULTS_SHUTDOWN=1m")
+			p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
+			for n := 0; shared && n < 10; n++ {
+				p.env = append(p.env, fmt.Sprintf("MAGNE_POOLS_Q%d_SHARED=true", n))
+			}
+			test(t, p, shared)
+		})
+	}
+}
+
+func (p *project) holds(queue string, n int) {
+	p.t.Helper()
+	testenv.Eventually(p.t, fmt.Sprint(n, " jobs run in ", queue), func() (bool, any) {
+		return strings.Count(p.Stderr.String(), "holding in "+queue) == n, p.Stderr.Tail()
+	})
+}
+
+func (p *project) remove(file string) {
+	p.t.Helper()
+	if err := os.Remove(filepath.Join(p.Dir, file)); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func TestFurtherQueuesKeepOneProcessAndABusyOneGetsAllItsWorkers(t *testing.T) {
+	byDefaultAndShared(t, testFurtherQueues)
+}
+
+func testFurtherQueues(t *testing.T, p *project, shared bool) {
 	p.run("tasks:worker", "--workers", "3")
 	p.Healthy()
+	if got, want := p.processes(), map[bool]int{false: 12, true: 14}[shared]; got != want {
+		t.Errorf("got %d processes, want %d", got, want)
+	}
 	for n := range 10 {
 		p.command(0, "publish", "--wait", fmt.Sprint("task", n))
-	}
-	if n := p.processes(); n != 6 {
-		t.Errorf("got %d processes, want 2 for work and 4 shared ones", n)
 	}
 	p.shows("ran in q9", "logs", "q9")
 	p.command(4, "publish", "--wait", "--queue", "q3", "fails") // the pool knows the task's policy
@@ -90,33 +128,31 @@ func TestElevenQueuesShareProcessesAndABusyOneGetsAllItsWorkers(t *testing.T) {
 	p.command(0, "publish", "--id", "nap", "--queue", "q5", "sleeps")
 	instance.Contains(t, p.command(0, "job", "wait", "nap"), "awake")
 
-	holds := func(queue string, n int) {
-		testenv.Eventually(t, fmt.Sprint(n, " jobs run in ", queue), func() (bool, any) {
-			return strings.Count(p.Stderr.String(), "holding in "+queue) == n, p.Stderr.Tail()
-		})
-	}
 	p.command(0, "publish", "-n", "5", "--queue", "q0", "hold")
-	holds("q0", 3)
+	p.holds("q0", 3)
 	p.command(0, "scale", "q0", "4")
-	holds("q0", 4)
+	p.holds("q0", 4)
 	p.command(0, "scale", "q2", "1")
 	p.command(0, "publish", "-n", "2", "--queue", "q1", "hold")
-	holds("q1", 2)
-	p.command(0, "publish", "--wait", "task2") // all shared processes are busy, and q2 may start none of its own
+	p.holds("q1", 2)
+	p.command(0, "publish", "--wait", "task2")
 
 	p.appendTo("tasks.py", "\nVERSION = 'new'\nworker.add(where, 'added', queue='q10')\n")
 	p.command(0, "worker", "restart")
 	instance.Contains(t, p.command(0, "publish", "--wait", "task7"), "new")
 	instance.Contains(t, p.command(0, "publish", "--wait", "added"), "new")
 	p.appendTo("tasks.py", "VERSION = 'newest'\n")
-	p.command(0, "worker", "restart", "q7")
+	restarted := p.command(0, "worker", "restart", "q7")
+	if got := strings.Contains(restarted, "share its processes (q0, q1, q3, q4, q5, q6, q8, q9)"); got != shared {
+		t.Errorf("got %q", restarted)
+	}
 	instance.Contains(t, p.command(0, "publish", "--wait", "task7"), "newest")
 
 	if err := os.Mkdir(filepath.Join(p.Dir, "enough"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	p.heldJobsAreDone(7)
-	holds("q0", 5)
+	p.holds("q0", 5)
 	p.Stop()
 }
 
@@ -125,12 +161,12 @@ func TestSharedProcessesFollowReloadsAndSourceFiles(t *testing.T) {
 	testenv.Program(t, "python3")
 	p := newProject(t, sourceProgram{file: "tasks.py", text: elevenQueues})
 	p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
-	pool := `{mode: process, shared: true, store: true, start_timeout: 1m, process: {command: [python3, -m, magne_actors, tasks], env_inherit: ["*"]}}`
+	pool := `{mode: process, shared: true, workers: 2, store: true, start_timeout: 1m, process: {command: [python3, -m, magne_actors, tasks], env_inherit: ["*"]}}`
 	p.appendTo("magne.yaml", "version: 1\npools:\n  work: "+pool+"\n  q1: "+pool+"\n")
 	p.run("--watch")
 	p.appendTo("tasks.py", "\nVERSION = 'new'\n")
 	p.shows(`"new"`, "publish", "--wait", "--queue", "q1", "task1")
-	for _, want := range []int{8, 4} { // the pools change their group one after the other
+	for _, want := range []int{6, 4} { // the pools change their group one after the other
 		p.Rewrite("start_timeout: 1m", "start_timeout: 2m")
 		p.command(0, "reload")
 		p.Healthy()
@@ -142,36 +178,79 @@ func TestSharedProcessesFollowReloadsAndSourceFiles(t *testing.T) {
 	p.Stop()
 }
 
-func TestBrokenCodeAndCrashingJobsStopNoHealthySharedProcess(t *testing.T) {
-	t.Parallel()
-	testenv.Program(t, "python3")
-	source := sourceProgram{file: "tasks.py", text: elevenQueues + "if os.path.exists('broken'): worker.schedule('missing', every=60)\n"}
-	p := newProject(t, source, "MAGNE_SUPERVISION_DEFAULTS_SHUTDOWN=1s")
-	p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
-	p.run("tasks:worker", "--workers", "8")
-	p.Healthy()
-	p.appendTo("broken", "")
-	instance.Contains(t, p.command(1, "worker", "restart"), "missing")
-	p.command(0, "publish", "-n", "8", "--queue", "q0", "hold")
-	p.Says("cannot change the number of workers")
-	p.Healthy()
-	p.command(0, "publish", "--wait", "task1")
-	p.command(0, "scale", "q0", "2")
-	if err := os.Remove(filepath.Join(p.Dir, "broken")); err != nil {
-		t.Fatal(err)
-	}
+func TestBusyQueuesStopNoIdleOneWhenTheProgramNoLongerStarts(t *testing.T) {
+	byDefaultAndShared(t, func(t *testing.T, p *project, shared bool) {
+		p.run("tasks:worker", "--workers", "8")
+		p.Healthy()
+		p.appendTo("broken", "")
+		instance.Contains(t, p.command(2, "worker", "restart"), "point the link back")
+		instance.Contains(t, p.command(1, "worker", "restart", "q0"), "0 of", "point the link back")
+		for n := range 5 {
+			p.command(0, "publish", "-n", "3", "--queue", fmt.Sprint("q", n), "hold")
+		}
+		p.shows("no longer starts, so q4 cannot add processes", "status")
+		if shared {
+			p.shows("no longer starts, so shared:1 cannot add processes", "status")
+		}
+		p.command(0, "publish", "--wait", "task9")
+		p.command(0, "status")
 
-	p.command(0, "scale", "q2", "2")
-	p.command(0, "publish", "-n", "30", "--queue", "q2", "crash")
-	p.UntilNode("router:q2", "parked", func(n *supervisor.Node) bool { return n.HeldBy == "parked" })
-	p.command(0, "pause", "q2")
-	p.command(0, "publish", "--wait", "task1")
-	p.command(0, "worker", "restart")
-	p.Healthy()
-	p.appendTo("enough", "")
-	p.heldJobsAreDone(8)
-	if n := strings.Count(p.Stderr.String(), "holding in q0"); n != 8 {
-		t.Errorf("got %d runs of 8 jobs", n)
-	}
-	p.Stop()
+		p.remove("broken")
+		p.command(0, "worker", "restart")
+		if got := p.command(0, "status"); strings.Contains(got, "no longer starts") {
+			t.Errorf("got %s", got)
+		}
+		p.holds("q4", 3)
+		p.appendTo("enough", "")
+		p.heldJobsAreDone(15)
+		p.Stop()
+	})
+}
+
+func TestGrowingIsHealthyAndMakesNoOtherQueueWait(t *testing.T) {
+	byDefaultAndShared(t, func(t *testing.T, p *project, _ bool) {
+		p.env = append(p.env, "GOMAXPROCS=1") // so that only one process of a pool or a group starts at a time
+		p.run("tasks:worker", "--workers", "5")
+		p.Healthy()
+		p.appendTo("slow", "")
+		for n := range 5 {
+			p.command(0, "publish", "-n", "5", "--queue", fmt.Sprint("q", n), "hold")
+		}
+		p.UntilNode("q4/2", "added", func(*supervisor.Node) bool { return true })
+		p.command(0, "publish", "--wait", "task9")
+		p.remove("slow")
+		p.Until("all jobs run", func(root *supervisor.Node, code int) bool {
+			if code != 0 {
+				t.Fatalf("got exit status %d: %s", code, p.command(code, "status"))
+			}
+			return strings.Count(p.Stderr.String(), "holding in q") == 25
+		})
+		p.appendTo("enough", "")
+		p.Stop()
+	})
+}
+
+func TestJobsWithALimitMakeAFurtherQueueGrow(t *testing.T) {
+	byDefaultAndShared(t, func(_ *testing.T, p *project, _ bool) {
+		p.run("tasks:worker", "--workers", "4")
+		p.command(0, "publish", "-n", "20", "--queue", "q0", "limited")
+		p.holds("q0", 3)
+		p.appendTo("enough", "")
+		p.holds("q0", 20)
+		p.Stop()
+	})
+}
+
+func TestCrashingJobsParkOnlyTheirOwnPool(t *testing.T) {
+	byDefaultAndShared(t, func(_ *testing.T, p *project, _ bool) {
+		p.run("tasks:worker", "--workers", "2")
+		p.Healthy()
+		p.command(0, "publish", "-n", "30", "--queue", "q2", "crash")
+		p.UntilNode("router:q2", "parked", func(n *supervisor.Node) bool { return n.HeldBy == "parked" })
+		p.command(0, "pause", "q2")
+		p.command(0, "publish", "--wait", "task1")
+		p.command(0, "worker", "restart")
+		p.Healthy()
+		p.Stop()
+	})
 }

@@ -331,6 +331,8 @@ func byOperator(want actors.Pool, running map[string]*actors.PoolStats) string {
 	case s == nil:
 	case want.Size == nil && s.Size != int64(want.Workers):
 		return fmt.Sprintf("; it keeps the %d workers of `scale`, the file says %d", s.Size, want.Workers)
+	case want.Size != nil && s.MaxSize > 0 && s.MaxSize != int64(want.Size.Max):
+		return fmt.Sprintf("; it keeps the maximum of %d workers of `scale`, the file says %d", s.MaxSize, want.Size.Max)
 	case want.Rise > 0 && s.Rise > 0: // the watermarks adapt to the pool's speed, so they may differ
 	case want.Size == nil && (s.High != int64(want.High) || s.Low != int64(want.Low)):
 		return fmt.Sprintf("; it keeps the watermarks %d/%d of `limit`, the file says %d/%d", s.High, s.Low, want.High, want.Low)

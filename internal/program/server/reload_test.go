@@ -215,7 +215,8 @@ func TestReloadOfAParkedPool(t *testing.T) {
 // TestPlanSaysWhatAnOperatorHasChanged: a reload leaves it as long as the pool is
 // the same in the file.
 func TestPlanSaysWhatAnOperatorHasChanged(t *testing.T) {
-	f := parsed(t, echo("a", ", workers: 2"), echo("b", ", watermarks: {high: 8, low: 4}"), echo("c", ""))
+	autoscaled := "  d: {queue: d, mode: process, process: {command: [/bin/cat]}, size: {min: 1, max: 4}}\n"
+	f := parsed(t, echo("a", ", workers: 2"), echo("b", ", watermarks: {high: 8, low: 4}"), echo("c", ""), autoscaled)
 	system := &fakePools{}
 	r := reloading(t, f, system, &f)
 	options := mustOptions(t, r, f)
@@ -225,6 +226,8 @@ func TestPlanSaysWhatAnOperatorHasChanged(t *testing.T) {
 	}
 	system.stats[0].Size, system.stats[0].High, system.stats[1].Low = 5, 5, 3
 	want := []string{"unchanged; it keeps the 5 workers of `scale`, the file says 2", "unchanged; it keeps the watermarks 8/3 of `limit`, the file says 8/4", "unchanged"}
+	system.stats = append(system.stats, actors.PoolStats{Pool: "d", Size: 1, MaxSize: 6})
+	want = append(want, "unchanged; it keeps the maximum of 6 workers of `scale`, the file says 4")
 	var got []string
 	for _, c := range r.plan(f, options) {
 		got = append(got, c.Text)

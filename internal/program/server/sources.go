@@ -103,7 +103,7 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 func (w *sourceWatch) replace(ctx context.Context, pool string, replaced map[string]bool) error {
 	root := w.source.Tree()
 	supervisors := []string{"pool:" + pool}
-	for _, n := range treeview.FindAll(root, pool+"/1") {
+	for _, n := range treeview.FindAll(root, pool+"/2") {
 		if n.Shares != "" && !replaced[n.Shares] {
 			replaced[n.Shares] = true
 			supervisors = append(supervisors, n.Shares)

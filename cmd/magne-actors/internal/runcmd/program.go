@@ -103,6 +103,7 @@ func (p *Program) prepare(ctx context.Context) (err error) {
 		p.command = append(p.command, "--settings", p.settings)
 	}
 	p.layout.Web = web.LocalAddress(web.FirstPort)
+	p.layout.Environ = os.Environ()
 	p.layout.Outbox = os.Getenv(framework.OutboxVariable) != ""
 	return p.readWorkers()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -16,9 +17,9 @@ import (
 // usualQueue is the queue of the tasks that name none, if the worker has no Jobs with a queue.
 const usualQueue = "work"
 
-// mostUnshared is the number of queues up to which each keeps all its processes. With more, only the
-// default queue does.
-const mostUnshared = 3
+// mostFixed is the number of queues up to which each keeps all its processes. With more, only the default
+// queue does, and the others are autoscaled from one process.
+const mostFixed = 3
 
 // OutboxVariable names the database of an outbox for `run PROGRAM`.
 const OutboxVariable = "MAGNE_OUTBOX_URL"
@@ -29,8 +30,10 @@ type Layout struct {
 	Workers int    // for each queue; 0 for the default
 	Outbox  bool   // OutboxVariable is set
 
-	// shared remembers the choice for each queue, because changing it in a reload would restart the pool.
-	shared map[string]bool
+	Environ []string // the environment, whose variables may override keys
+
+	// autoscaled remembers the choice for each queue, because changing it in a reload would restart the pool.
+	autoscaled map[string]bool
 }
 
 type programOutbox struct {
@@ -48,8 +51,8 @@ type programDocument struct {
 type programPool struct {
 	Queue           string         `yaml:"queue,omitempty"`
 	Mode            string         `yaml:"mode"`
-	Workers         int            `yaml:"workers"`
-	Shared          bool           `yaml:"shared,omitempty"`
+	Workers         int            `yaml:"workers,omitempty"`
+	Size            *size          `yaml:"size,omitempty,flow"`
 	Priorities      int            `yaml:"priorities,omitempty"`
 	MaxBody         string         `yaml:"max_body,omitempty"`
 	Store           bool           `yaml:"store"`
@@ -153,14 +156,24 @@ func (p *Program) TaskQueues() map[string]string {
 	return all
 }
 
-func (p *Program) shares(l *Layout, queue string) bool {
-	if l.shared == nil {
-		l.shared = map[string]bool{}
+func (p *Program) autoscales(l *Layout, queue string) bool {
+	if l.autoscaled == nil {
+		l.autoscaled = map[string]bool{}
 	}
-	if _, chosen := l.shared[queue]; !chosen {
-		l.shared[queue] = len(p.queues()) > mostUnshared && queue != cmp.Or(p.DefaultQueue, usualQueue)
+	if _, chosen := l.autoscaled[queue]; !chosen {
+		l.autoscaled[queue] = len(p.queues()) > mostFixed && queue != cmp.Or(p.DefaultQueue, usualQueue)
 	}
-	return l.shared[queue]
+	return l.autoscaled[queue]
+}
+
+// overridesWorkers reports whether a variable sets the pool's key workers or shared. Neither can be combined
+// with size.
+func (l *Layout) overridesWorkers(pool string) bool {
+	prefix := "MAGNE_POOLS_" + strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToUpper(pool))
+	return slices.ContainsFunc(l.Environ, func(entry string) bool {
+		name, value, _ := strings.Cut(entry, "=")
+		return value != "" && (name == prefix+"_WORKERS" || name == prefix+"_SHARED")
+	})
 }
 
 // queues returns each queue of the program's tasks once. The default queue comes last, because a
@@ -178,10 +191,14 @@ func (p *Program) queues() []string {
 func (p *Program) pool(l *Layout, queue, name string) programPool {
 	pool := programPool{
 		Queue: literal(queueKey(queue, name)), Mode: "process", Priorities: p.Priorities, Store: true,
-		Workers: cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)), Shared: p.shares(l, queue),
+		Workers:         cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)),
 		UnknownTaskWait: "1h", StartTimeout: "2m", // as long as describeTimeout
 		Retry:   programRetry{MaxAttempts: 20, Max: "4h", Delay: "durable"}, // about a day; such waits do not fit in memory
 		Process: programProcess{EnvInherit: []string{"*"}},
+	}
+	if pool.Workers > 1 && p.autoscales(l, queue) && !l.overridesWorkers(name) {
+		pool.Size = &size{Min: 1, Max: pool.Workers}
+		pool.Workers = 0
 	}
 	if p.MaxBody > 0 {
 		pool.MaxBody = fmt.Sprintf("%dB", p.MaxBody)

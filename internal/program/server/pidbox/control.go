@@ -130,6 +130,9 @@ func (n handler) scale(ctx context.Context, by int, answer string) any {
 	if len(pools) != 1 {
 		return failed("the application has %d pools: `magne-actors scale POOL WORKERS` changes one of them", len(pools))
 	}
+	if pools[0].MaxSize > 0 {
+		return failed("the pool is autoscaled: `magne-actors scale POOL WORKERS` changes its maximum")
+	}
 	if int(pools[0].Size)+by < 1 {
 		return failed("cannot remove %d of %d processes: one must remain. To stop taking tasks, cancel the consumer", -by, pools[0].Size)
 	}

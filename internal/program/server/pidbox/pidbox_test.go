@@ -168,6 +168,22 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+// autoscaled is a System whose pool follows its load.
+type autoscaled struct{ tasks }
+
+func (*autoscaled) Stats() []actors.PoolStats {
+	return []actors.PoolStats{{Pool: "celery", Queue: "celery", Size: 2, MaxSize: 8}}
+}
+
+func TestPoolGrowDoesNotChangeTheMaximumOfAnAutoscaledPool(t *testing.T) {
+	n, _ := node()
+	s := new(autoscaled)
+	n.System = s
+	if got := ask(t, n, "pool_grow", `{}`); !strings.Contains(got, "autoscaled") || len(s.done) > 0 {
+		t.Errorf("got %s, and did %q", got, s.done)
+	}
+}
+
 // stopping is a System with two workers that cannot be replaced.
 type stopping struct {
 	tasks
