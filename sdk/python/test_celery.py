@@ -580,22 +580,6 @@ class Process(CeleryCase):
         self.assertEqual(set(self.notes(3)), {"often"})
         self.assertEqual(s.end()[0], 0)
 
-    def test_delays_of_quorum_queues(self):
-        self.worker(
-            """
-            from types import ModuleType, SimpleNamespace
-            class DelayedDelivery:  # what Celery has from 5.5 on
-                def __init__(self, parent): pass
-                def start(self, c): note("declared for " + c.app.main)
-            for name, content in (("utils.quorum_queues", {"detect_quorum_queues": lambda app, driver: (True, "celery")}),
-                                  ("worker.consumer.delayed_delivery", {"DelayedDelivery": DelayedDelivery})):
-                sys.modules["celery." + name] = ModuleType(name)
-                vars(sys.modules["celery." + name]).update(content)
-        """,
-            MAGNE_SLOT="companion:mail",
-        )
-        self.assertEqual(self.notes(1), ["declared for proj"])
-
     def test_django_gets_a_new_connection_for_each_task(self):
         python_with("celery, django")
         self.write(

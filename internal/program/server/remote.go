@@ -25,6 +25,7 @@ import (
 type remote struct {
 	command   []string          // the command that starts its workers
 	pools     []string          // its pools at startup; a reload may change their commands
+	queues    []string          // the queues of those pools
 	size      int               // what its Python code sees as the worker's concurrency
 	node      *pidbox.Node      // nil if remote control is not available
 	companion *actors.Companion // the sidecar process of its first pool, or nil if none is needed
@@ -54,6 +55,7 @@ func findRemotes(ctx context.Context, stderr io.Writer, in *instance) {
 			found = append(found, r)
 		}
 		r.pools = append(r.pools, p.Name)
+		r.queues = append(r.queues, p.Queue.Name)
 	}
 	for _, r := range found {
 		r.size = r.concurrency(in.options.Pools)
@@ -156,6 +158,9 @@ func (in *instance) attach(pools []actors.Pool) {
 		if isDramatiq && in.app != nil && p.Process != nil {
 			p.Process.Spec.Env = append(slices.Clip(p.Process.Spec.Env), in.app.QueuesVariable())
 		}
+		if runsCelery(p) {
+			p.Process.Spec.Env = slices.Concat(p.Process.Spec.Env, in.declarations.CeleryVariables(&p.Queue, in.remotes.queuesOf(p)))
+		}
 	}
 	in.remotes.attach(pools)
 	attachForks(pools, in.forks)
@@ -177,6 +182,15 @@ func (r remotes) of(p *actors.Pool) *remote {
 		}
 	}
 	return nil
+}
+
+// queuesOf returns the queues that the workers of p are told about. The pools that an application had at
+// startup get the same list, because only pools with the same environment can be forked from one import.
+func (r remotes) queuesOf(p *actors.Pool) []string {
+	if app := r.of(p); app != nil && slices.Contains(app.queues, p.Queue.Name) {
+		return app.queues
+	}
+	return []string{p.Queue.Name}
 }
 
 // newRemote creates a remote. n is nil if the application did not report its settings.

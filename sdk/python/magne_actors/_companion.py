@@ -1,15 +1,14 @@
 """The sidecar process of a Celery application. It runs no tasks, and does the work of Celery's main
 process.
 
-It declares Celery's own delay exchanges, and runs the application's bootsteps, its custom remote
-control commands and beat. With prefork, it also sends the once-per-worker signals.
+It runs the application's bootsteps, its custom remote control commands and beat. With prefork, it also
+sends the once-per-worker signals.
 """
 
 from __future__ import annotations
 
 import base64
 import logging
-import threading
 from typing import Any, Callable, Dict, List, Tuple
 
 import magne_worker
@@ -65,28 +64,7 @@ def needed(instance: Any) -> bool:
     sends_signals = _worker_signals.sent_by_companion(instance) and _worker_signals.have_handlers()
     listens = sends_signals or instance.beat or _bootsteps.classes(app)
     only_json = app.conf.task_serializer == "json" and "application/json" in content_types(app)[0]
-    return bool(listens or commands() or marks_revoked(app) or not only_json or _delays(app))
-
-
-def _delays(app: Any) -> bool:
-    """Whether native delayed delivery is in use: with quorum queues, Celery 5.5+ sends eta tasks to exchanges that its
-    workers declare.
-    """
-    try:
-        from celery.utils.quorum_queues import detect_quorum_queues
-    except ImportError:
-        return False
-    return bool(detect_quorum_queues(app, "amqp")[0])
-
-
-def _declare_delays(instance: Any) -> None:
-    """Declare the exchanges of native delayed delivery. Blocks until the broker is reachable."""
-    try:
-        from celery.worker.consumer.delayed_delivery import DelayedDelivery
-
-        DelayedDelivery(instance).start(instance)
-    except Exception:
-        _log.exception("the exchanges for tasks with an eta could not be declared")
+    return bool(listens or commands() or marks_revoked(app) or not only_json)
 
 
 def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
@@ -128,8 +106,6 @@ def accompany(instance: Any, link: Link) -> None:
     on_term(signals.shutting_down)  # a service manager may send SIGTERM to every process
     link.hello([], stopping=signals.shutting_down)
     when_outdated(lambda: link.channel.send({"t": "bye"}))
-    if _delays(instance.app):
-        threading.Thread(target=_declare_delays, args=(instance,), daemon=True).start()
     _bootsteps.start(instance)
     signals.ready()
     beat = Beat(instance)

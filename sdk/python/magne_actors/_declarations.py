@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import os
 from types import SimpleNamespace
-from typing import Any, Dict, List, Optional
+from typing import Any, Dict, Iterator, List, Optional, Tuple
 
 Arguments = Optional[Dict[str, Any]]
 
@@ -22,6 +22,24 @@ def requested() -> List[str]:
     """
     names: List[str] = json.loads(os.environ.get("MAGNE_QUEUES", "[]"))
     return names
+
+
+def calls(topology: Dict[str, List[Dict[str, Any]]]) -> Iterator[Tuple[str, Dict[str, Any]]]:
+    """Yield the methods of kombu's channel, with their arguments, that send what a Recorder has noted."""
+    for x in topology["Exchanges"]:
+        yield "exchange_declare", {"exchange": x["Name"], "type": x["Kind"], **_properties(x)}
+    for q in topology["Queues"]:
+        yield "queue_declare", {"queue": q["Name"], **_properties(q)}
+    for b in topology["Bindings"]:
+        route = {"routing_key": b["Key"], "arguments": b["Args"]}
+        if "Queue" in b:
+            yield "queue_bind", {"queue": b["Queue"], "exchange": b["Exchange"], **route}
+        else:
+            yield "exchange_bind", {"destination": b["ToExchange"], "source": b["Exchange"], **route}
+
+
+def _properties(note: Dict[str, Any]) -> Dict[str, Any]:
+    return {"durable": note["Durable"], "auto_delete": note["AutoDelete"], "arguments": note["Args"]}
 
 
 def _plain(value: Any) -> Any:
@@ -42,15 +60,15 @@ class Recorder:
     is_open = True
 
     def __init__(self) -> None:
-        self._topology: Dict[str, List[Dict[str, Any]]] = {"Exchanges": [], "Queues": [], "Bindings": []}
+        self.topology: Dict[str, List[Dict[str, Any]]] = {"Exchanges": [], "Queues": [], "Bindings": []}
 
     def describe(self, queue: str) -> Dict[str, Any]:
-        return {"name": queue, "topology": self._topology}
+        return {"name": queue, "topology": self.topology}
 
     def _note(self, kind: str, arguments: Arguments, **fields: Any) -> None:
         entry = _plain({**fields, "Args": arguments or {}})
-        if entry not in self._topology[kind]:
-            self._topology[kind].append(entry)
+        if entry not in self.topology[kind]:
+            self.topology[kind].append(entry)
 
     def exchange_declare(
         self,

@@ -17,7 +17,7 @@ import sys
 import traceback
 from typing import Any, Dict, List, Optional
 
-from magne_actors import _declarations
+from magne_actors import _celery_delays, _declarations
 from magne_actors._app import Inspection, Unusable, enter, importing, limit_exit, pose_as
 from magne_actors._link import Link
 from magne_actors._pool import patch_gevent
@@ -115,6 +115,7 @@ def inspect(args: argparse.Namespace) -> None:
         found["pool"] = instance.pool_cls
         found["remote"] = remote(instance, args)
         found["queues"] = _queues(app)  # last, because it may add queues
+        found["delays"] = _celery_delays.record(app)
     except Unusable as e:
         out.fail(e.error, e.do, **known)
     except Exception as e:  # for example, Celery imports the client library of broker_url just to mask the password
@@ -201,6 +202,7 @@ def work(args: argparse.Namespace) -> None:
         from magne_actors import _celery_process as process  # imported late, because it needs Celery
 
         instance = process.start(app, args)
+        _celery_delays.ensure(app)
     except Unusable as e:
         sys.exit(str(e))
     from magne_actors._celery import Worker

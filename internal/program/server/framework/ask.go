@@ -28,6 +28,7 @@ type App struct {
 	Concurrency        int      `json:"concurrency"`
 	PrefetchMultiplier *int     `json:"prefetch_multiplier"`
 	Queues             Queues   `json:"queues"`
+	Delays             Topology `json:"delays"` // what Celery's native delayed delivery needs for all queues of the application
 	Tasks              []string `json:"tasks"`
 	MaxTasks           int      `json:"max_tasks_per_child"`
 	MaxMemory          int      `json:"max_memory_per_child"` // KiB

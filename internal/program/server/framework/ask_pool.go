@@ -45,9 +45,36 @@ func (d *Declarations) AskPool(ctx context.Context, stderr io.Writer, p *actors.
 	cmd.Env = slices.Concat(s.Env, []string{queuesVariable(queues)})
 	app, err := runInspect(cmd, stderr)
 	if err == nil {
+		app.preferConfigured(pools)
 		d.Add(app, queues)
 	}
 	return app, err
+}
+
+// preferConfigured replaces the queues in a.Delays that magne.yaml describes. Every pool of the
+// application declares those queues, and the first one decides their arguments.
+func (a *App) preferConfigured(pools []actors.Pool) {
+	for i := range pools {
+		q := &pools[i].Queue
+		if theirs := findQueue((*broker.Topology)(&a.Delays), q.Name); theirs != nil && q.Declare == broker.DeclareCreate && !LeftToApp(q, a.Framework) {
+			theirs.Durable = q.Durable
+			theirs.Args = q.Args
+		}
+	}
+}
+
+// CeleryVariables returns the environment variables with which a Celery worker of the pool with the queue
+// q finds out whether it has to declare the delay exchanges itself. They name the queues of its
+// application's pools, and the queues whose delay bindings the instance declares before it consumes q.
+func (d *Declarations) CeleryVariables(q *broker.Queue, queues []string) []string {
+	declared := []string{}
+	if q.Declare == broker.DeclareCreate {
+		for _, each := range d.queues[q.Name].delays.Queues {
+			declared = append(declared, each.Name)
+		}
+	}
+	list, _ := json.Marshal(declared) // cannot fail for strings
+	return []string{queuesVariable(queues), "MAGNE_CELERY_DELAYS=" + string(list)}
 }
 
 // queuesVariable returns the environment variable that tells the Python package which queues the instance knows.

@@ -68,6 +68,7 @@ type Declarations struct {
 type declared struct {
 	framework string
 	topology  broker.Topology
+	delays    broker.Topology
 }
 
 // Add adds the queues of an application. If several applications know a queue, the one that has it
@@ -78,7 +79,7 @@ func (d *Declarations) Add(a *App, own []string) {
 	}
 	for _, q := range a.Queues {
 		if _, known := d.queues[q.Name]; !known || slices.Contains(own, q.Name) {
-			d.queues[q.Name] = declared{a.Framework, broker.Topology(q.Topology)}
+			d.queues[q.Name] = declared{a.Framework, broker.Topology(q.Topology), broker.Topology(a.Delays)}
 		}
 	}
 }
@@ -114,6 +115,7 @@ func (d *Declarations) Apply(q broker.Queue, codecName string) broker.Queue {
 	if findQueue(&t, q.Dead.Name) == nil {
 		addQueue(&t, *q.Dead)
 	}
+	addMissing(&t, app.delays)
 	if isDramatiq {
 		q.Dead = deadRoute(&t, &q, name)
 	}
@@ -147,6 +149,25 @@ func addQueue(t *broker.Topology, q broker.Queue) {
 	if q.Exchange != "" {
 		t.Exchanges = append(slices.DeleteFunc(t.Exchanges, func(x broker.Exchange) bool { return x.Name == q.Exchange }), q.Source())
 		t.Bindings = append(t.Bindings, broker.Binding{Exchange: q.Exchange, Key: q.BindingKey(), Queue: q.Name})
+	}
+}
+
+// addMissing adds the objects of more that t does not have yet.
+func addMissing(t *broker.Topology, more broker.Topology) {
+	for _, x := range more.Exchanges {
+		if !slices.ContainsFunc(t.Exchanges, func(other broker.Exchange) bool { return other.Name == x.Name }) {
+			t.Exchanges = append(t.Exchanges, x)
+		}
+	}
+	for _, q := range more.Queues {
+		if findQueue(t, q.Name) == nil {
+			t.Queues = append(t.Queues, q)
+		}
+	}
+	for _, b := range more.Bindings {
+		if !slices.ContainsFunc(t.Bindings, func(other broker.Binding) bool { return reflect.DeepEqual(other, b) }) {
+			t.Bindings = append(t.Bindings, b)
+		}
 	}
 }
 

@@ -1,0 +1,103 @@
+"""Declares the exchanges and queues of Celery's native delayed delivery before any job runs.
+
+With quorum queues, Celery 5.5 and later publishes retries and tasks with an eta to these exchanges,
+and RabbitMQ drops them if a binding is missing. Usually magne-actors has recorded the declarations, and
+sends them before it subscribes. Otherwise a worker sends them before it reports that it is ready.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import importlib.util
+import json
+import logging
+import os
+from typing import Any, Dict, List
+
+from magne_actors import _declarations
+from magne_actors._app import Unusable
+
+Topology = Dict[str, List[Dict[str, Any]]]
+
+_log = logging.getLogger("celery.worker")
+_ENTRY = "celery_delayed_27"  # the exchange to which Celery publishes
+
+
+def record(app: Any) -> Topology:
+    """Return the declarations that the application's delayed tasks need. The lists are empty if there are none.
+
+    They cover all its queues, because a task can be retried in a queue that this instance does not consume.
+    """
+    channel = _declarations.Recorder()
+    queues = _delayed_queues(app)
+    if queues:
+        from kombu.transport import native_delayed_delivery as native
+
+        native.declare_native_delayed_delivery_exchanges_and_queues(
+            channel, app.conf.broker_native_delayed_delivery_queue_type
+        )
+        for queue in queues:
+            queue(channel).declare()
+            native.bind_queue_to_native_delayed_delivery_exchange(channel, queue)
+    return channel.topology
+
+
+def _delayed_queues(app: Any) -> List[Any]:
+    """Return the queues whose delayed tasks pass through the delay exchanges."""
+    if importlib.util.find_spec("celery.utils.quorum_queues") is None:  # before Celery 5.5
+        return []
+    queues = copy.copy(app.amqp.queues)
+    for name in _declarations.requested():
+        with contextlib.suppress(KeyError):  # task_create_missing_queues is off
+            queues[name]  # adds the queue if it is missing
+    if not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in queues.values()):
+        return []
+    return [queue for queue in queues.values() if not (queue.auto_delete or queue.exclusive or _is_direct(queue))]
+
+
+def _is_direct(queue: Any) -> bool:
+    """Whether the queue has only direct exchanges. Its delayed tasks then wait in the consumer."""
+    exchanges = [queue.exchange] if queue.exchange else [binding.exchange for binding in queue.bindings]
+    return all(exchange.type == "direct" for exchange in exchanges)
+
+
+def ensure(app: Any) -> None:
+    """Send the declarations, unless magne-actors does. Blocks until the broker is reachable."""
+    topology = record(app)
+    declared = json.loads(os.environ.get("MAGNE_CELERY_DELAYS", "[]"))
+    if all(queue["Name"] in declared for queue in topology["Queues"]):
+        return
+
+    def unreachable(error: Exception, _: float) -> None:
+        _log.warning("the worker waits for the broker, to declare Celery's delay exchanges: %s", error)
+
+    try:
+        with app.connection_for_write() as connection:
+            connection.ensure_connection(unreachable, interval_start=1, interval_max=2)
+            _send(connection, topology)
+    except Exception as e:
+        raise Unusable(
+            f"Celery's delay exchanges cannot be declared, so retries would be lost: {e}",
+            "the broker's user needs the configure, write and read permissions for celery_delayed_.* "
+            "and for the application's queues and exchanges",
+        ) from None
+
+
+def _send(connection: Any, topology: Topology) -> None:
+    """Send each declaration. Existing objects are used as they are."""
+    from amqp.exceptions import AccessRefused, PreconditionFailed
+
+    channel = connection.channel()
+    refusal = None
+    for method, arguments in _declarations.calls(topology):
+        try:
+            getattr(channel, method)(**arguments)
+        except PreconditionFailed:  # if the arguments are invalid instead, the object's binding fails
+            channel = connection.channel()
+        except AccessRefused as e:
+            refusal = refusal or e
+            channel = connection.channel()
+    if refusal is not None:
+        channel.exchange_declare(_ENTRY, "topic", passive=True)
+        _log.warning("Celery's delay exchanges exist, but this user may not check their bindings: %s", refusal)
