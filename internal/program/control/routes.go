@@ -2,9 +2,9 @@ package control
 
 import (
 	"net/http"
-	"net/http/pprof"
 	"slices"
 
+	"github.com/magne-actors/magne-actors/internal/program/control/profiler"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -35,12 +35,11 @@ func routes(closing <-chan struct{}, src Source) []route {
 		{"GET", "/livez", h.live},
 		{"GET", "/readyz", h.ready},
 		{"GET", "/metrics", h.metrics},
-		// pprof.Cmdline is left out, because a command line may contain a URL with a password.
-		{"GET", "/debug/pprof/", slow(pprof.Index)},
-		{"GET", "/debug/pprof/profile", slow(pprof.Profile)},
-		{"GET", "/debug/pprof/trace", slow(pprof.Trace)},
-		{"GET", "/debug/pprof/symbol", slow(pprof.Symbol)},
-		{"POST", "/debug/pprof/symbol", slow(pprof.Symbol)}, // the pprof tool uses POST to look up many symbols
+		{"GET", "/debug/pprof/", slow(profiler.Named)},
+		{"GET", "/debug/pprof/profile", slow(profiler.CPU)},
+		{"GET", "/debug/pprof/trace", slow(profiler.Trace)},
+		{"GET", "/debug/pprof/symbol", slow(profiler.Symbols)},
+		{"POST", "/debug/pprof/symbol", slow(profiler.Symbols)}, // the pprof tool uses POST to look up many symbols
 	}, h.jobRoutes(), src.commands())
 }
 

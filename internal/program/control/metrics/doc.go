@@ -2,7 +2,7 @@
 //
 //	c := metrics.New(metrics.Source{Stats: system.Stats, Tree: system.Tree, ...})
 //	options.Observe = c.Observe                 // restarts are counted as they happen
-//	http.Handle("GET /metrics", metrics.Handler(c, log))
+//	mux.Handle("GET /metrics", metrics.Handler(c, log))
 //
 // docs/reference/metrics.md lists the metrics. go generate writes it from Describe. Tests check that file and
 // the dashboard in deploy/grafana against the code.
