@@ -43,6 +43,10 @@ type Options struct {
 	// the jobs that [InTx] and [InPgx] commit to it. Close it after Stop.
 	Outbox *sql.DB
 
+	// NoWebServer stops package instance from serving the web UI on a TCP address of its own, whatever the
+	// environment says. Its UI handler and `magne-actors ui` still work. [Start] never serves the web UI.
+	NoWebServer bool
+
 	// Configure, if not nil, can change any other option before the start. The options it receives
 	// have one pool for each queue that this process consumes.
 	Configure func(*actors.Options)

@@ -130,6 +130,8 @@ func (in *Instance) Stop(ctx context.Context) (err error) {
 // UI returns the web UI as a handler for that path of the program's own HTTP server, such as
 // "/admin/jobs/". It does not authenticate, and lets users see and change everything, so put it behind the
 // program's login. It rejects cross-origin posts.
+//
+// The instance also serves a read-only web UI on a local address, unless Options.NoWebServer is set.
 func (in *Instance) UI(path string) http.Handler { return web.Mount(in.server, path, false) }
 
 // ReadOnlyUI is like [Instance.UI], but refuses all changes.

@@ -50,14 +50,44 @@ func TestStartKeepsRecordsAndHidesBodies(t *testing.T) {
 		t.Fatalf("got %q, %v", file, err)
 	}
 	mux := http.NewServeMux()
-	requireAdmin := func(h http.Handler) http.Handler { return h }
-	mux.Handle("/admin/jobs/", requireAdmin(m.UI("/admin/jobs/")))
+	mux.Handle("/admin/jobs/", m.UI("/admin/jobs/"))
 	testenv.Eventually(t, "the web UI shows the job without its arguments", func() (bool, any) {
 		w := httptest.NewRecorder()
 		mux.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/admin/jobs/jobs", nil))
 		_, err := os.Stat("state/run/magne.sock")
 		return err == nil && strings.Contains(w.Body.String(), id) && !strings.Contains(w.Body.String(), "sales"), w.Body
 	})
+}
+
+func TestNoWebServerLeavesOnlyTheProgramsOwnHandler(t *testing.T) {
+	isolate(t)
+	requireAdmin := func(h http.Handler) http.Handler { return h }
+	ctx := t.Context()
+	// Start fails if it wants to listen on this address.
+	other := httptest.NewServer(http.NotFoundHandler())
+	defer other.Close()
+	t.Setenv("MAGNE_CONTROL_WEB_LISTEN", other.Listener.Addr().String())
+	t.Setenv("MAGNE_CONTROL_WEB_ENABLED", "true")
+
+	m, err := instance.Start(ctx, magne.Options{NoWebServer: true}, report.Do(write))
+	check(t, err)
+	defer m.Stop(context.Background())
+
+	mux := http.NewServeMux()
+	mux.Handle("/admin/jobs/", requireAdmin(m.UI("/admin/jobs/")))
+	testenv.Eventually(t, "the handler shows the web UI", func() (bool, any) {
+		w := httptest.NewRecorder()
+		mux.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/admin/jobs/", nil))
+		return w.Code == http.StatusOK, w.Body
+	})
+}
+
+func TestImportRegistersNoProfiler(t *testing.T) {
+	for _, path := range []string{"/debug/pprof/", "/debug/pprof/cmdline"} {
+		if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequestWithContext(t.Context(), "GET", path, nil)); pattern != "" {
+			t.Errorf("%s: got the route %q on the default mux, want none", path, pattern)
+		}
+	}
 }
 
 func TestStartRefusesWhatWouldNotWork(t *testing.T) {

@@ -38,7 +38,7 @@ func (in *Instance) settings(ctx context.Context, o *magne.Options) (*config.Fil
 		}
 		text += "store: {}\n"
 	}
-	if !isSet("MAGNE_CONTROL_WEB_LISTEN") {
+	if !o.NoWebServer && !isSet("MAGNE_CONTROL_WEB_LISTEN") {
 		address, release := web.ReserveAddress(ctx, web.FirstPort)
 		in.cleanup = append(in.cleanup, release)
 		text += fmt.Sprintf("control: {web: {listen: %q}}\n", address)
@@ -46,9 +46,15 @@ func (in *Instance) settings(ctx context.Context, o *magne.Options) (*config.Fil
 	return config.Parse(strings.NewReader(text), "the environment", environ)
 }
 
-// environment returns the process's environment, with the broker that o chooses.
+// environment returns the process's environment, with the broker and the web server that o chooses.
 func environment(o *magne.Options) []string {
 	environ := os.Environ()
+	if o.NoWebServer {
+		environ = slices.DeleteFunc(environ, func(v string) bool {
+			return strings.HasPrefix(v, "MAGNE_CONTROL_WEB") && !strings.HasPrefix(v, "MAGNE_CONTROL_WEB_BODIES=")
+		})
+		environ = append(environ, "MAGNE_CONTROL_WEB_ENABLED=false")
+	}
 	if o.URL != "" || o.Dir != "" {
 		environ = slices.DeleteFunc(environ, func(v string) bool {
 			return strings.HasPrefix(v, "MAGNE_BROKER_URL") || strings.HasPrefix(v, "MAGNE_BROKER_EMBEDDED_DIR=")
