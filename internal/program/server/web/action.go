@@ -27,7 +27,7 @@ type action func(w http.ResponseWriter, r *http.Request) (done string, err error
 
 // act registers a POST handler for path that requires the role least and responds in plain text.
 func (p *Page) act(path string, least role, do action) {
-	p.mux.HandleFunc("POST "+root+path, func(w http.ResponseWriter, r *http.Request) {
+	p.handle(http.MethodPost, path, func(w http.ResponseWriter, r *http.Request) {
 		if visitorOf(r).role < least {
 			http.Error(w, "You have read-only access. Sign in with control.token, or open the web UI with `magne-actors ui`.", http.StatusForbidden)
 			return
@@ -44,7 +44,9 @@ func (p *Page) act(path string, least role, do action) {
 		if least > guest {
 			p.o.Logger.Info("action requested in the web UI", "action", path, "form", r.PostForm.Encode(), "from", r.RemoteAddr, "done", done, "err", err)
 		}
-		if unreachable(err) {
+		if err != nil && visitorOf(r).role == guest {
+			err = errors.New("the messages could not be read; run `magne-actors ui` to see the error")
+		} else if unreachable(err) {
 			err = fmt.Errorf("the broker cannot be reached: %w", err)
 		}
 		if err != nil {
@@ -93,9 +95,19 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("%s %s of %s, and the others stay: %w", did, health.Number(int64(n)), all, err)
 	case n < meant:
-		return fmt.Sprintf("%s %s of %s. The others were no longer there.", did, health.Number(int64(n)), all), nil
+		return partly(did, n, all, "The others were no longer there.")
 	}
 	return did + " " + all + ".", nil
+}
+
+// partly reports that only n of the selected jobs were changed. It is an error if none was. others explains
+// the rest.
+func partly(did string, n int, all, others string) (string, error) {
+	text := fmt.Sprintf("%s %s of %s. %s", did, health.Number(int64(n)), all, others)
+	if n == 0 {
+		return "", errors.New(text)
+	}
+	return text, nil
 }
 
 // command sends an operator command to the instance, once for each target in the form.

@@ -57,7 +57,7 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 		v.Checked = f.Now.Add(-time.Since(report.at))
 	}
 	for _, in := range v.Instances {
-		v.Members = append(v.Members, memberOf(in, in.ID == v.Self, report, f.Now))
+		v.Members = append(v.Members, memberOf(in, in.ID == v.Self, report, f))
 	}
 	v.Tone, v.Headline = v.headline(len(f.Warnings))
 	for i := range f.Pools {
@@ -71,12 +71,12 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 
 // memberOf combines an instance's status with its reported health. report is nil until the first
 // report arrives.
-func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, now time.Time) member {
+func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, f *frame) member {
 	m := member{InstanceStatus: in, Tone: "idle", Health: "Health unknown"}
 	if !in.Silent.IsZero() {
 		m.Tone = "warn"
 		m.Health = "Silent"
-		m.Note = "The leader has had no heartbeat from it for " + brief(now.Sub(in.Silent)) + "."
+		m.Note = "The leader has had no heartbeat from it for " + brief(f.Now.Sub(in.Silent)) + "."
 		return m
 	}
 	if report == nil {
@@ -85,11 +85,11 @@ func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, now time.T
 	}
 	switch h, replied := report.byID[in.ID]; {
 	case report.err != nil:
-		m.Note = sentence("the instances could not be asked: " + report.err.Error())
+		m.Note = sentence("the instances could not be asked: " + f.errorText(report.err.Error()))
 	case !replied:
 		m.Note = "It did not reply to the last check."
 	case h.err != "":
-		m.Note = sentence(h.err)
+		m.Note = sentence(f.errorText(h.err))
 	default:
 		m.report(h, self)
 	}

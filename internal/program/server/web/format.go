@@ -21,6 +21,10 @@ func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": display.BytesText, "shell": display.ShellWord,
 		"capital": capital, "marked": marked, "sentence": sentence, "static": staticURL, "id": visibleID, "field": encodeField,
+		// forGuests replaces the next two.
+		"showsErrors": func() bool { return true },
+		"errorText":   func(text string) string { return text },
+
 		"clip":    func(most int, text string) string { return clip.Text(text, most) },
 		"seconds": func(t time.Time) string { return withSeconds(t, now()) },
 		"clock":   func(t time.Time) string { return health.Clock(t, now()) },

@@ -150,6 +150,7 @@ func secured(h http.Handler, public *url.URL) http.Handler {
 		header.Set("Referrer-Policy", "same-origin")
 		header.Set("Cross-Origin-Opener-Policy", "same-origin")
 		header.Set("Cache-Control", "no-store")
+		header.Set("X-Magne-UI", "1") // page.js tells our responses from those of a login or a proxy by it
 		h.ServeHTTP(w, r)
 	})
 }

@@ -66,6 +66,9 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 		begin := time.Now()
 		page, counts, err = p.readJobs(r.Context(), filter)
 		f.extraRest = refreshPerQueryTime * time.Since(begin)
+		if err != nil && !f.showsErrors {
+			err = errors.New("the job store could not be read: " + hidden)
+		}
 	}
 	v.Bulk = bulkOf(r.URL.Query(), filter, counts)
 	p.excludeRevoked(r.Context(), &v.Bulk, filter)

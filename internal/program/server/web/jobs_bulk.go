@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -185,7 +184,7 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 func bulkOutcome(did string, n, confirmed int, others string, err error) (string, error) {
 	all := health.Count(int64(confirmed), "job")
 	if err == nil && n < confirmed {
-		return fmt.Sprintf("%s %s of %s. %s", did, health.Number(int64(n)), all, others), nil
+		return partly(did, n, all, others)
 	}
 	return outcome(did, n, confirmed, all, err)
 }

@@ -80,7 +80,9 @@ type Options struct {
 type Page struct {
 	o         Options
 	mux       *http.ServeMux
+	routes    []string // those of mux, such as "GET pool", for the test that visits all of them
 	templates *template.Template
+	guests    *template.Template // the templates for a guest
 	lengths   *lengths
 	peers     *peers
 
@@ -97,8 +99,9 @@ func New(o Options) *Page {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), scanning: make(chan struct{}, 1)}
+	p.guests = forGuests(p.templates)
 	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
-	p.mux.HandleFunc("GET "+root+"static/{name}", static)
+	p.handle(http.MethodGet, "static/{name}", static)
 	p.show("{$}", "overview", p.overview)
 	p.show("pool", "pool", p.pool)
 	p.show("jobs", "jobs", p.jobs)
@@ -172,8 +175,9 @@ type frame struct {
 	HideBodies                bool // nobody may see bodies
 	View                      any
 
-	status    int
-	extraRest time.Duration // added to the refresh interval of a view that was expensive to produce
+	showsErrors bool
+	status      int
+	extraRest   time.Duration // added to the refresh interval of a view that was expensive to produce
 }
 
 // pool returns the pool of that name, or nil.
@@ -196,24 +200,34 @@ func (f *frame) ListedPools() (pools []*control.PoolWork) {
 	return pools
 }
 
+func (p *Page) handle(method, path string, h http.HandlerFunc) {
+	p.routes = append(p.routes, method+" "+path)
+	p.mux.HandleFunc(method+" "+root+path, h)
+}
+
 // show registers a GET handler for path that renders the named template with the data from view.
 func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 	if strings.Contains(path, "/") {
 		panic("web: relative links work only in views directly below " + root + ": use a query in place of the path " + path)
 	}
-	p.mux.HandleFunc("GET "+root+path, func(w http.ResponseWriter, r *http.Request) {
+	p.handle(http.MethodGet, path, func(w http.ResponseWriter, r *http.Request) {
 		who := visitorOf(r)
 		f := &frame{
 			Work: p.o.Source.Work(), Tab: name, Instance: p.o.Instance, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
 			MayChange: who.role >= operator, Bodies: who.role >= reader && !p.o.HideBodies, SignedIn: who.signedIn, status: http.StatusOK,
-			HideBodies: p.o.HideBodies,
+			HideBodies: p.o.HideBodies, showsErrors: who.role > guest,
+		}
+		templates := p.templates
+		if !f.showsErrors {
+			templates = p.guests
+			f.Work = withoutErrors(f.Work)
 		}
 		f.counts = p.lengths.of(r.Context(), f.Pools, len(p.scanning) > 0)
 		if p.o.Source.Fleet != nil {
 			f.Fleet = p.o.Source.Fleet()
 		}
 		f.View = view(f, r)
-		render(w, f.status, p.templates, name, f)
+		render(w, f.status, templates, name, f)
 	})
 }
 

@@ -198,8 +198,8 @@ func TestBodiesAreHiddenFromUsersWithoutPermission(t *testing.T) {
 	open := read(newShop().page(t))
 	instance.Contains(t, text(open, "dead")+text(open, "delayed"), "Example AB", "basket")
 	for name, h := range map[string]http.Handler{"bodies: false": read(hiding.page(t)), "a guest": new(Gate).Before(open)} {
-		if got := text(h, "dead") + text(h, "delayed"); strings.Contains(got, "Example AB") || strings.Contains(got, "basket") || strings.Contains(got, "line 31") || strings.Contains(got, "last output") || !strings.Contains(got, "KeyError") {
-			t.Errorf("%s: want errors without bodies, got %s", name, got)
+		if got := text(h, "dead") + text(h, "delayed"); strings.Contains(got, "Example AB") || strings.Contains(got, "basket") || strings.Contains(got, "line 31") || strings.Contains(got, "last output") || strings.Contains(got, "KeyError") == (name == "a guest") {
+			t.Errorf("%s: want no bodies, and errors only with a token, got %s", name, got)
 		}
 		if w := ask(h, "POST dead/save queue=magne.v1.dead.invoices&group=0&count=1"); w.Code < 400 {
 			t.Errorf("%s: save: got status %d, want a refusal", name, w.Code)

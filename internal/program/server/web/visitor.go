@@ -21,7 +21,7 @@ const signedInFor = 7 * 24 * time.Hour
 type role int
 
 const (
-	guest    role = iota // has no token; sees everything except message bodies
+	guest    role = iota // has no token; sees no message bodies, results or error texts
 	reader               // sees everything
 	operator             // may also make changes
 )

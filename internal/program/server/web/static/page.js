@@ -44,17 +44,39 @@ function patch(shown, fresh) {
   for (const old of unused) old.remove()
 }
 
-/** @param {boolean} lost */
-function setLost(lost) {
-  if (lost === document.body.classList.contains('lost')) return
-  document.body.classList.toggle('lost', lost)
+/**
+ * Whether the web UI has sent the response, rather than a proxy or the application's login.
+ * @param {Response} answer
+ */
+const isOurs = (answer) => answer.headers.has('X-Magne-UI')
+
+/**
+ * Whether a login has answered. It may refuse the request, redirect it, or send its form with the status 200.
+ * @param {Response} answer
+ */
+const isLogin = (answer) =>
+  answer.type === 'opaqueredirect' || answer.status === 401 || (!isOurs(answer) && (answer.ok || answer.status === 403))
+
+/** @param {'live' | 'lost' | 'signed out'} state */
+function setState(state) {
+  const lost = state !== 'live'
   const since = `No answer since ${part('now').textContent}`
-  part('lost').textContent = lost ? `${since}. These figures are old. Trying again…` : ''
-  if (lost) document.title = since
+  const text = {
+    live: '',
+    lost: `${since}. These figures are old. Trying again…`,
+    'signed out': 'You are signed out, and these figures are old. Reload the page to sign in.',
+  }[state]
+  if (text === part('lost').textContent) return
+  document.body.classList.toggle('lost', lost)
+  part('lost').textContent = text
+  if (lost) document.title = state === 'lost' ? since : 'Signed out'
   for (const button of document.querySelectorAll('button:not([data-close], [data-copy])')) {
     button.toggleAttribute('disabled', lost)
   }
 }
+
+/** Whether a confirmation is open, or a form is being posted. */
+const isAsking = () => document.querySelector('.question:not([hidden]), [aria-busy]') !== null
 
 /** @param {Document} fresh */
 function show(fresh) {
@@ -62,7 +84,7 @@ function show(fresh) {
   document.title = fresh.title
   patch(part('top'), part('top', fresh))
   // An open confirmation must keep referring to what was shown when it was opened.
-  if (!document.querySelector('.question:not([hidden]), [aria-busy]')) patch(part('main'), part('main', fresh))
+  if (!isAsking()) patch(part('main'), part('main', fresh))
   if (focused instanceof HTMLElement && focused !== document.activeElement) {
     ;(focused.isConnected ? focused : part('main')).focus({ preventScroll: true })
   }
@@ -72,16 +94,24 @@ async function refresh() {
   clearTimeout(nextRefresh)
   if (document.hidden) return
   const mine = ++latest
-  const answer = await fetch(location.href, { signal: AbortSignal.timeout(answerWithin) }).catch(() => undefined)
+  const signal = AbortSignal.timeout(answerWithin)
+  const answer = await fetch(location.href, { signal, redirect: 'manual' }).catch(() => undefined)
   const html = await answer?.text().catch(() => '')
   if (mine !== latest) return
-  if (answer?.status === 401) location.reload()
   const fresh = new DOMParser().parseFromString(html ?? '', 'text/html')
   const rest = Number(fresh.body.dataset.rest) // missing on a proxy's error page
   nextRefresh = window.setTimeout(refresh, rest || retryAfter)
-  setLost(!rest)
-  if (rest) show(fresh)
-  if (rest) scanIfChanged()
+  if (rest) {
+    setState('live')
+    show(fresh)
+    scanIfChanged()
+  } else if (answer && isLogin(answer)) {
+    setState('signed out')
+    // Reloading shows the login. It would also remove the message that an action was refused.
+    if (!isAsking()) location.reload()
+  } else {
+    setState('lost')
+  }
 }
 
 /** @param {string} text */
@@ -144,6 +174,18 @@ function download(content, name) {
 }
 
 /**
+ * Says why an action has no response from the web UI.
+ * @param {Response} answer
+ */
+function refusal(answer) {
+  const check = 'Look at what was done before you try again.'
+  if (!isLogin(answer)) return `Another server answered with the status ${answer.status}. ${check}`
+  if (answer.ok) return `Another page answered, so you are probably signed out. ${check}`
+  if (answer.status === 403) return 'You are signed out or lack the permission, so nothing was done.'
+  return 'You are signed out, so nothing was done.'
+}
+
+/**
  * @param {HTMLFormElement} form
  * @param {HTMLElement | null} button
  */
@@ -151,8 +193,8 @@ async function send(form, button) {
   const body = new URLSearchParams()
   new FormData(form, button).forEach((value, name) => body.append(name, String(value)))
   try {
-    const answer = await fetch(form.action, { method: 'POST', body })
-    if (answer.status === 401) return { ok: false, text: 'You are signed out, so nothing was done.' }
+    const answer = await fetch(form.action, { method: 'POST', body, redirect: 'manual' })
+    if (!isOurs(answer) || isLogin(answer)) return { ok: false, text: refusal(answer) }
     const file = answer.ok && form.dataset.file
     return { ok: answer.ok, text: file ? download(await answer.blob(), file) : await answer.text() }
   } catch {
