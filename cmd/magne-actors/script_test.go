@@ -10,12 +10,19 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected outputs in testdata/script")
 
+// tests removes the built program after the tests have run.
+type tests struct{ *testing.M }
+
+func (m tests) Run() int { return instance.Main(m.M) }
+
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){
+	testscript.Main(tests{m}, map[string]func(){
 		"magne-actors": func() {
 			os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 		},

@@ -18,7 +18,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
-	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 const (
@@ -52,8 +51,8 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 	}
 	f := addDeadFlags(cmd, listLimit, scanTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if f.URL != "" && len(args) == 0 {
-			return exit.UsageError(errors.New("without a configuration there are no pools"), "with --url, name a queue: `magne-actors dlq list QUEUE`")
+		if f.URL != "" && len(args) == 0 { // no need to connect
+			return noPools("dlq list")
 		}
 		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
 			if len(args) == 0 {
@@ -74,6 +73,9 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 }
 
 func (br *browser) listAll(ctx context.Context) error {
+	if br.File == nil {
+		return noPools("dlq list")
+	}
 	rows := []deadRow{}
 	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
 	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: delayqueue.UndeliveredQueue}) {

@@ -13,5 +13,5 @@ func Example() {
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs([]string{"list", "--url", "amqp://mq/"})
 	fmt.Println(cmd.Execute())
-	// Output: no queue named
+	// Output: without a configuration there are no pools, and AMQP cannot list the queues of a broker
 }

@@ -1,12 +1,14 @@
 package queuecmd
 
 import (
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 // queueTimeout is the default --timeout of the queue commands.
@@ -29,6 +31,13 @@ func NewQueueCmd(e *term.Env) *cobra.Command {
 	}
 	cmd.AddCommand(newQueueListCmd(e), newQueueShowCmd(e), newQueuePeekCmd(e), newQueuePurgeCmd(e), newQueueDeclareCmd(e), newQueueDeleteCmd(e))
 	return cmd
+}
+
+// noPools is the error of a command that lists the pools' queues, if only the broker's URL is known.
+func noPools(command string) error {
+	return exit.UsageError(errors.New("without a configuration there are no pools, and AMQP cannot list the queues of a broker"),
+		"name a queue, as in `magne-actors %s QUEUE`, or run this command where the instance runs;\n"+
+			"  `magne-actors queue list --all --management URL` lists the queues of RabbitMQ", command)
 }
 
 // poolQueues returns the names of the pools' queues and dead-letter queues.

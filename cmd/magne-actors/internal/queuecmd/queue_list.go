@@ -41,8 +41,8 @@ func newQueueListCmd(e *term.Env) *cobra.Command {
 			}
 			return listAll(e, cmd, f)
 		}
-		if f.URL != "" && len(args) == 0 {
-			return exit.UsageError(errors.New("no queue named"), "name the queues, or use --all: without a configuration there are no pools")
+		if f.URL != "" && len(args) == 0 { // no need to connect
+			return noPools("queue list")
 		}
 		return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error { return listQueues(ctx, q, args) })
 	}
@@ -95,6 +95,9 @@ func addCounts(ctx context.Context, q *connect.Broker, rows []connect.Queue) {
 // declared yet, with a warning.
 func listQueues(ctx context.Context, q *connect.Broker, names []string) error {
 	own := len(names) == 0
+	if own && q.File == nil {
+		return noPools("queue list")
+	}
 	if own {
 		names = poolQueues(q)
 	}
