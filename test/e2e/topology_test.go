@@ -232,6 +232,9 @@ func TestPermissions(t *testing.T) {
 	by("operator", 0, "", "dlq", "drop", "--all", "--yes", "work")
 	a.Stop()
 	by("operator", 0, "", "queue", "purge", "--yes", "work")
+	if _, err := instance.Dial(t, users["operator"]).Channel().QueueDeclare("magne.v1.lock.delay.0.1", false, false, true, false, nil); err != nil {
+		t.Errorf("the operator cannot take the lock on a delay queue: %v", err)
+	}
 
 	by("producer", 1, "amq.default", "publish", "hello")
 	by("producer", 1, "permission read", "queue", "peek", "work")

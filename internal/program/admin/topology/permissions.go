@@ -59,6 +59,7 @@ func Permissions(want []Object) []Permission {
 	}
 	delay := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]`}}[delays]
 	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[delays]
+	locks := map[bool][]string{true: {`magne\.v1\.lock\.delay\..+`}}[delays] // the reader of a delay queue declares one
 	exit := map[bool][]string{true: {deliverExchange}}[delays]
 	bound := map[bool][]string{true: queues}[delays]
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(userNames(exchanges), queues))
@@ -66,7 +67,7 @@ func Permissions(want []Object) []Permission {
 		{"deployer", all, or(all, regexp.QuoteMeta("amq.default")), all, "topology plan and apply; run with declare: create or match"},
 		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive"},
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
-		{"operator", nothing, pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
+		{"operator", pattern(locks, nil), pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
 	}
 	if slices.Contains(queues, store.Queue) { // dlq replay calls the job store
 		operator := &list[len(list)-1]

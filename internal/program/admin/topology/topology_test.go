@@ -191,3 +191,22 @@ func TestReadersMayRepublish(t *testing.T) {
 		}
 	}
 }
+
+// Without the lock, two readers of a delay queue can make its jobs late.
+func TestReadersOfDelayQueuesMayTakeTheLock(t *testing.T) {
+	f, err := config.Parse(strings.NewReader("{version: 1, pools: {mail: {tasks: {a: {builtin: echo}}}}}"), "magne.yaml", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := topology.Of(f, topology.Options{Delays: topology.DelaysAlways})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range topology.Permissions(want) {
+		reads := regexp.MustCompile(p.Read).MatchString("magne.v1.delay.2.a")
+		locks := regexp.MustCompile(p.Configure).MatchString("magne.v1.lock.delay.2.a")
+		if reads != locks || p.Identity == "operator" && !reads {
+			t.Errorf("%s: may read a delay queue: %v; may declare its lock: %v", p.Identity, reads, locks)
+		}
+	}
+}
