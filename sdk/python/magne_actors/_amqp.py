@@ -53,7 +53,6 @@ class Publisher:
         self.declared_at: Dict[int, float] = {}  # when this process last declared each number of levels
         self._blocking = BlockingPool(address, timeout)
         self._async: Dict[asyncio.AbstractEventLoop, AsyncPool] = {}
-        self._inherited: List[object] = []
         self._project_checked = False
         _publishers.add(self)
 
@@ -69,7 +68,9 @@ class Publisher:
 
     def forget(self) -> None:
         """After a fork, stop using the parent's connections without closing them."""
-        self._inherited.append(self._async)  # garbage collection would close these
+        # Garbage collection would close their descriptors. A child does not inherit a kqueue, so that
+        # number may belong to another file by then. The list is global, because the Publisher may be collected.
+        _inherited.extend((self._blocking, self._async))
         self._blocking = BlockingPool(self.address, self.timeout)
         self._async = {}
 
@@ -389,6 +390,7 @@ def _utc(seconds: float) -> datetime.datetime:
 
 
 _publishers: weakref.WeakSet[Publisher] = weakref.WeakSet()
+_inherited: List[object] = []  # the connection pools of the parent process
 
 
 def _forget() -> None:
