@@ -18,6 +18,9 @@ test('a wrong option says what to write', () => {
   ]
   for (const [options, want] of mistakes) assert.throws(() => new Worker().task('t', () => {}, options), want)
   assert.throws(() => Jobs.fake().options(/** @type {any} */ ({ attempts: 3 })), /declare retries with the task/)
+  for (const name of ['timeout', 'unique', 'rateLimit', 'burst', 'maxRunning', 'per', 'durable']) {
+    assert.throws(() => Jobs.fake().options({ [name]: 10 }), new RegExp(`write worker.task\\(name, fn, { ${name}: `))
+  }
 })
 
 test('a time that looks like milliseconds raises one warning', (t) => {

@@ -678,6 +678,16 @@ _OUR_SPELLING = {
 }
 
 
+def _refuse_options(unknown: Mapping[str, object]) -> None:
+    """Raise TypeError for the names that a sender's options() has got and does not know."""
+    for name in unknown:
+        if name in ("timeout", "decode", *_POLICY):
+            raise TypeError(f"{name} is an option of the task, not of one job: write @worker.task({name}=...)")
+        if name in _OUR_SPELLING:
+            raise TypeError(f"a job has no option {name}: write {_OUR_SPELLING[name]} in @worker.task(...)")
+        raise TypeError(f"options() got an unexpected keyword argument {name!r}")
+
+
 def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict[str, Any]:
     """Validate a task's policy, and convert it to the form that magne-actors reads."""
     for name in given.keys() - set(_POLICY):
@@ -3220,12 +3230,14 @@ class Context:
         expires: Optional[Seconds] = None,
         at: Optional[datetime.datetime] = None,
         headers: Optional[Mapping[str, str]] = None,
+        **unknown: NoReturn,
     ) -> Sender:
         """Return a sender with these options.
 
         delay: how long the job waits. at: the earliest time at which it runs. expires: drop the job
         if it has not started within this time. headers: strings for current().headers.
         """
+        _refuse_options(unknown)
         if at is not None and delay is not None:
             raise ValueError("give either at or delay, not both")
         return Sender(self, _options(queue, delay if at is None else _until(at), id, priority, expires, headers))

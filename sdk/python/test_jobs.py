@@ -37,6 +37,16 @@ class Sending(unittest.TestCase):
         self.assertEqual((sent.queue, sent.delay, sent.priority, sent.expires), ("mail", 600, 5, 900))
         self.assertEqual((other.queue, other.delay, other.priority, other.expires), ("images", 0, None, None))
 
+    def test_options_of_a_task_are_refused_with_advice(self):
+        for options in self.jobs.options, job("resize").options, Context().options:
+            for name in "timeout retry unique rate_limit burst max_running per durable decode".split():
+                with self.subTest(name), self.assertRaisesRegex(TypeError, rf"write @worker.task\({name}=\.\.\.\)"):
+                    options(**{name: 10})
+            with self.assertRaisesRegex(TypeError, r"write retry=.* in @worker.task"):
+                options(max_retries=3)
+            with self.assertRaisesRegex(TypeError, "unexpected keyword argument 'dealy'"):
+                options(dealy=10)
+
     def test_bad_arguments(self):
         endless = []
         endless.append(endless)

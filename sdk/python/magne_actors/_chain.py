@@ -4,9 +4,22 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, Protocol, Sequence, Tuple, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Callable,
+    Dict,
+    List,
+    Mapping,
+    NoReturn,
+    Optional,
+    Protocol,
+    Sequence,
+    Tuple,
+    overload,
+)
 
-from magne_worker import Seconds, StepError, _job_fields, _options, current
+from magne_worker import Seconds, StepError, _job_fields, _options, _refuse_options, current
 
 from ._job import Options, refuse_replace
 from ._status import Record, Status, status_of
@@ -44,11 +57,13 @@ class Step:
         expires: Optional[Seconds] = None,
         at: Optional[datetime.datetime] = None,
         headers: Optional[Mapping[str, str]] = None,
+        **unknown: NoReturn,
     ) -> Step:
         """As Jobs.options.
 
         In a chain, delay counts from the end of the step before, and expires from when the chain is sent.
         """
+        _refuse_options(unknown)
         change = dict(queue=queue, delay=delay, id=id, priority=priority, expires=expires, at=at, headers=headers)
         return dataclasses.replace(self, _changes=(*self._changes, change))
 

@@ -19,6 +19,7 @@ from typing import (
     Iterable,
     List,
     Mapping,
+    NoReturn,
     Optional,
     Sequence,
     Tuple,
@@ -28,7 +29,7 @@ from typing import (
     overload,
 )
 
-from magne_worker import F, Seconds, _block, _seconds
+from magne_worker import F, Seconds, _block, _refuse_options, _seconds
 
 from . import _listing, _status, _url
 from ._chain import Chain, Step, job
@@ -109,6 +110,7 @@ class BaseJobs:
         headers: Optional[Mapping[str, str]] = None,
         using: Optional[str] = None,
         replace: Optional[bool] = None,
+        **unknown: NoReturn,
     ) -> J:
         """Return a copy that sends jobs with these options. Durations are seconds, or a timedelta.
 
@@ -122,6 +124,7 @@ class BaseJobs:
         cancelled. If one has started, the new job runs after it. That moves a reminder, and debounces a
         task. Sending then needs an instance with a job store, and can raise StoreUnavailable.
         """
+        _refuse_options(unknown)
         other = copy.copy(self)
         other._options = self._options.changed(
             queue=queue,

@@ -16,6 +16,8 @@ const OUR_SPELLING = {
   jobId: ['id', 'write id'],
 }
 
+const TASK_OPTIONS = ['timeout', 'unique', 'rateLimit', 'burst', 'maxRunning', 'per', 'durable']
+
 /**
  * Returns what to write in place of an unknown option.
  * @param {string} unknown
@@ -26,6 +28,9 @@ function optionAdvice(unknown, names) {
   if (ours && names.includes(ours)) return advice
   if ((ours === 'retry' || unknown === 'retry') && names.includes('queue')) {
     return 'declare retries with the task, as in worker.task(name, fn, { retry: 3 })'
+  }
+  if (TASK_OPTIONS.includes(unknown) && names.includes('delay')) {
+    return `it is an option of the task, not of one job: write worker.task(name, fn, { ${unknown}: ... })`
   }
   return `there are ${names.join(', ')}`
 }

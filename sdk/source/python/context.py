@@ -33,7 +33,7 @@ from .durable import _DurableSteps
 from .encoding import _encode_job, _load_json
 from .errors import Discard, Retry, StepError
 from .options import _number, _options, _sent_id, _until
-from .policies import RetryPolicy, _retry_json
+from .policies import _refuse_options, RetryPolicy, _retry_json
 from .progress import _Progress
 from .steps import _Member, _Steps, _Unstarted, _block, _check_outside_step, _must_await, _numbering
 from .tasks import _Task, _job_fields
@@ -143,12 +143,14 @@ class Context:
         expires: Optional[Seconds] = None,
         at: Optional[datetime.datetime] = None,
         headers: Optional[Mapping[str, str]] = None,
+        **unknown: NoReturn,
     ) -> Sender:
         """Return a sender with these options.
 
         delay: how long the job waits. at: the earliest time at which it runs. expires: drop the job
         if it has not started within this time. headers: strings for current().headers.
         """
+        _refuse_options(unknown)
         if at is not None and delay is not None:
             raise ValueError("give either at or delay, not both")
         return Sender(self, _options(queue, delay if at is None else _until(at), id, priority, expires, headers))

@@ -54,6 +54,16 @@ _OUR_SPELLING = {
 }
 
 
+def _refuse_options(unknown: Mapping[str, object]) -> None:
+    """Raise TypeError for the names that a sender's options() has got and does not know."""
+    for name in unknown:
+        if name in ("timeout", "decode", *_POLICY):
+            raise TypeError(f"{name} is an option of the task, not of one job: write @worker.task({name}=...)")
+        if name in _OUR_SPELLING:
+            raise TypeError(f"a job has no option {name}: write {_OUR_SPELLING[name]} in @worker.task(...)")
+        raise TypeError(f"options() got an unexpected keyword argument {name!r}")
+
+
 def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict[str, Any]:
     """Validate a task's policy, and convert it to the form that magne-actors reads."""
     for name in given.keys() - set(_POLICY):
