@@ -11,8 +11,8 @@ import (
 )
 
 // In a pool with records, jobs that cannot start wait in the job store, and each partition starts its oldest job
-// first. This file moves runs there. backlog_lease.go turns stored jobs into runs again, and
-// backlog_sync.go talks to the store.
+// first. This file moves runs there. backlog_lease.go turns stored jobs into runs again,
+// backlog_sync.go talks to the store, and backlog_order.go deals with interrupted jobs of ordered keys.
 
 // storedBacklog is the router's state for the jobs in the store. Only the router uses it.
 type storedBacklog struct {
@@ -23,8 +23,9 @@ type storedBacklog struct {
 	leases leases
 	sync   syncState
 
-	lastArrival int64     // see run.arrived
-	scannedAt   time.Time // when moveWaiting last looked at the subqueues
+	current     map[durable.Partition]*run // the run that has the turn of an ordered key
+	lastArrival int64                      // see run.arrived
+	scannedAt   time.Time                  // when moveWaiting last looked at the subqueues
 }
 
 // namedPartition names a partition and its limit.
@@ -36,7 +37,10 @@ type namedPartition struct {
 // runBacklog is the part of a run that only backlogs need. The router owns it, except while a worker has the run.
 type runBacklog struct {
 	arrived   int64           // see durable.NewBacklogJob
-	lease     *lease          // nil unless its message comes from the store
+	lease     *lease          // nil unless its message is in the store; only the router uses it
+	leasedAs  string          // if its message is to be stored for another run: the key of that run's lease
+	outOfTurn bool            // see durable.Origin
+	newRecord bool            // see durable.Origin
 	partition *namedPartition // the result of pool.limitPartition, once that is known
 	unique    *namedPartition // nil if it has no unique key, or if no job was known to wait for one
 	counted   bool            // the store has counted its start for its quotas
@@ -90,9 +94,13 @@ func (b *storedBacklog) noteArrivals(runs []*run) {
 
 // enqueue makes a run that has just arrived wait behind the older jobs of its partition. b may be nil.
 func (b *storedBacklog) enqueue(x *run, q *waitQueue) {
-	if x.lease == nil || x.partition == nil || !b.isStored(x) {
+	switch {
+	case x.lease == nil || x.partition == nil || !b.isStored(x):
 		q.push(x)
-	} else {
+	case x.lease.isFrom(x.partition) && b.index.IsPaused(x.partition.name): // an older job of the same read has returned
+		b.putBack(x)
+		return
+	default:
 		q.insertBefore(x, b.firstUnstored(q))
 	}
 	b.followStored(x)
@@ -153,9 +161,13 @@ func (b *storedBacklog) isStored(x *run) bool {
 // moveTo makes a run that no worker holds wait in the store.
 func (b *storedBacklog) moveTo(partition *namedPartition, x *run) {
 	x.leave()
+	b.endCurrent(x)
 	if x.lease.isFrom(partition) {
 		b.putBack(x)
 		return
+	}
+	if x.leasedAs == "" {
+		b.storeCurrent(partition.name)
 	}
 	x.verdict = &verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), uncounted: true, partition: partition}
 	b.router.conclude(x)

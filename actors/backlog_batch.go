@@ -36,7 +36,8 @@ type backlogAdd struct {
 	partition namedPartition
 	message   *broker.Publication
 	arrived   int64
-	err       error // wraps errNotStorable
+	leasedAs  string // see durable.NewBacklogJob
+	err       error  // wraps errNotStorable
 }
 
 // backlogChanges are the settlements of leases.
@@ -120,6 +121,7 @@ func (a *backlogAdd) encode(p *pool) (j durable.NewBacklogJob, err error) {
 	j = durable.NewBacklogJob{
 		Partition: a.partition.name, Limit: a.partition.limit, Arrived: a.arrived, ID: described.ID, Task: described.Task, Revision: described.Revision,
 	}
+	j.LeasedAs = a.leasedAs
 	j.Expires, _ = job.Expires(d.Headers) // the worker reports an invalid time
 	if m != nil {
 		j.Args = job.ArgumentsText(m)

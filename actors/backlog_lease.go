@@ -22,17 +22,17 @@ type lease struct {
 	arrived   int64
 	limit     string // the name of its partition's limit
 	outOfTurn bool   // see durable.Origin
-	newRecord bool   // see durable.Origin
 
-	started bool // it has been given to a worker
-	refused bool // its task has not run nevertheless
+	started    bool  // it has been given to a worker
+	refused    bool  // its task has not run nevertheless
+	reconnects int64 // those of the instance when it was given to a worker
 }
 
 func (l *lease) isFrom(partition *namedPartition) bool {
 	return l != nil && partition != nil && l.partition == partition.name
 }
 
-func (x *run) isOutOfTurn() bool { return x.lease != nil && x.lease.outOfTurn }
+func (x *run) isOutOfTurn() bool { return x.outOfTurn }
 
 // leases holds the unsettled leases of a router.
 type leases struct {
@@ -42,8 +42,15 @@ type leases struct {
 	outOfTurn int
 }
 
+// add returns the delivery tag of a new lease.
+func (all *leases) add(l *lease) uint64 {
+	all.lastTag++
+	all.byTag[all.lastTag] = l
+	return all.lastTag
+}
+
 func newStoredBacklog(r *router) *storedBacklog {
-	b := &storedBacklog{router: r, pool: r.pool, index: backlog.NewIndex()}
+	b := &storedBacklog{router: r, pool: r.pool, index: backlog.NewIndex(), current: map[durable.Partition]*run{}}
 	own := *r.pool.generation.Load()
 	own.watermark = credit.NewWatermark(1, 0) // leases do not count towards that of the pool
 	b.leases = leases{from: &subscription{consumer: leaseConsumer{b}, generation: &own, opened: time.Now()}, byTag: map[uint64]*lease{}}
@@ -74,13 +81,14 @@ func leasedRun(j durable.LeasedJob, from *subscription, outOfTurn bool) *run {
 		x.unique = p.uniquePartition(x, peek(p, d))
 	}
 	x.lease = &lease{Lease: j.Lease, partition: durable.PartitionOf(j.Key), message: d, arrived: j.Arrived, limit: durable.LimitFair}
-	x.lease.newRecord = j.NewRecord
+	x.newRecord = j.NewRecord
 	for _, partition := range []*namedPartition{x.unique, p.limitPartition(x)} {
 		if x.lease.isFrom(partition) {
 			x.lease.limit = partition.limit
 		}
 	}
 	if outOfTurn {
+		x.outOfTurn = true
 		x.lease.outOfTurn = true
 		x.limit = nil
 		x.partition = nil
@@ -91,9 +99,7 @@ func leasedRun(j durable.LeasedJob, from *subscription, outOfTurn bool) *run {
 // deliver passes leased runs to the router.
 func (b *storedBacklog) deliver(runs []*run) {
 	for _, x := range runs {
-		b.leases.lastTag++
-		b.leases.byTag[b.leases.lastTag] = x.lease
-		x.deliveries[0].tag = b.leases.lastTag
+		x.deliveries[0].tag = b.leases.add(x.lease)
 		x.generation = b.pool.generation.Load()
 		if x.lease.outOfTurn {
 			b.leases.outOfTurn++
@@ -111,6 +117,7 @@ func (b *storedBacklog) started(l *lease) {
 		return
 	}
 	l.started = true
+	l.reconnects = b.pool.status.reconnects.Load()
 	b.pool.leased.Add(-1)
 	b.pool.leasedStarted.Add(1)
 	if !l.outOfTurn {

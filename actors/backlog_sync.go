@@ -27,10 +27,13 @@ const (
 type backlogDue struct{ resume durable.Partition }
 
 type syncState struct {
-	next   backlogChanges // what has not been sent yet
-	adds   []backlogAdd
-	busy   bool // a batch is in progress
-	urgent bool // the deletions must not wait
+	next backlogChanges // what has not been sent yet
+	adds []backlogAdd
+	// currentAdds are the current jobs of ordered keys. They all go with the next batch, because its reads and
+	// settlements depend on them.
+	currentAdds []backlogAdd
+	busy        bool // a batch is in progress
+	urgent      bool // the deletions must not wait
 
 	synced, failed, searched, polled, renewed time.Time
 	searchTook                                time.Duration
@@ -79,7 +82,12 @@ func (b *storedBacklog) flush() bool {
 // add queues the message of a run whose verdict has a partition. The router gets published when it is written.
 func (b *storedBacklog) add(x *run) {
 	b.index.Adding(x.verdict.partition.name)
-	b.sync.adds = append(b.sync.adds, backlogAdd{run: x, partition: *x.verdict.partition, message: x.end.outgoing, arrived: x.arrived})
+	a := backlogAdd{run: x, partition: *x.verdict.partition, message: x.end.outgoing, arrived: x.arrived, leasedAs: x.leasedAs}
+	if x.leasedAs != "" || x.lease.isFrom(x.verdict.partition) {
+		b.sync.currentAdds = append(b.sync.currentAdds, a)
+	} else {
+		b.sync.adds = append(b.sync.adds, a)
+	}
 	b.checkIn(0, time.Now())
 }
 
@@ -159,11 +167,12 @@ func (b *storedBacklog) nextBatch(now time.Time) *backlogBatch {
 	q := b.nextQuestions(now)
 	mayDelete := s.urgent || now.Sub(s.synced) >= deleteWithin
 	deletesDue := len(s.next.deleted) > 0 && mayDelete
-	writesDue := len(s.adds)+len(s.next.released)+len(s.next.replaced) > 0 || deletesDue
+	writesDue := len(s.adds)+len(s.currentAdds)+len(s.next.released)+len(s.next.replaced) > 0 || deletesDue
 	if !writesDue && q.empty() {
 		return nil
 	}
-	batch := &backlogBatch{from: b.leases.from, backlogChanges: s.next, backlogQuestions: q}
+	batch := &backlogBatch{from: b.leases.from, adds: s.currentAdds, backlogChanges: s.next, backlogQuestions: q}
+	s.currentAdds = nil
 	s.next = backlogChanges{}
 	s.urgent = false
 	// The oldest first, because a job must not be visible before those ahead of it.

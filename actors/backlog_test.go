@@ -29,21 +29,23 @@ type backlogRig struct {
 	*stepsRig
 	policy  task.Policy
 	takes   time.Duration
+	url     string // of the store
 	dialer  broker.Dialer
 	session broker.Session
 
 	mu  sync.Mutex
 	ran []string
+	err error // the next job that ends returns it
 }
 
 func withBacklog(t *testing.T, policy task.Policy, takes time.Duration, test func(*backlogRig)) {
 	path := filepath.Join(t.TempDir(), "jobs.db")
 	synctest.Test(t, func(t *testing.T) {
-		r := &backlogRig{stepsRig: &stepsRig{rig: &rig{t: t}}, policy: policy, takes: takes}
+		r := &backlogRig{stepsRig: &stepsRig{rig: &rig{t: t}}, policy: policy, takes: takes, url: "sqlite:" + path}
 		b, err := embedded.Open(embedded.Options{})
 		r.check(err)
 		t.Cleanup(func() { b.Close() })
-		r.db, err = database.Open("sqlite:"+path, database.Options{})
+		r.db, err = database.Open(r.url, database.Options{})
 		r.check(err)
 		t.Cleanup(func() { r.db.Close() })
 		r.dialer = amqp.Local(b.Dial)
@@ -88,7 +90,11 @@ func (r *backlogRig) call(ctx context.Context, m *task.Message) error {
 	}
 	select {
 	case <-elapsed(r.takes):
-		return nil
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		err := r.err
+		r.err = nil
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -91,6 +91,7 @@ func (b *storedBacklog) noteStart(x *run) {
 	if b.router.workers.fair != nil {
 		b.speed.Started(time.Now())
 	}
+	b.noteCurrent(x)
 	if x.lease != nil {
 		b.started(x.lease)
 	}

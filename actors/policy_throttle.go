@@ -335,7 +335,7 @@ func (t *poolThrottle) ordersJobs() bool {
 
 func (p *pool) runsInOrder(x *run) bool {
 	if x.limit != nil {
-		return x.limit.throttle.ordersJobs()
+		return x.limit.throttle.ordersJobs() && !x.limit.throttle.closed.Load()
 	}
 	return p.throttle.ordersJobs()
 }

@@ -57,6 +57,7 @@ func (r *router) conclude(x *run) {
 		r.pool.counters.resultAfterLoss.Add(1)
 	}
 	switch {
+	case r.backlog.takeInterrupted(x):
 	case v.action == reassignIt && delivered && r.takes():
 		// Requeueing it on the broker would count towards the queue's delivery limit.
 		x.releaseClaim()

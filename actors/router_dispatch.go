@@ -161,9 +161,11 @@ func (d *dispatcher) renew(x *run) {
 // queueFor returns the queue in which x waits for a worker.
 func (d *dispatcher) queueFor(x *run) *waitQueue {
 	if x.trial != nil {
+		d.backlog.noteCurrent(x)
 		return &d.poison
 	}
-	if x.groupSize > 0 && d.pool.quarantines() {
+	if d.waitsApart(x) {
+		d.backlog.noteCurrent(x)
 		return &d.suspects
 	}
 	if d.fair == nil && x.limit != nil {
@@ -173,6 +175,11 @@ func (d *dispatcher) queueFor(x *run) *waitQueue {
 		return d.fair.queueFor(x)
 	}
 	return &d.waiting
+}
+
+// waitsApart reports whether x waits among the suspects of a crash.
+func (d *dispatcher) waitsApart(x *run) bool {
+	return x.trial != nil || x.groupSize > 0 && d.pool.quarantines()
 }
 
 // startFairQueue moves the waiting runs to a new fair queue.
@@ -208,6 +215,7 @@ func (d *dispatcher) next() (n int) {
 		d.assign(d.waiting.pop(), i)
 		n++
 	}
+	n += d.runSuspectsIfIdle()
 	d.count()
 	return n
 }
@@ -293,6 +301,7 @@ func (d *dispatcher) assign(x *run, i int) {
 func (d *dispatcher) free(x *run) {
 	d.release(x.worker)
 	d.leaveQuarantine(x)
+	d.backlog.endCurrent(x)
 }
 
 // abandon frees the slot of a task that the router no longer waits for. If the worker already has

@@ -77,7 +77,7 @@ func (l *ledger) remove(x *run) bool {
 	return true
 }
 
-// replace puts fresh in the place of old, which must be in the ledger and have the same key.
+// replace puts fresh in the place of old, which must be in the ledger and have the same key if fresh has one.
 func (l *ledger) replace(old, fresh *run) {
 	if fresh.key.ID != "" {
 		l.keys[fresh.key] = fresh

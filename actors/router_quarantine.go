@@ -25,6 +25,16 @@ func (d *dispatcher) runSuspects() (n int) {
 	return n + d.fillGroups()
 }
 
+// runSuspectsIfIdle gives the turn back to the suspects if no other job has been able to start. Those may be
+// waiting for a limit, or for a suspect with their key.
+func (d *dispatcher) runSuspectsIfIdle() int {
+	if d.suspects.n == 0 || d.ledger.count[assigned] > 0 || d.pool.up.Load() == 0 {
+		return 0
+	}
+	d.quarantine.EndRound()
+	return d.runSuspects()
+}
+
 func (d *dispatcher) viewWorkers() {
 	d.view = d.view[:0]
 	rows := d.pool.workers.all()

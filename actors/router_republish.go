@@ -34,9 +34,10 @@ func (c *republisher) prepare(x *run) (delay bool) {
 		c.checkFollowUps(x)
 	case v.reason == reasonSuspect:
 		e.outgoing = markedCopy(x.message, c.pool, v)
-		return c.placeRetry(x) == inProcess
+		return v.partition == nil && c.placeRetry(x) == inProcess
 	case v.partition != nil:
 		e.outgoing = storedCopy(x.message, c.pool, v)
+		x.addStepHeaders(e.outgoing.Headers)
 	case v.action == retryIt:
 		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
 		x.addStepHeaders(e.outgoing.Headers)

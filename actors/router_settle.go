@@ -136,6 +136,7 @@ func (r *router) remove(x *run) bool {
 	x.end.stopTimer()
 	r.schedule.stopTimer(x)
 	r.pool.crashes.forget(x)
+	r.backlog.endCurrent(x)
 	if was == publishing {
 		r.pool.unconfirmed.set(r.ledger.count[publishing])
 	}

@@ -39,6 +39,11 @@ func (d *dispatcher) enter(l *waitQueue) bool {
 		l.head.limit.leave(false)
 		return false
 	}
+	if d.backlog.isBehindCurrent(l.head) {
+		d.pool.releasePermits(l.head, false)
+		d.alarm.within(d.pool, recheckAfter)
+		return false
+	}
 	l.refusal = throttleRefusal{}
 	return true
 }
@@ -76,9 +81,12 @@ func (p *pool) leave(x *run, started bool) {
 	if !started {
 		p.RateLimits.refund(x.message)
 	}
-	if x.isOutOfTurn() {
-		return
+	if !x.isOutOfTurn() {
+		p.releasePermits(x, started)
 	}
+}
+
+func (p *pool) releasePermits(x *run, started bool) {
 	p.throttle.release(x.fairKey, x.permitted, started)
 	x.limit.leave(started)
 	if slots := p.sharedSlots(); slots != nil {

@@ -76,6 +76,9 @@ func (r *router) requeueWaiting(selected func(*run) bool) {
 	for _, x := range list {
 		r.settle(x, broker.Requeue)
 	}
+	if !r.takes() {
+		r.backlog.storeAllCurrent()
+	}
 	r.dispatch()
 }
 

@@ -186,7 +186,9 @@ func (x *run) renewed(current *generation) *run {
 	fresh := &run{message: x.message, generation: current, fairKey: x.fairKey, limit: x.limit.renewed()}
 	fresh.runBacklog = x.runBacklog
 	fresh.number = x.number
-	fresh.key = x.key
+	if x.lease == nil { // a stored job relies on its record
+		fresh.key = x.key
+	}
 	fresh.deaths = x.deaths
 	fresh.warned = x.warned
 	fresh.trial = x.trial

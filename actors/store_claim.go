@@ -86,6 +86,9 @@ func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool 
 		*v = busy(x)
 		v.wait = &backlog.Wait{Unique: true}
 		x.unique = p.newPartition(0, durable.LimitUnique+m.Name, j.Key)
+	case decision == store.Busy && details.Running && p.runsInOrder(x): // the interrupted attempt still has its lease
+		*v = awaiting(x, details)
+		v.wait = new(backlog.Wait)
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:
@@ -191,7 +194,7 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 	}
 	described := job.Describe(d, m, p.Queue.Name, m.Attempt)
 	described.OutOfTurn = x.isOutOfTurn()
-	described.NewRecord = x.lease != nil && x.lease.newRecord
+	described.NewRecord = x.newRecord
 	j := p.jobOf(described, m)
 	j.Key = key
 	if j.ID == "" { // only a record can hold a key

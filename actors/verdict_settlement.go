@@ -84,5 +84,6 @@ func (r *router) mustRunAgain(x *run) bool {
 	if !x.verdict.unconfirmed {
 		return false
 	}
-	return x.adopted || r.hasNoDelivery(x)
+	reconnected := x.lease != nil && x.lease.reconnects != r.pool.status.reconnects.Load() // a lease outlasts the connection
+	return x.adopted || reconnected || r.hasNoDelivery(x)
 }

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"fmt"
 	"time"
@@ -25,11 +24,13 @@ const arrivalOffset = 1 << 52
 func (s runtime) HasBacklogs() bool { return s.has(jobschema.Backlogs) }
 
 const newBacklogJobs = `(SELECT value->>0 AS job, value->>1 AS id, CAST(value->>2 AS BIGINT) AS revision, value->>3 AS queue, value->>4 AS task,
-  value->>5 AS waits_for, CAST(value->>6 AS BIGINT) AS expires, CAST(value->>7 AS BIGINT) AS due, value->>8 AS args, value->>9 AS message FROM {rows}) AS r`
+  value->>5 AS waits_for, CAST(value->>6 AS BIGINT) AS expires, CAST(value->>7 AS BIGINT) AS due, value->>8 AS args, value->>9 AS message,
+  CAST(value->>10 AS BIGINT) AS lease FROM {rows}) AS r`
 
 const (
 	putBacklogMessages = `INSERT INTO magne_suspended (job, claim, queue, kind, due, retry, message)
-SELECT job, 0, queue, 'backlog', due, 0, message FROM ` + newBacklogJobs + ` WHERE true ON CONFLICT DO NOTHING`
+SELECT job, CASE WHEN lease > 0 THEN 1 ELSE 0 END, queue, 'backlog', due, CASE WHEN lease > 0 THEN {now} + lease ELSE 0 END, message
+FROM ` + newBacklogJobs + ` WHERE true ON CONFLICT DO NOTHING`
 
 	putBacklogDetails = `INSERT INTO magne_backlog (job, id, revision, queue, task, waits_for, expires, ends)
 SELECT job, id, revision, queue, task, waits_for, expires, COALESCE((SELECT 0 FROM magne_job j WHERE j.id = r.id AND (
@@ -53,10 +54,15 @@ func (s runtime) AddToBacklog(ctx context.Context, queue string, jobs []durable.
 		if CheckID(j.ID) != nil {
 			j.ID = ""
 		}
-		key := fmt.Sprintf("%s%013x%s", j.Partition, j.Arrived, rand.Text()[:8])
+		key := j.LeasedAs
+		lease := s.options.Lease
+		if key == "" {
+			key = durable.NewBacklogKey(j.Partition, j.Arrived)
+			lease = 0
+		}
 		rows = append(rows, []any{
 			key, null(j.ID), j.Revision, clean(queue, MaxID), clean(j.Task, MaxID), clean(j.Limit, 2*MaxID),
-			null(max(j.Expires.UnixMilli(), 0)), j.Arrived - arrivalOffset, null(clean(j.Args, maxArgs)), string(j.Encoded),
+			null(max(j.Expires.UnixMilli(), 0)), j.Arrived - arrivalOffset, null(clean(j.Args, maxArgs)), string(j.Encoded), lease.Milliseconds(),
 		})
 	}
 	statements := []string{putBacklogMessages, putBacklogDetails, putBacklogRecords}

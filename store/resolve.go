@@ -95,6 +95,7 @@ func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details,
 		replayedOrDirect := j.origin.WasDead || j.origin.Direct
 		mayFollowFailure := r.leased && replayedOrDirect
 		d.Repeats = !mayFollowFailure
+		d.Running = r.leased
 		if !r.leased && r.until <= r.now { // the retry may be lost, so this message becomes a copy of it
 			d.Attempt = r.awaitedAttempt()
 		}

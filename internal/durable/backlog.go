@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -28,6 +29,11 @@ func BacklogPrefix(queue string) string { return "\uFDD1" + shortHash(queue, que
 // NewPartition returns a partition. limit is the name of the limit, as in NewBacklogJob.
 func NewPartition(queue string, priority uint8, limit, key string) Partition {
 	return Partition(fmt.Sprintf("%s%02x%s%s", BacklogPrefix(queue), priority, LimitHash(limit), shortHash(key, keyPart)))
+}
+
+// NewBacklogKey returns a key for a job of the partition. The keys sort by arrival; see NewBacklogJob.
+func NewBacklogKey(p Partition, arrived int64) string {
+	return fmt.Sprintf("%s%013x%s", p, arrived, rand.Text()[:8])
 }
 
 // PartitionOf returns the partition of the job with this key.
@@ -61,6 +67,7 @@ type NewBacklogJob struct {
 	Arrived   int64 // when a pool first received it, in Unix microseconds; the earliest job starts first
 	Limit     string
 	Encoded   []byte // see dlq.Encode
+	LeasedAs  string // if not empty, its key. The caller then has its first Lease
 
 	ID, Task, Args string // the id may be empty or invalid
 	Revision       int64

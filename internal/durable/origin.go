@@ -52,6 +52,7 @@ type Details struct {
 
 	// These are for a message that has to wait.
 	KeyHeld   bool          // another job has its unique key
+	Running   bool          // an attempt of the same job has a valid lease
 	Repeats   bool          // see Origin
 	Attempt   int           // the attempt as which it comes back, or 0 for its own
 	NotBefore time.Duration // how long the job that it waits for is not due

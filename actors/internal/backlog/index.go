@@ -161,18 +161,16 @@ func (x *Index) Read(name durable.Partition, jobs int, last bool, now time.Time)
 	if p.outdated {
 		return false
 	}
-	if p.held == 0 && jobs > 0 {
-		p.group.keys++
-	}
-	p.held += jobs
-	p.waiting += jobs
-	p.group.held += jobs
+	p.hold(jobs)
 	p.more = !last || p.changed
 	if jobs == 0 && !last {
 		x.Pause(name, Wait{Unique: p.alone}, now)
 	}
 	return true
 }
+
+// Leased notes that a job is being written with a lease, so that the pool has it without a read.
+func (x *Index) Leased(name durable.Partition) { x.withJobs(name).hold(1) }
 
 // Started notes that a leased job has been given to a worker.
 func (x *Index) Started(name durable.Partition) {

@@ -43,6 +43,16 @@ type partition struct {
 	quota bool          // the pause is longer than a minute
 }
 
+// hold counts new leases.
+func (p *partition) hold(jobs int) {
+	if p.held == 0 && jobs > 0 {
+		p.group.keys++
+	}
+	p.held += jobs
+	p.waiting += jobs
+	p.group.held += jobs
+}
+
 func (p *partition) wantsJobs() bool {
 	if !p.more || p.reading || !p.due.IsZero() {
 		return false

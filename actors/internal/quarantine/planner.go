@@ -118,6 +118,9 @@ func (p *Planner) Postponed(worker int) { p.states[worker] = kept }
 // Assigned is called when another task is given to a worker.
 func (p *Planner) Assigned() { p.owed = max(p.owed-1, 0) }
 
+// EndRound is called when none of the other tasks can start. The suspects then need not wait for them.
+func (p *Planner) EndRound() { p.owed = 0 }
+
 // Next decides what to do now. The acts are valid until the next call.
 func (p *Planner) Next(v View) []Act {
 	p.acts = p.acts[:0]

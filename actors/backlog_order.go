@@ -1,0 +1,147 @@
+package actors
+
+import (
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file keeps an interrupted job of an ordered key ahead of the later ones. The rule is that a key's current
+// job moves to the store when a later job leaves the pool. The store therefore always has the oldest jobs of a key,
+// and the order does not depend on when the broker redelivers a message.
+
+// noteCurrent notes that x has its key's turn, because it is assigned to a worker or waits apart as a suspect.
+// b may be nil.
+func (b *storedBacklog) noteCurrent(x *run) {
+	if b == nil || !b.pool.runsInOrder(x) {
+		return
+	}
+	if partition := b.pool.limitPartition(x); partition != nil && !b.isBehindCurrent(x) {
+		b.current[partition.name] = x
+	}
+}
+
+// endCurrent is called when x has left its worker or the pool. b may be nil.
+func (b *storedBacklog) endCurrent(x *run) {
+	if b != nil && x.partition != nil && b.current[x.partition.name] == x {
+		delete(b.current, x.partition.name)
+	}
+}
+
+// isBehindCurrent reports whether x must wait although its key's permit is free. A worker releases that permit
+// before the router learns that the job was interrupted, and a waiting suspect has none. b may be nil.
+func (b *storedBacklog) isBehindCurrent(x *run) bool {
+	if b == nil || len(b.current) == 0 || b.pool.limitPartition(x) == nil {
+		return false
+	}
+	current := b.current[x.partition.name]
+	switch {
+	case current == nil || current == x || !b.pool.runsInOrder(x):
+		return false
+	case current.stage == assigned:
+		return true
+	}
+	// Suspects have an order of their own, so two of them could wait for each other.
+	return current.stage == waiting && current.precedes(x) && !b.router.workers.waitsApart(x)
+}
+
+// storeCurrent moves the current job of a partition to the store, if there is one.
+func (b *storedBacklog) storeCurrent(name durable.Partition) {
+	if x := b.current[name]; x != nil && (x.stage == assigned || x.stage == waiting) {
+		b.storeLeased(x)
+	}
+}
+
+// storeAllCurrent is called when the pool returns its waiting jobs to the broker. b may be nil.
+func (b *storedBacklog) storeAllCurrent() {
+	if b == nil {
+		return
+	}
+	for name := range b.current {
+		b.storeCurrent(name)
+	}
+}
+
+// storeLeased moves the message of x to the store, without disturbing its task. A new run takes over the
+// deliveries and stores the message like that of any waiting job, but already leased. x continues with that lease.
+// If the write fails, the broker redelivers the message, and the job's record shows that it is a duplicate.
+func (b *storedBacklog) storeLeased(x *run) {
+	if x.lease != nil || !b.mayStoreCurrent(x) {
+		return
+	}
+	r := b.router
+	l := &lease{partition: x.partition.name, arrived: x.arrived, limit: x.partition.limit}
+	l.Lease = durable.Lease{Key: durable.NewBacklogKey(l.partition, l.arrived), Number: 1}
+
+	writer := &run{message: x.message, generation: x.generation}
+	writer.verdict = noVerdict
+	writer.arrived = x.arrived
+	writer.leasedAs = l.Key
+	writer.deliveries = append(writer.first[:0], x.deliveries...)
+	r.ledger.add(writer)
+	b.moveTo(x.partition, writer)
+	l.message = &broker.Delivery{Properties: writer.end.outgoing.Properties, Body: x.message.Body}
+
+	delete(r.ledger.keys, x.key) // a stored job relies on its record
+	from := b.leases.from
+	x.lease = l
+	x.deliveries = []delivery{{from, b.leases.add(l), time.Since(from.opened) - x.deliveries[0].age()}}
+	from.open++
+	b.index.Leased(l.partition)
+	b.pool.leased.Add(1)
+	b.pool.counters.delivered.Add(1)
+	if x.stage != waiting {
+		b.started(l)
+	}
+}
+
+func (b *storedBacklog) mayStoreCurrent(x *run) bool {
+	storeWorks := b.accepts() && b.pool.records.Outage() == nil && b.router.republisher.pending == nil
+	if !storeWorks || x.early || b.router.hasNoDelivery(x) {
+		return false
+	}
+	_, err := dlq.Encode(&broker.Delivery{Properties: x.message.Properties})
+	return err == nil
+}
+
+// takeInterrupted makes a job of an ordered key wait at its place in the store if its verdict is an interruption,
+// and reports whether it did. b may be nil.
+func (b *storedBacklog) takeInterrupted(x *run) bool {
+	if b == nil || !x.verdict.isInterruption() || !b.pool.runsInOrder(x) {
+		return false
+	}
+	v := *x.verdict
+	leavesAnyway := v.action == requeueIt && !b.router.takes() // and is stored already if a later job has left
+	if leavesAnyway || b.pool.limitPartition(x) == nil || !b.mayStoreCurrent(x) {
+		return false
+	}
+	v.after = min(v.after, longestAwait)
+	if v.action == requeueIt {
+		b.storeLeased(x)
+		b.router.settle(x, broker.Requeue)
+	} else {
+		b.logInterruption(x, &v)
+		v.partition = x.partition
+		x.verdict = &v
+		b.router.perform(x, b.router.plan(x, true))
+	}
+	now := time.Now()
+	b.pause(x.partition, backlog.Wait{Until: now.Add(v.after)}, now)
+	return true
+}
+
+// isInterruption reports whether the job has to run again without using up an attempt, and has not asked for that.
+func (v *verdict) isInterruption() bool {
+	afterCrash := v.crashReport != "" || v.reason == reasonSuspect
+	return v.action == requeueIt || v.action == retryIt && v.uncounted && afterCrash
+}
+
+func (b *storedBacklog) logInterruption(x *run, v *verdict) {
+	if v.err != nil {
+		b.pool.log.Info("the job was interrupted, and runs again before the later jobs of its key",
+			v.attrs(b.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after)...)...)
+	}
+}
