@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -70,9 +71,8 @@ func (c *cluster) testBacklog(ctx context.Context, sequence backlogSequence) (h 
 func (s *backlogSession) roles() (roles []magne.Role) {
 	s.started++
 	instance := s.started
-	handle := func(_ context.Context, a backlogArguments) (int, error) {
-		s.run(instance, a)
-		return a.Job, nil
+	handle := func(ctx context.Context, a backlogArguments) (int, error) {
+		return a.Job, s.run(ctx, instance, a)
 	}
 	for _, name := range []string{ordinary, limited, serial, quota, unique, tenant} {
 		if s.h.sends(name) { // a limited task changes how its pool treats the other tasks
@@ -85,6 +85,7 @@ func (s *backlogSession) roles() (roles []magne.Role) {
 func (s *backlogSession) start(ctx context.Context) {
 	s.startWith(ctx, backlogWorkers, func(o *actors.Options) {
 		o.Throttles = throttles(s.limit)
+		o.Shutdown = backlogShutdown
 		if s.h.fair {
 			o.Pools[0].Fair = "kwarg:Key"
 		}
@@ -96,7 +97,7 @@ func (s backlogSequence) sends(task string) bool {
 	return task == ordinary || slices.ContainsFunc(s.steps, func(st backlogStep) bool { return st.task == task })
 }
 
-func (s *backlogSession) run(instance int, a backlogArguments) {
+func (s *backlogSession) run(ctx context.Context, instance int, a backlogArguments) error {
 	takes := time.Duration(a.Millis) * time.Millisecond
 	s.mu.Lock()
 	if s.limit == lastLimit {
@@ -108,7 +109,26 @@ func (s *backlogSession) run(instance int, a backlogArguments) {
 	j.start = s.now()
 	j.end = j.start + takes
 	s.mu.Unlock()
-	elapse(takes)
+	select {
+	case <-time.After(takes):
+	case <-ctx.Done():
+		if errors.Is(context.Cause(ctx), actors.ErrShutdown) {
+			s.interrupt(j)
+			return ctx.Err()
+		}
+		elapse(j.end - s.now())
+	}
+	return nil
+}
+
+// interrupt makes a job count as not started, so that all rules apply to its next run.
+func (s *backlogSession) interrupt(j *backlogJob) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.h.interrupted = append(s.h.interrupted, &backlogJob{key: j.key, start: j.start, end: s.now()})
+	j.runs--
+	j.start = forever
+	j.wasInterrupted = true
 }
 
 func (s *backlogSession) do(ctx context.Context, st backlogStep) {
@@ -178,7 +198,8 @@ func (s *backlogSession) unstarted() []*backlogJob {
 func (s *backlogSession) stopSome(ctx context.Context, m *magne.Runtime, op string) {
 	all := s.unstarted()
 	for i, j := range all {
-		if !slices.Contains([]int{0, 3, len(all) / 2, len(all) - 1}, i) {
+		cannotBeReplaced := op == replace && j.wasInterrupted
+		if cannotBeReplaced || !slices.Contains([]int{0, 3, len(all) / 2, len(all) - 1}, i) {
 			continue
 		}
 		if op == replace {

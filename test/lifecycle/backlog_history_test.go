@@ -17,6 +17,7 @@ type backlogJob struct {
 	isRevoked        bool          // it was cancelled or replaced
 	mayStillRun      bool          // it was replaced, but a job that waits for its unique key counts as started
 	isReplacement    bool
+	wasInterrupted   bool // by a shutdown
 	runs             int
 	instance         int    // that has run it; a restart gives new numbers
 	state            string // of its id, in the end
@@ -49,10 +50,11 @@ type backlogEvent struct {
 // backlogHistory is what was done and seen during a backlogSequence.
 type backlogHistory struct {
 	backlogSequence
-	events     []*backlogEvent
-	jobs       []*backlogJob
-	purged     int                 // as the purges have reported
-	violations map[string][]string // by rule
+	events      []*backlogEvent
+	jobs        []*backlogJob
+	interrupted []*backlogJob       // the keys and times of the runs that a shutdown has ended
+	purged      int                 // as the purges have reported
+	violations  map[string][]string // by rule
 }
 
 func (h *backlogHistory) violate(rule, format string, args ...any) {
@@ -60,11 +62,6 @@ func (h *backlogHistory) violate(rule, format string, args ...any) {
 }
 
 func (h *backlogHistory) violatedRules() []string { return slices.Sorted(maps.Keys(h.violations)) }
-
-// happened reports whether an operation was under way between two times.
-func (h *backlogHistory) happened(op string, from, to time.Duration) bool {
-	return slices.ContainsFunc(h.events, func(e *backlogEvent) bool { return e.op == op && e.end >= from && e.start <= to })
-}
 
 func (h *backlogHistory) mayBePurged(j *backlogJob) bool {
 	return slices.ContainsFunc(h.events, func(e *backlogEvent) bool { return e.op == purge && j.number < e.sentBefore })

@@ -91,7 +91,7 @@ func (h *backlogHistory) checkOrder(j *backlogJob, scope []*backlogJob) {
 		return
 	}
 	stored := h.availableFor(j.sent, settleTime)
-	isExact := j.task == serial && h.instances == 1 && !h.happened(restart, j.sent, stored)
+	isExact := j.task == serial && h.instances == 1
 	margin := settleTime // jobs that may run together can begin in any order
 	if j.task == serial {
 		margin = 0
@@ -138,7 +138,7 @@ func (h *backlogHistory) checkLate(scope []*backlogJob) {
 		if i < 0 || h.availableFor(from-settleTime, settleTime+lateWindow) > to {
 			continue
 		}
-		if meanRunning(h.jobs, from, to) < backlogWorkers/2 && h.isUnderused(scope, from, to) {
+		if meanRunning(h.jobs, from, to)+meanRunning(h.interrupted, from, to) < backlogWorkers/2 && h.isUnderused(scope, from, to) {
 			h.violate("late", "%v waited from %v to %v, while %d jobs of its limit started", scope[i], from, to, starts(scope, from, to))
 			return
 		}
@@ -154,7 +154,8 @@ func (h *backlogHistory) isUnderused(scope []*backlogJob, from, to time.Duration
 	case quota:
 		return starts(scope, from-quotaPeriod-settleTime, to) < limit
 	case serial:
-		return meanRunning(scope, from, to) < 0.5
+		interrupted := filter(h.interrupted, func(j *backlogJob) bool { return j.key == scope[0].key })
+		return meanRunning(scope, from, to)+meanRunning(interrupted, from, to) < 0.5
 	case unique:
 		return meanRunning(scope, from, to) == 0
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,11 +23,13 @@ const (
 )
 
 const (
-	backlogWorkers = 2  // of each instance
-	poolSize       = 64 // how many messages a pool holds
-	quotaPeriod    = 64 * time.Second
-	firstLimit     = 2
-	lastLimit      = 1000 // lets the remaining jobs finish
+	backlogWorkers  = 2  // of each instance
+	poolSize        = 64 // how many messages a pool holds
+	backlogShutdown = 2 * time.Second
+	longMillis      = 5000 // of a job that outlasts the shutdown
+	quotaPeriod     = 64 * time.Second
+	firstLimit      = 2
+	lastLimit       = 1000 // lets the remaining jobs finish
 )
 
 // backlogStep is one operation on a backlog.
@@ -90,6 +93,10 @@ func drawBacklog(seed uint64) backlogSequence {
 			step.after = 70
 		}
 		s.steps = append(s.steps, step)
+	}
+	if r.IntN(2) == 0 {
+		longJobs := backlogStep{op: send, task: serial, jobs: 3, keys: 1, millis: longMillis}
+		s.steps = slices.Insert(s.steps, r.IntN(len(s.steps)+1), longJobs, backlogStep{after: pick(r, 0, 1, 2, 2, 7), op: restart})
 	}
 	return s
 }

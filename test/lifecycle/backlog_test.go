@@ -56,6 +56,10 @@ func TestKnownBacklogs(t *testing.T) {
 		"the jobs of one key, one at a time": {1, 1, false, []backlogStep{
 			{op: send, task: serial, jobs: 100, keys: 1, millis: 300},
 		}},
+		"a job that outlasts the shutdown": {1, 1, false, []backlogStep{
+			{op: send, task: serial, jobs: 3, keys: 1, millis: longMillis},
+			{after: 2, op: restart},
+		}},
 		"many keys that may start": {1, 1, false, []backlogStep{
 			{op: send, task: serial, jobs: 105, keys: 35, millis: 1100},
 			otherJob(3),

@@ -41,11 +41,12 @@
 // The rules are:
 //
 //   - lost: a job runs, unless it is cancelled, replaced, expired, purged or redundant.
-//   - twice: no job starts twice.
+//   - twice: no job starts twice, unless a shutdown has interrupted it.
 //   - stopped: a cancelled, replaced or expired job does not start.
 //   - purge: only the jobs that the pools hold survive a purge.
 //   - limit: rate limits, quotas, max_running and unique keys hold.
-//   - order: each key starts its oldest job first, as far as docs/throttles.md promises that.
+//   - order: each key starts its oldest job first, as far as docs/throttles.md promises that. That includes
+//     the next run of an interrupted job.
 //   - blocked: a job of another task does not wait behind a backlog.
 //   - late: jobs do not wait while both the workers and their limit are mostly unused.
 //   - status: in the end, a job is done if it has run, and no job is waiting.
