@@ -46,7 +46,8 @@ type Job[A any] struct {
 	// about 15 seconds; see docs/retries.md.
 	Retry *task.RetryPolicy
 	// RateLimit, such as "10/s", and MaxRunning limit these jobs on all instances together. With Per, a
-	// key like Unique, each value of the key gets the whole limit. See [task.Policy].
+	// key like Unique, each value of the key gets the whole limit. With MaxRunning 1 and job records, the
+	// jobs also run in order, but only if a single instance runs them. See [task.Policy].
 	RateLimit         string
 	Burst, MaxRunning int
 	Per               actors.Key

@@ -19,7 +19,8 @@ type Policy struct {
 	// keeps records; see docs/store.md.
 	Unique string `json:"unique,omitempty"`
 
-	// These limits apply to all instances together; see docs/throttles.md.
+	// These limits apply to all instances together; see docs/throttles.md. With MaxRunning 1 and job records, the
+	// jobs also run in order, but only if a single instance runs them.
 	RateLimit  string `json:"rate_limit,omitempty"`  // how many jobs may start, such as "10/s" or "1000/d"
 	Burst      int    `json:"burst,omitempty"`       // how many may start without a pause
 	MaxRunning int    `json:"max_running,omitempty"` // how many may run at the same time

@@ -457,7 +457,10 @@ export interface TaskOptions {
   rateLimit?: `${number}/${string}`
   /** How many jobs may start without a pause. */
   burst?: number
-  /** How many jobs may run at the same time on all instances together. */
+  /**
+   * How many jobs may run at the same time on all instances together. With 1 and job records, they also run in
+   * order, but only if a single instance runs them.
+   */
   maxRunning?: number
   /** Gives each value of this key the whole of `rateLimit` and `maxRunning`. */
   per?: Key

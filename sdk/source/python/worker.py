@@ -88,7 +88,8 @@ class Worker:
         retry is the number of attempts, or a RetryPolicy. unique is a key such as "kwarg:user": jobs with
         the same value never run at the same time. rate_limit, such as "10/s" with an optional burst, and
         max_running limit the task's jobs on all instances together. With per, which is a key like unique,
-        each value gets the whole limit. A setting for this task in magne.yaml takes precedence.
+        each value gets the whole limit. With max_running=1 and job records, the jobs also run in order, but
+        only if a single instance runs them. A setting for this task in magne.yaml takes precedence.
         """
         if callable(name):
             return self.add(name, queue=queue, timeout=timeout, **policy)
