@@ -169,7 +169,7 @@ func (d *dispatcher) runPoison() (n int, open bool) {
 		return 0, true
 	}
 	now := time.Now()
-	trials.Advance(now, slices.ContainsFunc(p.pools.all(), hasTasks))
+	trials.Advance(now, p.crashes.group.Moving() || slices.ContainsFunc(p.pools.all(), hasTasks))
 	open = trials.Alone(now) == ""
 	for next := d.poison.head; next != nil; {
 		x := next

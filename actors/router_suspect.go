@@ -137,6 +137,7 @@ func (r *router) admit(x *run, mark trial.Mark) bool {
 func (r *router) republishWith(x *run, mark trial.Mark, wait time.Duration) {
 	delete(r.ledger.keys, x.key)
 	x.key = redelivery.Key{}
+	x.member = r.pool.crashes.group.Move()
 	x.verdict = &verdict{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait, mark: mark}
 }
 

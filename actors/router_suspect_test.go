@@ -36,6 +36,7 @@ type restarts struct {
 	durations map[string]time.Duration // of each task
 	keepsDir  bool                     // the crash log outlasts a crash
 	dir       string
+	latency   time.Duration // of publishing
 
 	mu       sync.Mutex
 	finished []string
@@ -93,6 +94,9 @@ func (s *restarts) run(limit time.Duration) bool {
 	pool.Mux = mux
 	r := start(s.t, pool, func(o *Options) {
 		o.Dialer = gate{s.broker}
+		if s.latency > 0 {
+			o.Dialer = wrapDialer{o.Dialer, func(session broker.Session) broker.Session { return slowPublish{session, s.latency} }}
+		}
 		o.CrashDir = dir
 		o.Logger = nil
 		o.Shutdown = time.Millisecond
@@ -159,6 +163,34 @@ func TestPoisonMessagesAreFoundWithoutACrashLog(t *testing.T) {
 }
 
 // The poison message needs longer than a trial can last, and other jobs are running at each crash.
+// slowPublish delays each message, as declaring a delay queue does.
+type slowPublish struct {
+	broker.Session
+	latency time.Duration
+}
+
+func (s slowPublish) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
+	<-time.After(s.latency)
+	return s.Session.Publish(ctx, p, done)
+}
+
+func TestASuspectRunsAloneOnlyWhenTheOtherSuspectsHaveLeftTheInstance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRestarts(t, Pool{Slots: 2, Queue: quorumQueue(100)}, map[string]time.Duration{"poison": 50 * time.Millisecond, "healthy": time.Second})
+		s.latency = 2 * time.Second
+		for _, name := range []string{"poison", "healthy"} {
+			p := broker.Publication{Body: fmt.Appendf(nil, `{"task":%q}`, name)}
+			p.MessageID = name
+			p.Headers = map[string]any{broker.HeaderSuspect: int64(1)} // the next crash makes it a dead letter
+			s.broker.Put("work", p)
+		}
+		s.untilStable(time.Hour, 1, 1)
+		if !slices.Equal(s.finished, []string{"healthy"}) {
+			t.Errorf("got the finished jobs %v, want the healthy one", s.finished)
+		}
+	})
+}
+
 func TestASlowPoisonMessageIsFoundOnABusyInstance(t *testing.T) {
 	for name, queue := range map[string]broker.Queue{"classic": {}, "quorum": quorumQueue(100)} {
 		t.Run(name, func(t *testing.T) {

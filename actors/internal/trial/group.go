@@ -19,12 +19,14 @@ type Group struct {
 	members [maxMark + 1]int // how many have each mark
 	size    int
 	since   time.Time // when it was last empty
+	moving  int       // suspects that are being republished; they do not count in size
 }
 
 // Member is a job in a Group.
 type Member struct {
-	mark Mark
-	left bool
+	mark   Mark
+	moving bool
+	left   bool
 }
 
 // Join adds a job with that mark, or without one. If the instance must not hold the job now, it returns
@@ -41,6 +43,22 @@ func (g *Group) Join(mark Mark, now time.Time) (m *Member, wait time.Duration) {
 	g.members[mark]++
 	g.size++
 	return &Member{mark: mark}, 0
+}
+
+// Move adds a suspect that will not run here, because it is being republished. Until it has left, a crash
+// counts against it too.
+func (g *Group) Move() *Member {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.moving++
+	return &Member{moving: true}
+}
+
+// Moving reports whether a suspect is being republished.
+func (g *Group) Moving() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.moving > 0
 }
 
 func (g *Group) admits(mark Mark) bool {
@@ -61,9 +79,13 @@ func (g *Group) Leave(m *Member) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !m.left {
-		m.left = true
+	switch {
+	case m.left:
+	case m.moving:
+		g.moving--
+	default:
 		g.members[m.mark]--
 		g.size--
 	}
+	m.left = true
 }

@@ -82,7 +82,7 @@ func (s *Schedule) remove(t *Trial) {
 }
 
 // Advance ends the trials whose time is over, and admits the next poison messages. busy says that a job is
-// running in the instance.
+// running in the instance, or that a suspect has not left it yet.
 func (s *Schedule) Advance(now time.Time, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
