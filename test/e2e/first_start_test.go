@@ -137,6 +137,16 @@ func TestCeleryRunsNoJobWhileItsDelayExchangesAreRefused(t *testing.T) {
 	}
 }
 
+func TestPassiveCeleryPoolUsesDelayExchangesThatItMayNotDeclare(t *testing.T) {
+	t.Parallel()
+	s := newCeleryStart(t)
+	s.Pools = celeryFirstPool
+	instance.CommandIn(t, s.Write(t).Dir, s.Env, nil, "topology", "apply", "--delays=false").Want(t, 0)
+	s.allowDelays(t, false)
+	s.Pools = strings.Replace(celeryFirstPool, "{", "{declare: passive, ", 1)
+	s.allRetriesRun(t, instance.Start(t, s.Setup))
+}
+
 func TestCeleryWithDirectExchangesNeedsNoDelayExchanges(t *testing.T) {
 	t.Parallel()
 	s := newCeleryStart(t, "KIND=direct")

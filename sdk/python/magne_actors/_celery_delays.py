@@ -22,6 +22,7 @@ Topology = Dict[str, List[Dict[str, Any]]]
 
 _log = logging.getLogger("celery.worker")
 _ENTRY = "celery_delayed_27"  # the exchange to which Celery publishes
+_CONNECT_TIMEOUT = 10  # seconds; a start that fails tells status the reason, and one that waits does not
 
 
 def record(app: Any) -> Topology:
@@ -63,7 +64,7 @@ def _is_direct(queue: Any) -> bool:
 
 
 def ensure(app: Any) -> None:
-    """Send the declarations, unless magne-actors does. Blocks until the broker is reachable."""
+    """Send the declarations, unless magne-actors does. Raises Unusable if that fails."""
     topology = record(app)
     declared = json.loads(os.environ.get("MAGNE_CELERY_DELAYS", "[]"))
     if all(queue["Name"] in declared for queue in topology["Queues"]):
@@ -74,13 +75,13 @@ def ensure(app: Any) -> None:
 
     try:
         with app.connection_for_write() as connection:
-            connection.ensure_connection(unreachable, interval_start=1, interval_max=2)
+            connection.ensure_connection(unreachable, interval_start=1, interval_max=2, timeout=_CONNECT_TIMEOUT)
             _send(connection, topology)
     except Exception as e:
         raise Unusable(
             f"Celery's delay exchanges cannot be declared, so retries would be lost: {e}",
-            "the broker's user needs the configure, write and read permissions for celery_delayed_.* "
-            "and for the application's queues and exchanges",
+            "the application's broker must be reachable, and its user needs the configure, write and read "
+            "permissions for celery_delayed_.* and for the application's queues and exchanges",
         ) from None
 
 

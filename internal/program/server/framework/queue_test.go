@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
 )
@@ -53,6 +54,29 @@ func TestCeleryDeclarations(t *testing.T) {
 	for _, p := range []config.Pool{{Queue: "other", Codec: "celery"}, {Queue: "q", Codec: "json"}, {Queue: "q", Codec: "celery", Declare: "passive"}} {
 		if diff := cmp.Diff(p.BrokerQueue(), apply(p)); diff != "" {
 			t.Errorf("the queue %s with codec %s and declare %q has changed:\n%s", p.Queue, p.Codec, p.Declare, diff)
+		}
+	}
+}
+
+func TestDelaysAreDeclaredWithEachQueue(t *testing.T) {
+	a := &App{Framework: "celery", Queues: Queues{{Name: "q", Topology: Topology{Queues: []broker.Queue{{Name: "q"}}}}}}
+	a.Delays = Topology{
+		Exchanges: []broker.Exchange{{Name: "delay"}},
+		Queues:    []broker.Queue{{Name: "q"}, {Name: "other"}},
+		Bindings:  []broker.Binding{{Exchange: "delay", Queue: "other"}},
+	}
+	a.preferConfigured([]actors.Pool{{Queue: (&config.Pool{Queue: "other", Codec: "celery", Priorities: 9}).BrokerQueue()}})
+	var d Declarations
+	d.Add(a, nil)
+
+	q := d.Apply((&config.Pool{Queue: "q", Codec: "celery"}).BrokerQueue(), "celery")
+	if got := q.Topology; len(got.Exchanges) != 2 || len(got.Queues) != 3 || len(got.Bindings) != 2 || findQueue(got, "other").MaxPriority() != 9 {
+		t.Errorf("got %+v, want q once, its dead-letter queue, and the delays with the queue other as magne.yaml has it", got)
+	}
+	for declare, want := range map[broker.Declare]string{broker.DeclareCreate: `["q","other"]`, broker.DeclarePassive: `[]`} {
+		q.Declare = declare
+		if diff := cmp.Diff([]string{`MAGNE_QUEUES=["q"]`, "MAGNE_CELERY_DELAYS=" + want}, d.CeleryVariables(&q, []string{"q"})); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}
 }
