@@ -24,11 +24,13 @@ import (
 // orderTakes is how long each job takes. It outlasts the rig's shutdown, and the time until later jobs are stored.
 const orderTakes = 5 * time.Second
 
+// orderLease outlasts the permits of a killed instance, which would otherwise hide that a later job may start.
+const orderLease = 35 * time.Second
+
 // orderRig has one instance at a time, which a test can disconnect or kill.
 type orderRig struct {
 	*backlogRig
 	changes  []func(*Options)
-	lease    time.Duration
 	crashDir string
 
 	stop       func()
@@ -81,7 +83,7 @@ func (r *orderRig) boot() {
 	db, err := database.Open(r.url, database.Options{})
 	r.check(err)
 	r.t.Cleanup(func() { db.Close() })
-	records, err := store.Open(r.t.Context(), db, store.Options{Lease: r.lease})
+	records, err := store.Open(r.t.Context(), db, store.Options{Lease: orderLease})
 	r.check(err)
 	own := new(connections)
 	stop := r.start(slices.Insert(slices.Clone(r.changes), 0, func(o *Options) {
@@ -183,7 +185,6 @@ func TestInterruptedJobRunsAgainBeforeTheLaterJobsOfItsKey(t *testing.T) {
 			t.Run(name+"/"+c.name, func(t *testing.T) {
 				t.Parallel()
 				withOrderedKeys(t, c.per, func(r *orderRig) {
-					r.lease = 40 * time.Second // it outlasts the permit of a killed instance
 					if c.queue == "classic" {
 						r.changes = append(r.changes, func(o *Options) { o.Pools[0].Queue.Args = nil })
 					}
@@ -275,12 +276,16 @@ func TestLaterJobWaitsUntilTheRouterHasSeenTheEndOfTheCurrentOne(t *testing.T) {
 	})
 }
 
-func TestOrderedJobWithoutLaterJobsIsNotStored(t *testing.T) {
+func TestRunningOrderedJobIsStoredOnlyWhenItsOrderIsAtRisk(t *testing.T) {
 	withOrderedKeys(t, "arg:0", func(r *orderRig) {
 		r.boot()
 		r.put("a", 0, 0)
-		wait(orderTakes - time.Second)
+		wait(3 * time.Second)
 		r.wantStored(0)
+		// RabbitMQ's quorum queues would redeliver it after the later jobs that a pause has returned.
+		r.check(r.system.Pause(r.t.Context(), "work"))
+		wait(100 * time.Millisecond)
+		r.wantStored(1)
 	})
 }
 
