@@ -289,23 +289,29 @@ func TestRunningOrderedJobIsStoredOnlyWhenItsOrderIsAtRisk(t *testing.T) {
 	})
 }
 
+// The suspects start one after the other, and other jobs may run meanwhile.
 func TestSuspectOfACrashKeepsItsPlace(t *testing.T) {
+	keys := []string{"a", "b", "c", "d"}
 	withOrderedKeys(t, "arg:0", func(r *orderRig) {
+		r.changes = append(r.changes, func(o *Options) { o.Pools[0].Slots = len(keys) })
 		r.boot()
-		r.put("a", 0, 2)
+		for _, key := range keys {
+			r.put(key, 0, 1)
+		}
 		for n := 1; n <= 1+poisonAfter; n++ {
 			r.awaitStarts(n)
-			wait(2 * time.Second)
-			r.kill()
-			r.put(fmt.Sprint("other", n, "-"), 0, 9) // the suspect waits for these to end
-			r.boot()
+			wait(4 * time.Second) // until all have started
+			r.crash()
 		}
-		r.awaitStarts(6)
-		if got := r.started(); got != "000012" {
-			t.Errorf("got the starts %s, want 000012", got)
+		ran := r.runsAfter(orderLease+5*orderTakes, 5*len(keys))
+		for _, key := range keys {
+			ofKey := slices.DeleteFunc(slices.Clone(ran), func(run string) bool { return run[2:3] != key })
+			if last := ofKey[len(ofKey)-1]; !strings.Contains(last, "001") {
+				t.Errorf("got %v, want the later job to start last", ofKey)
+			}
 		}
-		if n := r.system.Stats()[0].Quarantined; n == 0 {
-			t.Error("the job was no suspect")
+		if n := r.system.Stats()[0].Quarantined; n != int64(len(keys)) {
+			t.Errorf("got %d suspects, want %d", n, len(keys))
 		}
 	})
 }
