@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -56,6 +57,7 @@ type Command struct {
 	Until   time.Time `json:"until,omitzero"`
 
 	Deferred *DeferredRequest `json:"deferred,omitempty"` // for OpDeferred
+	Used     []throttle.Grant `json:"used,omitempty"`     // for OpAddUsed
 }
 
 // command is the wire format of a Command.

@@ -68,6 +68,10 @@ func (l *leader) amend(c Command, p Pause) (result any, err error) {
 		return true, nil
 	case OpResetThrottle:
 		return l.resetThrottle(c.On)
+	case OpAddUsed:
+		starts := l.state.Parts.AddUsed(c.Used)
+		l.allocatePermits()
+		return starts, nil
 	case OpPauseSchedule, OpResumeSchedule:
 		err = l.amendSchedule(c, p)
 		return l.state.scheduleStatus(c.On, p.Since), err

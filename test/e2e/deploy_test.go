@@ -183,7 +183,7 @@ func (d *deployment) leaveJobs() (delayed string) {
 	return delayed
 }
 
-const leftJobs = "2 queued jobs, 1 delayed job, 4 suspended jobs, 1 dead letter"
+const leftJobs = "2 queued jobs, 1 delayed job, 3 suspended jobs, 1 job waiting for a limit, 1 dead letter"
 
 func (d *deployment) dueTime() string {
 	due := regexp.MustCompile(`"due": ?"[^"]+"`).FindString(d.command(0, "delayed", "list", "--id", "reminder", "-o", "json"))
@@ -200,7 +200,7 @@ func (d *deployment) migrate(due string) {
 	dir := regexp.MustCompile("magne-actors migrate ([^`]+)").FindStringSubmatch(d.shows(leftJobs, "status"))[1]
 	d.command(0, "job", "signal", "early", "approved", `"before"`)
 	d.command(0, "job", "cancel", "unwanted")
-	instance.Contains(d.t, d.command(0, "migrate", dir), "moved 2 queued jobs, 1 delayed job, 3 suspended jobs, 1 dead letter")
+	instance.Contains(d.t, d.command(0, "migrate", dir), "moved 2 queued jobs, 1 delayed job, 2 suspended jobs, 1 job waiting for a limit, 1 dead letter")
 	instance.Contains(d.t, d.command(0, "migrate", dir), "moved no jobs and 0 records")
 
 	if got := d.dueTime(); got != due {
@@ -283,6 +283,22 @@ func TestANewStoreBesideTheOldQueuesWaitsForTheRecords(t *testing.T) {
 	d.command(0, "migrate", "magne-data")
 	instance.Contains(t, d.command(0, "job", "wait", "order"), "yes")
 	d.hasRun("charge-once")
+	d.Stop()
+}
+
+func TestMigrateKeepsAUsedQuota(t *testing.T) {
+	d := newDeployment(t, "LIMIT=2/d")
+	_, broker := testenv.SharedNode(t).VirtualHost(t)
+	d.run("tasks:worker")
+	d.command(0, "publish", "--wait", "limited", "first")
+	d.command(0, "publish", "--id", "second", "limited", "second")
+	d.shows("waiting", "job", "status", "second")
+	d.Stop()
+	d.env = append(d.env, "MAGNE_BROKER_URL="+broker, "MAGNE_STORE_URL="+testenv.Postgres(t))
+	d.run("tasks:worker")
+	instance.Contains(t, d.command(0, "migrate", "magne-data"), "1 job waiting for a limit")
+	d.shows("used up", "status")
+	d.hasRun("first")
 	d.Stop()
 }
 

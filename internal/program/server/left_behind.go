@@ -105,11 +105,24 @@ func (l *leftBehind) inUnusedDirs(ctx context.Context) (all []supervisor.Warning
 			all = append(all, supervisor.Warning{
 				Kind: warnLeftBehind, Name: dir,
 				Cause:  fmt.Sprintf("%s holds %s, which no instance reads.", cmp.Or(s.Broker, s.Store), jobs),
-				Remedy: fmt.Sprintf("`magne-actors migrate %s` moves them to this instance.", dir),
+				Remedy: remedyForDir(dir, s, l.config.HasStore()),
 			})
 		}
 	}
 	return all
+}
+
+// remedyForDir says how the jobs in the unused parts of a data directory can continue.
+func remedyForDir(dir string, unused localdata.Source, hasStore bool) string {
+	migrate := fmt.Sprintf("`magne-actors migrate %s` moves them to this instance.", dir)
+	if unused.Store == "" || hasStore {
+		return migrate
+	}
+	const turnOn = "This instance has no job store. Turn it on again with `store: true` in the pool"
+	if unused.Broker == "" {
+		return turnOn + ", restart the instance, and keep the setting until these jobs have run."
+	}
+	return turnOn + ", and restart the instance. Then " + migrate
 }
 
 // inUnusedQueues reports the jobs on the instance's own broker whose pool is gone.
@@ -126,7 +139,10 @@ func (l *leftBehind) inUnusedQueues(ctx context.Context) (all []supervisor.Warni
 	}
 	stored := l.count(ctx, s, version)
 	for _, name := range names {
-		if jobs := (localdata.Counts{Queued: ready[name], Delayed: stored[name].Delayed, Suspended: stored[name].Suspended}).String(); jobs != "" {
+		counts := stored[name]
+		counts.Queued = ready[name]
+		counts.Dead = 0 // dead letters need no pool
+		if jobs := counts.String(); jobs != "" {
 			all = append(all, supervisor.Warning{
 				Kind: warnLeftBehind, Name: name,
 				Cause: fmt.Sprintf("The queue %s has %s, and no pool consumes it any more.", name, jobs),

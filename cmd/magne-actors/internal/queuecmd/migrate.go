@@ -33,7 +33,7 @@ import (
 func NewMigrateCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "migrate DIR", Short: "Move the jobs of an old data directory to this instance", Args: term.Exactly("a data directory"),
-		Long: "migrate moves the queued, delayed, suspended and dead jobs in DIR, and all records, to the broker and the\n" +
+		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records and the used quotas to the broker and the\n" +
 			"job store that the instance uses now, such as RabbitMQ and PostgreSQL. Stop the old instance and start\n" +
 			"the new one first. A job leaves DIR only when it is safe in its new place, so you can repeat the command\n" +
 			"after a failure. See docs/deploy.md.\n\n" +
@@ -114,7 +114,7 @@ func (m *migration) run(ctx context.Context) error {
 			"  a suspended job stays while another job with its id has a record in the new store")
 }
 
-// move holds the directory's lock throughout. The records go first, because they say which jobs are cancelled.
+// move holds the directory's lock throughout. The quotas and the records go first, because they say which jobs may start.
 func (m *migration) move(ctx context.Context) (err error) {
 	if m.from.Broker == "" {
 		return m.moveRecords(ctx)
@@ -124,14 +124,18 @@ func (m *migration) move(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, old.Close()) }()
-	if err := m.moveRecords(ctx); err != nil {
-		return err
-	}
 	dialer := amqp.Dialer{URL: "amqp://guest:guest@localhost/", NetDial: func(ctx context.Context, _, _ string) (net.Conn, error) { return old.Dial(ctx) }}
 	return messages.Open(ctx, messages.Options{Dialer: dialer, InPlace: true}, func(from *messages.Client) error {
+		to := clientOn(ctx, m.to)
+		if err := to.TransferQuotas(ctx, from); err != nil { // the jobs matter more, and the new instance may have no limits
+			fmt.Fprintf(m.to.Env.Stderr, "The used quotas were not moved, so they may count from zero: %v. If that matters, run the command again while an instance with the limits runs.\n", err)
+		}
+		if err := m.moveRecords(ctx); err != nil {
+			return err
+		}
 		for { // delayed jobs change their queues meanwhile
 			before := m.Moved
-			if err := clientOn(ctx, m.to).Transfer(ctx, from, queuesWithJobs(old), m.choose); err != nil || m.Moved == before {
+			if err := to.Transfer(ctx, from, queuesWithJobs(old), m.choose); err != nil || m.Moved == before {
 				return err
 			}
 		}
@@ -179,7 +183,7 @@ func (m *migration) moveRecords(ctx context.Context) error {
 	}
 	moved, err := localdata.MoveRecords(ctx, from, to, localdata.StoreFile(m.to.File) == "")
 	m.Records = moved.Records
-	m.Moved.Suspended = moved.Suspended
+	m.Moved = moved.Jobs
 	return err
 }
 

@@ -29,11 +29,12 @@ type Counts struct {
 	Delayed   int `json:"delayed"`
 	Suspended int `json:"suspended"` // including those that wait for a limit
 	Dead      int `json:"dead"`
+	Limited   int `json:"-"` // the part of Suspended that waits for a limit
 }
 
 // Plus returns the sum.
 func (c Counts) Plus(o Counts) Counts {
-	return Counts{c.Queued + o.Queued, c.Delayed + o.Delayed, c.Suspended + o.Suspended, c.Dead + o.Dead}
+	return Counts{c.Queued + o.Queued, c.Delayed + o.Delayed, c.Suspended + o.Suspended, c.Dead + o.Dead, c.Limited + o.Limited}
 }
 
 // String returns a list such as "2 queued jobs, 1 dead letter", or "" without jobs.
@@ -46,7 +47,10 @@ func (c Counts) String() string {
 	}
 	add(c.Queued, "queued job")
 	add(c.Delayed, "delayed job")
-	add(c.Suspended, "suspended job")
+	add(c.Suspended-c.Limited, "suspended job")
+	if c.Limited > 0 {
+		parts = append(parts, display.Count(c.Limited, "job")+" waiting for a limit")
+	}
 	add(c.Dead, "dead letter")
 	return strings.Join(parts, ", ")
 }
@@ -114,11 +118,12 @@ func (s Source) Count(ctx context.Context) (all ByQueue, err error) {
 }
 
 func (all ByQueue) addSuspended(ctx context.Context, file string) error {
-	t, err := queryOnce(ctx, "sqlite:"+file, "SELECT queue, COUNT(*) FROM magne_suspended GROUP BY queue")
+	t, err := queryOnce(ctx, "sqlite:"+file, "SELECT queue, COUNT(*), SUM(kind = 'backlog') FROM magne_suspended GROUP BY queue")
 	for _, row := range t.rows {
 		queue, _ := row[0].(string)
 		n, _ := row[1].(int64)
-		all[queue] = all[queue].Plus(Counts{Suspended: int(n)})
+		limited, _ := row[2].(int64)
+		all[queue] = all[queue].Plus(Counts{Suspended: int(n), Limited: int(limited)})
 	}
 	return err
 }

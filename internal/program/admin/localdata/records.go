@@ -14,8 +14,8 @@ const recordsPerBatch = 200
 
 // MovedRecords is the result of MoveRecords.
 type MovedRecords struct {
-	Records   int
-	Suspended int
+	Records int
+	Jobs    Counts // those whose messages are in the store
 }
 
 // MoveRecords moves the records from the SQLite database from, which nothing else may be using, with their
@@ -107,7 +107,7 @@ func (m *recordMover) moveBacklog(ctx context.Context, tx *sql.Tx, keys []any) e
 	if err := tx.Commit(); err != nil {
 		return err
 	}
-	m.moved.Suspended += len(keys)
+	m.moved.Jobs = m.moved.Jobs.Plus(Counts{Suspended: len(keys), Limited: len(keys)})
 	_, err := query(ctx, m.from, "DELETE FROM magne_suspended"+selected, keys...)
 	return err
 }
@@ -132,7 +132,7 @@ func (m *recordMover) moveJobs(ctx context.Context, tx *sql.Tx, ids []any) error
 		return err
 	}
 	m.moved.Records += len(written)
-	m.moved.Suspended += suspended
+	m.moved.Jobs.Suspended += suspended
 	return m.deleteMoved(ctx, ids)
 }
 
