@@ -1,12 +1,14 @@
 package actors
 
 import (
+	"cmp"
 	"crypto/rand"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // This file keeps the jobs of Celery and Dramatiq applications in the router while they are due soon,
@@ -52,7 +54,8 @@ type scheduledJob struct {
 	message *broker.Delivery
 	queue   string // in which it runs
 	due     time.Time
-	key     string // random, so that only a client that has listed the job can delete it
+	since   time.Time // when it began to wait, here or in the delay queues
+	key     string    // random, so that only a client that has listed the job can delete it
 	timer   *time.Timer
 }
 
@@ -111,6 +114,7 @@ func (r *router) scheduleRun(x *run) {
 	r.ledger.move(fresh, scheduled)
 	s.jobs[fresh] = scheduledJob{
 		message: fresh.message, queue: nextQueue(r.pool), due: time.Now().Add(wait), key: rand.Text(),
+		since: cmp.Or(delayqueue.Entered(fresh.message), time.Now()),
 		timer: time.AfterFunc(wait, func() { r.tell(&jobDue{fresh}) }),
 	}
 	s.count.Add(1)

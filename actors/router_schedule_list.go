@@ -78,18 +78,19 @@ func (s *System) listScheduled(ctx context.Context, q *durable.BacklogQuery) (pa
 	jobs, err := s.askRouters(ctx, nil)
 	jobs = slices.DeleteFunc(jobs, func(j scheduledJob) bool {
 		otherQueue := len(q.Queues) > 0 && !slices.Contains(q.Queues, j.queue)
-		return otherQueue || j.compare(q.After) <= 0
+		return otherQueue || j.compare(q.After) <= 0 || !q.After.Includes(j.since)
 	})
 	slices.SortFunc(jobs, func(a, b scheduledJob) int { return a.compare(b.cursor()) })
 	size := 0
 	for i, j := range jobs {
 		if i == durable.BacklogBatch || size > maxListedBytes {
 			page.Next = new(jobs[i-1].cursor())
+			page.Next.End = q.After.End
 			break
 		}
 		listed := durable.ListedJob{Key: j.key, Queue: j.queue, Due: j.due}
 		listed.Encoded, _ = dlq.Encode(j.message) // otherwise the command shows a damaged message
-		omitLargeBody(&listed)
+		shortenListed(&listed, "")                // the kind of a Dramatiq job is in its body
 		size += len(listed.Encoded)
 		page.Jobs = append(page.Jobs, listed)
 	}

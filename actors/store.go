@@ -46,7 +46,8 @@ type jobStore struct {
 	hold       atomic.Pointer[storeHold] // nil while the store can be used
 	slow       atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
 	fleetState atomic.Pointer[fleet.StoreUse]
-	changed    chan struct{} // capacity 1; noteChange sends
+	changed    chan struct{}      // capacity 1; noteChange sends
+	recounts   chan chan struct{} // countNow sends; keepCounting closes each request after its count
 	resumer    resumer
 	observer   observer
 	steps      stepStore
@@ -60,7 +61,7 @@ type storeHold struct {
 }
 
 func newJobStore(s *System) *jobStore {
-	j := &jobStore{Store: s.opts.Store, system: s, changed: make(chan struct{}, 1)}
+	j := &jobStore{Store: s.opts.Store, system: s, changed: make(chan struct{}, 1), recounts: make(chan chan struct{})}
 	j.hold.Store(new(storeHold))
 	j.fleetState.Store(new(fleet.StoreUse))
 	j.resumer.records = j

@@ -40,6 +40,7 @@ type recordCounts struct {
 // keepCounting counts until ctx ends. While that fails, the pools report their own counts.
 func (j *jobStore) keepCounting(ctx context.Context) {
 	var cursor durable.CountCursor
+	var requested chan struct{}
 	for ctx.Err() == nil {
 		pause := storeCheckEvery
 		if j.ID() != "" {
@@ -47,10 +48,31 @@ func (j *jobStore) keepCounting(ctx context.Context) {
 			j.count(ctx, &cursor)
 			pause = j.untilCount(min(countCost*time.Since(began), countAtLeastEvery), recordCountShift)
 		}
+		if requested != nil {
+			close(requested)
+			requested = nil
+		}
 		select {
 		case <-time.After(pause):
+		case requested = <-j.recounts:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// countNow blocks until the waiting jobs have been counted again. The next regular count may be a minute away.
+func (j *jobStore) countNow(ctx context.Context) error {
+	counted := make(chan struct{})
+	select {
+	case j.recounts <- counted:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-counted:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

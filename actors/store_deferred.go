@@ -26,11 +26,13 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	}
 	switch {
 	case r.Pause != "":
-		out.Paused, err = s.pauseForPurge(ctx, r.Pause, r.Client)
+		out.PauseResult, err = s.pauseForPurge(ctx, r.Pause, r.Client)
 	case r.Resume != "":
 		for _, p := range s.pools.all() {
 			p.endPurgePause(r.Client)
 		}
+	case r.Recount && j != nil:
+		err = j.countNow(ctx)
 	case r.List == nil && len(r.Delete) == 0:
 		out.Scheduled = s.countScheduled()
 	case r.Scheduled && r.List != nil:
@@ -42,7 +44,7 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	case r.List != nil:
 		out.Listing, err = j.Runtime(durable.Access{}).ListBacklog(ctx, *r.List)
 		for i := range out.Listing.Jobs {
-			omitLargeBody(&out.Listing.Jobs[i])
+			shortenListed(&out.Listing.Jobs[i], r.List.Omit)
 		}
 	default:
 		out.Deleted, err = j.Runtime(durable.Access{}).DeleteListed(ctx, r.Delete)
@@ -50,8 +52,9 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	return out, err
 }
 
-func omitLargeBody(j *durable.ListedJob) {
-	if len(j.Encoded) <= maxListedBytes {
+// shortenListed removes the part of a message that the command does not need, and a body that is too large for a reply.
+func shortenListed(j *durable.ListedJob, omit durable.Omission) {
+	if omit == "" && len(j.Encoded) <= maxListedBytes {
 		return
 	}
 	d, err := dlq.Decode(j.Encoded)
@@ -59,6 +62,11 @@ func omitLargeBody(j *durable.ListedJob) {
 	if err != nil {
 		return
 	}
+	j.Described = new(dlq.Describe(d, j.Queue))
+	if omit == durable.OmitMessage {
+		return
+	}
+	d.RoutingKey = j.Queue // as in the command, because a job without an id is known by a hash of this and its body
 	l := dlq.Read(d)
 	d.MessageID = l.ID
 	d.Type = l.Task
@@ -82,13 +90,14 @@ func (p *purgePauses) active() bool {
 	return false
 }
 
-// pauseForPurge pauses the pools of a queue that can defer jobs, and blocks until they have returned their waiting jobs.
-func (s *System) pauseForPurge(ctx context.Context, queue, client string) (paused bool, err error) {
+// pauseForPurge pauses the pools of a queue that keep records or can defer jobs, and blocks until they have returned their waiting jobs.
+func (s *System) pauseForPurge(ctx context.Context, queue, client string) (out fleet.PauseResult, err error) {
 	for _, p := range s.pools.all() {
 		if p.Queue.Name != queue || !p.pausesForPurge() {
 			continue
 		}
-		paused = true
+		out.Paused = true
+		out.WasActive = out.WasActive || p.heldBy() == ""
 		old, renewed := p.purges.timers.Swap(client, time.AfterFunc(fleet.PurgePause, func() { p.endPurgePause(client) }))
 		if renewed {
 			old.(*time.Timer).Stop()
@@ -97,7 +106,7 @@ func (s *System) pauseForPurge(ctx context.Context, queue, client string) (pause
 		p.log.Info("paused while its queue is purged")
 		err = errors.Join(err, s.intakeChanged(ctx, p))
 	}
-	return paused, err
+	return out, err
 }
 
 // pausesForPurge is false for a framework's pool. A pause would return its jobs for later to the queue, where the
@@ -107,7 +116,7 @@ func (p *pool) pausesForPurge() bool {
 	case codec.Celery{}.Name(), codec.Dramatiq{}.Name():
 		return false
 	}
-	return p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles() || p.uniqueWaits.Load()
+	return p.Store || p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles()
 }
 
 func (p *pool) endPurgePause(client string) {

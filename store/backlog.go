@@ -17,8 +17,7 @@ import (
 // Earlier releases take them for overdue and return them to their queue, oldest first. So a rollback needs no
 // preparation. In these rows, claim is the number of the lease and retry is its end.
 
-// arrivalOffset is subtracted from the time of a job's arrival to give its negative due time.
-const arrivalOffset = 1 << 52
+const arrivalOffset = durable.ArrivalOffset
 
 // HasBacklogs reports whether the database has the tables for backlogs. It does not block.
 func (s runtime) HasBacklogs() bool { return s.has(jobschema.Backlogs) }

@@ -20,7 +20,7 @@ const notStarted = "(s.retry <= {now} OR (SELECT 1 FROM magne_job j WHERE j.id =
 
 // SQLite reads the left table of a CROSS JOIN first. The queries use the index of the due times and that of the ids.
 const (
-	listedColumns = "SELECT s.job, s.due, b.queue, b.task, b.waits_for, length(s.message), COALESCE(b.expires <= {now}, false) FROM "
+	listedColumns = "SELECT s.job, s.due, b.queue, b.task, b.waits_for, {bytes}(s.message), COALESCE(b.expires <= {now}, false) FROM "
 	listOldest    = listedColumns + `magne_suspended s CROSS JOIN magne_backlog b
 WHERE b.job = s.job AND s.due BETWEEN $1 AND $3 AND (s.due, s.job) > ($1, $2) AND ` + notStarted + " ORDER BY s.due, s.job LIMIT $4"
 	listByID = listedColumns + `magne_backlog b CROSS JOIN magne_suspended s

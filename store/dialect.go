@@ -29,6 +29,7 @@ func postgres() *dialect {
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
 		"{concat}", "string_agg",
+		"{bytes}", "octet_length",
 		"{skipLocked}", "FOR UPDATE SKIP LOCKED",
 		"{unsynced}", "(SELECT set_config('synchronous_commit', 'off', true)) IS NOT NULL",
 	)}
@@ -54,13 +55,15 @@ func synced(statement string) string {
 	return "WITH written AS (" + statement + ") " + result + raiseSynchronousCommit
 }
 
-// sqlite returns the dialect in which the function each reads the rows of a batch.
-func sqlite(each string) *dialect {
+// sqlite returns the dialect in which the function each reads the rows of a batch, and the function bytes
+// measures a text.
+func sqlite(each, bytes string) *dialect {
 	return &dialect{Replacer: strings.NewReplacer(
 		"{rows}", each+"(?1)",
 		"{among}", "IN (SELECT value FROM json_each(?1))",
 		"{among2}", "IN (SELECT value FROM json_each(?2))",
 		"{concat}", "group_concat",
+		"{bytes}", bytes,
 		"{skipLocked}", "",
 		"{unsynced}", "true",
 		// Some drivers bind $N by the order of appearance, and only ?N by its number.
@@ -110,10 +113,16 @@ func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 	db.UseBusyTimeout()
 	// json_each formats a row as text again for each column. jsonb_each, of SQLite 3.51, saves a third of
 	// the CPU time of a write.
-	d := sqlite("jsonb_each")
+	each := "jsonb_each"
 	if _, err := db.ExecContext(ctx, "SELECT 1 FROM jsonb_each('[]')"); err != nil {
-		d = sqlite("json_each")
+		each = "json_each"
 	}
+	// length reads the whole text. octet_length, of SQLite 3.43, does not.
+	bytes := "octet_length"
+	if _, err := db.ExecContext(ctx, "SELECT octet_length('')"); err != nil {
+		bytes = "length"
+	}
+	d := sqlite(each, bytes)
 	if err := db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&text); err != nil || text != "wal" {
 		d.exclusive = true
 		return d, err // without a write-ahead log, a commit that is not synced can corrupt the file

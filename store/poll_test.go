@@ -24,7 +24,7 @@ func TestInstancesPollPostgreSQLAtDifferentTimes(t *testing.T) {
 		if n := distinctTimes(postgres()); n < 15 {
 			t.Errorf("20 instances poll PostgreSQL at only %d different times", n)
 		}
-		if n := distinctTimes(sqlite("json_each")); n != 1 {
+		if n := distinctTimes(sqlite("json_each", "length")); n != 1 {
 			t.Errorf("SQLite is polled at %d different times, and not with the other periodic work", n)
 		}
 	})

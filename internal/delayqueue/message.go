@@ -76,8 +76,15 @@ func Arrival(d *broker.Delivery) time.Time {
 	if isFirstQueue := strings.HasPrefix(d.Queue, DelayExchange(LevelsFor(delay)-1)); !isFirstQueue {
 		return lastDeath(d)
 	}
+	return Entered(d)
+}
+
+// Entered estimates when a message was published to the delay queues. The result can be up to one Unit too early.
+// It is the zero time if the message has not come through them, or if its headers do not say.
+func Entered(d *broker.Delivery) time.Time {
+	delay, _, routed := Parse(d.RoutingKey)
 	end, err := routeEnd(d)
-	if err != nil {
+	if !routed || err != nil {
 		return time.Time{}
 	}
 	return end.Add(-delay)

@@ -21,6 +21,8 @@ type DeferredRequest struct {
 	Delete []string              `json:"delete,omitempty"` // keys from a listing
 	Pause  string                `json:"pause,omitempty"`  // a queue; ignored unless the user is an operator
 	Resume string                `json:"resume,omitempty"` // ends only this client's Pause
+	// Recount makes the instance count the waiting jobs now, so that its status shows a deletion.
+	Recount bool `json:"recount,omitempty"`
 
 	// Scheduled applies List or Delete to the jobs that wait in the instance, instead of those in the store.
 	Scheduled bool `json:"scheduled,omitempty"`
@@ -33,9 +35,15 @@ type DeferredResult struct {
 	HasStore bool                   `json:"has_store,omitempty"`
 	Listing  durable.BacklogListing `json:"listing,omitzero"`
 	Deleted  []string               `json:"deleted,omitempty"`
-	Paused   bool                   `json:"paused,omitempty"`
+	PauseResult
 
 	Scheduled map[string]int `json:"scheduled,omitempty"` // the jobs that wait in the instance, by queue
+}
+
+// PauseResult is the reply to DeferredRequest.Pause.
+type PauseResult struct {
+	Paused    bool `json:"paused,omitempty"`
+	WasActive bool `json:"was_active,omitempty"` // nothing else had paused one of the pools; release 0.6.0 does not say
 }
 
 // DeferredHandler is implemented by an Instance that executes OpDeferred.

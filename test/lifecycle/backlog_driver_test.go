@@ -10,7 +10,6 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 )
 
 type backlogArguments struct {
@@ -154,12 +153,8 @@ func (s *backlogSession) do(ctx context.Context, st backlogStep) {
 		for _, m := range s.instances {
 			check(m.System().Fleet().SetThrottles(throttles(st.limit)))
 		}
-	case purge:
-		command(ctx, s.dialer, func(c *messages.Client) error {
-			out := must(c.Purge(ctx, "work", true))
-			s.h.purged += out.Messages + out.Deferred
-			return nil
-		})
+	case purge, delayedCancel:
+		s.removeWhileSending(ctx, m, e)
 	case compare:
 		s.compareViews(ctx)
 	}

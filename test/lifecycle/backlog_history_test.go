@@ -64,13 +64,15 @@ func (h *backlogHistory) violate(rule, format string, args ...any) {
 func (h *backlogHistory) violatedRules() []string { return slices.Sorted(maps.Keys(h.violations)) }
 
 func (h *backlogHistory) mayBePurged(j *backlogJob) bool {
-	return slices.ContainsFunc(h.events, func(e *backlogEvent) bool { return e.op == purge && j.number < e.sentBefore })
+	return slices.ContainsFunc(h.events, func(e *backlogEvent) bool {
+		return (e.op == purge || e.op == delayedCancel) && j.number < e.sentBefore
+	})
 }
 
 // availableFor returns the end of the first period of this length, from a time on, without a pause or a restart.
 func (h *backlogHistory) availableFor(from, length time.Duration) time.Duration {
 	for i, e := range h.events {
-		interrupts := e.paused || e.op == restart || e.op == compare
+		interrupts := e.paused || e.op == restart || e.op == compare || e.op == purge
 		if !interrupts || e.start > from+length {
 			continue
 		}

@@ -79,10 +79,13 @@ func drawBacklog(seed uint64) backlogSequence {
 		s.steps[0].keys = pick(r, 1, 2)
 	}
 	for range 3 + r.IntN(7) {
-		step := backlogStep{op: pick(r, send, send, send, jobCancel, replace, purge, pause, resume, resume, restart, setLimits, compare)}
+		step := backlogStep{op: pick(r, send, send, send, jobCancel, replace, purge, delayedCancel, pause, resume, resume, restart, setLimits, compare)}
 		switch step.op {
 		case send:
 			step = pick(r, drawBurst(r, pick(r, first, second), pick(r, 1, 5, 20, 80)), drawBurst(r, first, 3), otherJob(0))
+		case purge, delayedCancel: // the jobs are sent while the command runs
+			step.task = first
+			step.jobs = pick(r, 0, 12, 12)
 		case setLimits:
 			step.limit = pick(r, 1, 5, 20)
 		case restart:

@@ -70,6 +70,16 @@ func TestKnownBacklogs(t *testing.T) {
 			{op: resume},
 			{op: purge},
 		}},
+		"jobs that are sent during a purge": {1, 1, false, []backlogStep{
+			{op: send, task: limited, jobs: 150, keys: 1, millis: 100},
+			{after: 4, op: purge, task: limited, jobs: 12},
+		}},
+		"jobs that are sent during the purge of a paused pool": {1, 2, false, []backlogStep{
+			{op: send, task: limited, jobs: 100, keys: 1, millis: 100},
+			{after: 4, op: send, task: limited, jobs: 100, keys: 1, millis: 100},
+			{op: pause},
+			{op: purge, task: limited, jobs: 12},
+		}},
 		"duplicates of a long unique job": {1, 1, false, []backlogStep{
 			{op: send, task: unique, jobs: 70, keys: 1, millis: 15000},
 		}},

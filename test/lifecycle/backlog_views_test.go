@@ -65,9 +65,7 @@ func (s *backlogSession) compareJobs(ctx context.Context, v *views, listed []*ba
 
 // undeferred returns the number of jobs in the queue and in the pools.
 func (s *backlogSession) undeferred(ctx context.Context) int {
-	admin := must(s.observer.Admin(ctx))
-	defer admin.Close(ctx)
-	n := must(admin.Queue(ctx, "work")).Ready
+	n := s.ready(ctx)
 	for _, m := range s.instances {
 		for _, p := range m.System().Stats() {
 			n += int(p.InFlight)

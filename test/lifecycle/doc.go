@@ -40,7 +40,8 @@
 //
 // The rules are:
 //
-//   - lost: a job runs, unless it is cancelled, replaced, expired, purged or redundant.
+//   - lost: a job runs, unless it is cancelled, replaced, expired, purged or redundant. A purge and `delayed cancel`
+//     delete none of the jobs that are sent while they run.
 //   - twice: no job starts twice, unless a shutdown has interrupted it.
 //   - stopped: a cancelled, replaced or expired job does not start.
 //   - purge: only the jobs that the pools hold survive a purge.

@@ -254,11 +254,18 @@ func (s *session) changeDelayed(ctx context.Context, e *event) {
 
 func (s *session) purge(ctx context.Context) (changed bool) {
 	command(ctx, s.dialer, func(c *messages.Client) error {
-		out := must(c.Purge(ctx, "work", true))
-		changed = out.Messages+out.Deferred > 0
+		changed = must(purgeWork(ctx, c)) > 0
 		return nil
 	})
 	return changed
+}
+
+func purgeWork(ctx context.Context, c *messages.Client) (deleted int, err error) {
+	results, err := c.Purge(ctx, []string{"work"}, func(string) bool { return true })
+	for _, r := range results {
+		deleted += r.Messages + r.Deferred
+	}
+	return deleted, err
 }
 
 func jobOf(d *broker.Delivery) int {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"unicode/utf8"
@@ -25,11 +26,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-// purge empties a queue. It skips the search for deferred messages if the queue cannot have any.
-func purge(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
-	own := poolOfQueue(q, name)
-	noneDeferred := own != nil && !mayDefer(q, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
-	return clientOn(ctx, q).Purge(ctx, name, !noneDeferred)
+// purge empties queues. It skips the search for deferred messages if a queue cannot have any.
+func purge(ctx context.Context, q *connect.Broker, names []string) ([]messages.PurgeResult, error) {
+	return clientOn(ctx, q).Purge(ctx, names, func(name string) bool {
+		own := poolOfQueue(q, name)
+		noneDeferred := own != nil && !mayDefer(q, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
+		return !noneDeferred
+	})
 }
 
 // withoutStore reports whether the configuration is known and has no job store.
@@ -55,9 +58,10 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 		Use:   "purge QUEUE...",
 		Short: "Delete the messages in queues",
 		Long: "purge removes the messages that are ready, and those that a limit or fair queuing has deferred. It leaves\n" +
-			"messages that a consumer holds, waiting retries and jobs sent for later; `delayed cancel --queue` removes the last two.\n" +
-			"Pools with limits are paused meanwhile, if you may pause them, so that their prefetched jobs are removed too.\n" +
-			"With a job store, an instance must be running, and the default timeout is 15 minutes if jobs wait there.\n" +
+			"jobs that are sent while it runs, messages that a consumer holds, waiting retries and jobs sent for later;\n" +
+			"`delayed cancel --queue` removes the last two, and `delayed cancel --task` the waiting jobs of only one task.\n" +
+			"Pools with limits or records are paused meanwhile, if you may pause them, so that their prefetched jobs are removed too.\n" +
+			"With a job store, an instance must be running, and the default timeout is 15 minutes if many jobs may have records.\n" +
 			"Job records that wait for the removed messages become cancelled.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
@@ -86,23 +90,27 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages or jobs in the job store")
 	ifUnused := cmd.Flags().Bool("if-unused", false, "only a queue without consumers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
-			return clientOn(ctx, q).Delete(ctx, name, *ifUnused, *ifEmpty)
+		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, names []string) ([]messages.PurgeResult, error) {
+			return clientOn(ctx, q).Delete(ctx, names, *ifUnused, *ifEmpty)
 		})
 	}
 	return cmd
 }
 
-// changeQueues calls do for each queue, after asking for confirmation unless yes is set. It stops at
+// changeQueues calls do for all queues, or else for each one as soon as the user has confirmed it. It stops at
 // the first error, and still prints what was done.
 func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes bool, verb string, names []string,
-	do func(context.Context, *connect.Broker, string) (*messages.PurgeResult, error),
+	do func(context.Context, *connect.Broker, []string) ([]messages.PurgeResult, error),
 ) error {
 	if !yes && !term.IsTerminal(e.Stdin) {
 		return exit.UsageError(errors.New(verb+" needs confirmation, but there is no terminal"), "pass --yes to confirm")
 	}
+	together := 1
+	if yes {
+		together = len(names)
+	}
 	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
-		if !cmd.Flags().Changed("timeout") && clientOn(ctx, q).HasBacklog(ctx, names) {
+		if !cmd.Flags().Changed("timeout") && clientOn(ctx, q).HasManyRecords(ctx, names) {
 			var stop func()
 			ctx, stop = withLongTimeout(ctx)
 			defer stop()
@@ -110,16 +118,15 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 		done := []messages.PurgeResult{}
 		answers := bufio.NewReader(e.Stdin)
 		var err error
-		for _, name := range names {
+		for group := range slices.Chunk(names, together) {
 			if !yes {
-				if err = askAbout(ctx, q, answers, verb, name); err != nil {
+				if err = askAbout(ctx, q, answers, verb, group[0]); err != nil {
 					break
 				}
 			}
-			var c *messages.PurgeResult // may be set together with an error if the work was partly done
-			if c, err = do(ctx, q, name); c != nil {
-				done = append(done, *c)
-			}
+			var results []messages.PurgeResult // may be set together with an error if the work was partly done
+			results, err = do(ctx, q, group)
+			done = append(done, results...)
 			if err != nil {
 				break
 			}
@@ -135,7 +142,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 	})
 }
 
-// withLongTimeout replaces the default timeout, which is too short to delete a large backlog from the job store.
+// withLongTimeout replaces the default timeout, which is too short to end very many records.
 func withLongTimeout(ctx context.Context) (context.Context, func()) {
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithTimeout(ctx, messages.MaxTimeout)

@@ -70,7 +70,7 @@ func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o D
 	}
 	c.searchFor(filter.IDs)
 	progress := c.progress(scanTitle)
-	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+	s, err := c.skipping(cutoffNow(0).precedesFailure).scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		out.LookedAt++
 		defer func() { progress.Show(out.LookedAt, t.Ready, matchedFormat, out.Dropped+len(held)) }()
 		switch {

@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 )
 
@@ -31,6 +32,16 @@ type DelayedMessage struct {
 	Limit string `json:"limit,omitempty"`
 	// State says why the job store will not let the message run; see durable.StateCancelled.
 	State string `json:"state,omitempty"`
+
+	described *durable.Message // set if the message has come without its body
+}
+
+// describe describes the message d, which m stands for, to the job store.
+func (m *DelayedMessage) describe(d *broker.Delivery) durable.Message {
+	if m.described != nil {
+		return *m.described
+	}
+	return dlq.Describe(d, m.Queue)
 }
 
 // readDelayed describes a message from a delay queue. ok is false if the message has no valid
@@ -89,6 +100,7 @@ func (f *DelayedFilter) match(m *DelayedMessage) bool {
 // CountDelayed counts the delayed messages that match filter.
 func (c *Client) CountDelayed(ctx context.Context, filter *DelayedFilter) (*DelayedScan, error) {
 	s := &DelayedScan{filter: filter}
+	s.omitBodies(c)
 	return s, s.run(ctx, c)
 }
 

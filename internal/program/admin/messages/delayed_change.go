@@ -64,6 +64,7 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 		})
 	}
 	s := changeScan(filter, records, dryRun)
+	s.omitBodies(c)
 	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		out.add(m)
 		if dryRun {
@@ -73,10 +74,10 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 		return remove(d.Tag, func() {
 			*out.Cancelled++
 			out.Kinds[m.Kind]++
-			records.add(records.describe(d, m.Queue))
+			records.add(m.describe(d))
 		})
 	}
-	err := s.run(ctx, c)
+	err := s.change(ctx, c, cutoffNow(records.ahead))
 	if err := records.close(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
 		c.warn(fmt.Sprintf("the messages are deleted, but the records of their jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
 	}
@@ -133,7 +134,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		mv.onConfirm = records.afterConfirm(remove, d.Tag, records.describe(d, m.Queue))
 		return mv.publish(ctx, d.Tag, p)
 	}
-	err := s.run(ctx, c)
+	err := s.change(ctx, c, cutoffNow(records.ahead))
 	if !dryRun {
 		*out.Rescheduled = mv.confirmed
 		out.Failed = mv.failed

@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -30,6 +31,9 @@ type DelayedScan struct {
 	// that would become due during a long scan. The second pass reads those messages again.
 	headsFirst bool
 
+	from durable.BacklogCursor // where the listings of the instances and the store begin
+	omit durable.Omission
+
 	records   *records    // if nil, the scan opens its own
 	unread    *storeError // why the jobs in the store were not scanned, or nil
 	unreached string      // a warning if an instance could not be asked for its jobs
@@ -42,6 +46,25 @@ type DelayedScan struct {
 
 // firstPassLimit is how many messages the first pass reads if headsFirst is set.
 const firstPassLimit = 10_000
+
+// omitBodies leaves the bodies of stored jobs in the store, unless they are needed to select the jobs.
+func (s *DelayedScan) omitBodies(c *Client) {
+	if s.selectsInBulk(c) {
+		s.omit = durable.OmitBody
+	}
+}
+
+// selectsInBulk is false if the user has chosen each job.
+func (s *DelayedScan) selectsInBulk(c *Client) bool { return len(s.filter.IDs) == 0 && c.only == nil }
+
+// change is like run, but leaves out the jobs that begin to wait meanwhile, unless the user has chosen them.
+func (s *DelayedScan) change(ctx context.Context, c *Client, began cutoff) error {
+	if !s.selectsInBulk(c) {
+		return s.run(ctx, c)
+	}
+	s.from = durable.ArrivedBy(began.at)
+	return s.run(ctx, c.skipping(began.precedesDelay))
+}
 
 // run scans the delay queues, the instances and the job store. The limit applies to each of them.
 func (s *DelayedScan) run(ctx context.Context, c *Client) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -36,7 +37,7 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 		if len(result.Scheduled) == 0 || s.client.foundAll() {
 			continue
 		}
-		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, &DelayedFilter{Queues: s.filter.Queues}, limit)
+		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, durable.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)
 		if failure, ok := errors.AsType[storeError](err); ok {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the jobs that wait in an instance were not all scanned: %w", failure.error), "run the command again")
 		} else if err != nil {
@@ -56,10 +57,10 @@ func (p *purge) warnOfScheduled(ctx context.Context) {
 	results, _ := p.instances.askScheduled(ctx) // the purge has done its work in any case
 	n := 0
 	for _, r := range results {
-		n += r.Scheduled[p.queue]
+		n += r.Scheduled[p.Name]
 	}
 	if n > 0 {
 		p.warn(fmt.Sprintf("The instances still hold %s that will be due within 5 minutes. `magne-actors delayed cancel --queue %s` deletes the queue's delayed jobs.",
-			display.Count(n, "job"), display.Printable(p.queue)))
+			display.Count(n, "job"), display.Printable(p.Name)))
 	}
 }

@@ -44,7 +44,7 @@ func (s *stateReader) add(ctx context.Context, d *broker.Delivery, m *DelayedMes
 func (s *stateReader) flush(ctx context.Context) {
 	listed := make([]durable.Message, len(s.messages))
 	for i, d := range s.deliveries {
-		listed[i] = s.records.describe(d, s.messages[i].Queue)
+		listed[i] = s.messages[i].describe(d)
 		if due := s.messages[i].Due; due != nil {
 			listed[i].Due = *due
 		}

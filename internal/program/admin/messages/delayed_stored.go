@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -24,7 +25,7 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 	}
 	b, err := s.client.openBacklog(ctx, s.records, in, "")
 	if err == nil {
-		err = s.scanPages(ctx, b, filter, limit)
+		err = s.scanPages(ctx, b, durable.BacklogQuery{IDs: filter.IDs, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
 	}
 	if failure, ok := errors.AsType[storeError](err); ok && ctx.Err() == nil {
 		s.unread = &failure
@@ -33,9 +34,9 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 	return err
 }
 
-func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, filter *DelayedFilter, limit int) error {
+func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, query durable.BacklogQuery, limit int) error {
 	left := limit
-	for page, err := range b.pages(ctx, filter) {
+	for page, err := range b.pages(ctx, query) {
 		if err != nil {
 			return err
 		}
@@ -67,6 +68,7 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		}
 		m, _ := readDelayed(d, &l)
 		m.Limit = page.jobs[i].Limit
+		m.described = page.jobs[i].Described
 		m.Bytes += page.jobs[i].OmittedBytes
 		if page.jobs[i].Expired {
 			m.State = string(store.Expired)

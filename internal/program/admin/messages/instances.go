@@ -20,9 +20,19 @@ type instances struct {
 	mu     sync.Mutex // a fleet.Client sends one command at a time
 	client *fleet.Client
 	silent []string // the names of the members that have not answered the last askAll
+
+	changed bool     // jobs have been deleted from the store
+	resumes []func() // each ends one pause
 }
 
+// close ends the pauses. If jobs have been deleted, it first has the instances count theirs again.
 func (in *instances) close(ctx context.Context) {
+	if in.changed {
+		_, _ = in.askAll(ctx, fleet.DeferredRequest{Recount: true}) // otherwise their counts are right a minute later
+	}
+	for _, resume := range in.resumes {
+		resume()
+	}
 	if in.client != nil {
 		in.client.Close(ctx)
 	}
@@ -91,19 +101,20 @@ func (in *instances) ask(ctx context.Context, member string, r fleet.DeferredReq
 	return result, err
 }
 
-// pause pauses the pools that defer the jobs of a queue, until resume is called. It ignores failures: a purge
+// pause pauses the pools of a queue that keep records or defer jobs, until close. It ignores failures: a purge
 // also works without a pause, and a pause also ends by itself.
-func (in *instances) pause(ctx context.Context, queue string) (paused bool, resume func()) {
+func (in *instances) pause(ctx context.Context, queue string) (all fleet.PauseResult) {
 	results, _ := in.askAll(ctx, fleet.DeferredRequest{Pause: queue})
 	for _, r := range results {
-		paused = paused || r.Paused
+		all.Paused = all.Paused || r.Paused
+		all.WasActive = all.WasActive || r.WasActive
 	}
-	if !paused {
-		return false, func() {}
+	if !all.Paused {
+		return all
 	}
 	stop := make(chan struct{})
 	var renewing sync.WaitGroup
-	// Goroutines: renews the pause; ends in resume.
+	// Goroutines: renews the pause; ends in close.
 	renewing.Go(func() {
 		for {
 			select {
@@ -114,11 +125,12 @@ func (in *instances) pause(ctx context.Context, queue string) (paused bool, resu
 			}
 		}
 	})
-	return true, func() {
+	in.resumes = append(in.resumes, func() {
 		close(stop)
 		renewing.Wait()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fleet.Patience)
 		defer cancel()
 		_, _ = in.askAll(ctx, fleet.DeferredRequest{Resume: queue})
-	}
+	})
+	return all
 }

@@ -3,26 +3,20 @@ package messages
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// longestDeferral is the longest time for which fair queuing defers a task. The delay queues for
-// longer times, which may hold very many messages, need not be read for a purge.
-const longestDeferral = 10 * time.Minute
+// A purge deletes only the jobs that were there when it began. It therefore has two stages. The first is short: it
+// notes what each queue holds, and pauses its pools. The second deletes those jobs, and can take minutes.
 
 // PurgeResult is the result of Purge, and the JSON output of `queue purge` and `queue delete` for
 // one queue.
@@ -32,14 +26,7 @@ type PurgeResult struct {
 	Deferred int    `json:"deferred,omitempty"` // deferred messages that were deleted from the delay queues and the job store
 }
 
-// alwaysRead is the length up to which a purge reads the messages of a queue with records. A longer queue is
-// read only if one of its records is waiting, because the broker deletes it much faster.
-const alwaysRead = 20_000
-
-// readWhileConsumed limits the reading of a queue whose consumers keep starting the jobs that are to be purged.
-const readWhileConsumed = 2 * time.Second
-
-// A purge repeats its passes, because deferred jobs move between the queue, the pools, the delay queues and the store.
+// A purge repeats its passes, because deferred jobs move between the pools, the delay queues and the store.
 const (
 	maxPasses = 8
 	// betweenPasses lets the messages arrive that are on their way. A pool that is not paused needs
@@ -48,203 +35,194 @@ const (
 	betweenUnpausedPasses = 1500 * time.Millisecond
 )
 
-// Purge empties a queue and its backlog in the job store, and ends the records that wait for those messages. If
-// withDeferred is set, it also deletes the jobs that a limit or fair queuing has moved to the delay queues. The
-// result is nil if nothing was deleted because of an error.
-func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (out *PurgeResult, err error) {
-	p := c.newPurge(ctx, name)
-	defer func() { p.close(ctx, out) }()
-	paused := false
-	if (withDeferred || p.inStore.HasRecords) && p.isConsumed(ctx) {
-		var resume func()
-		paused, resume = p.instances.pause(ctx, name)
-		defer resume()
-	}
-	n, err := p.dropReady(ctx)
-	if err != nil && n == 0 {
-		return nil, err
-	}
-	out = &PurgeResult{Name: name, Messages: n}
-	if err != nil {
-		return out, err
-	}
-	if err := cmp.Or(p.repeatPasses(ctx, out, withDeferred, paused), ctx.Err()); err != nil {
-		return out, exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
-			"run the command again; a longer --timeout helps if there are very many")
-	}
-	if !paused && p.isConsumed(ctx) { // the pools of Celery and Dramatiq do not pause
-		p.warnOfScheduled(ctx)
-	}
-	if p.storeErr != nil {
-		return out, c.warnIfStopped(storeError{p.storeErr}.explained("jobs that wait for a limit may be left in the job store"))
-	}
-	if out.Messages+out.Deferred > 0 && p.isConsumed(ctx) {
-		c.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(name)))
-	}
-	return out, nil
+// Purge empties queues and their backlogs in the job store, and ends the records that wait for those messages. For
+// the queues that mayDefer accepts, it also deletes the jobs that a limit or fair queuing has moved to the delay
+// queues. If it cannot begin with a queue, it purges only those before it. It has a result for each queue that it has
+// begun with.
+func (c *Client) Purge(ctx context.Context, queues []string, mayDefer func(queue string) bool) ([]PurgeResult, error) {
+	return c.removeFrom(ctx, queues, func(p *purge) error { return p.begin(ctx, mayDefer(p.Name)) }, func(p *purge) error { return p.finish(ctx) })
 }
 
-// purge is the state of one call of Client.Purge or Client.Delete.
-type purge struct {
+// removal is the state of one call of Client.Purge or Client.Delete.
+type removal struct {
 	*Client
-	queue     string
 	records   *records
 	instances *instances
-	inStore   job.ReportResult
 	unread    error // why messages were deleted without being reported
-	storeErr  error // why jobs may be left in the store
 }
 
-func (c *Client) newPurge(ctx context.Context, name string) *purge {
-	p := &purge{Client: c, queue: name, records: new(records), instances: &instances{dialer: c.opts.Dialer}}
-	if !strings.HasPrefix(name, "magne.v1.") { // the runtime's own queues have no records
-		p.records = c.openRecords(ctx, stateTimeout)
-	}
-	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
-	if p.inStore.HasRecords {
-		p.reportRecords(ctx)
-	}
-	return p
+// purge is the part of a removal for one queue.
+type purge struct {
+	*removal
+	PurgeResult
+	inStore job.ReportResult
+
+	began        cutoff
+	left         int  // how many of the messages that were ready then are still to be read
+	consumed     bool // pools were receiving jobs then
+	paused       bool // the purge has paused the pools, which return their prefetched jobs to the queue
+	withDeferred bool
+	lastArrival  cutoff // the jobs that reach a pool later are not deleted
+	storeErr     error  // why jobs may be left in the store
 }
+
+// removeFrom calls begin for all queues before it calls finish for the first.
+func (c *Client) removeFrom(ctx context.Context, queues []string, begin, finish func(*purge) error) (results []PurgeResult, err error) {
+	r := &removal{Client: c, records: new(records), instances: &instances{dialer: c.opts.Dialer}}
+	if slices.ContainsFunc(queues, mayHaveRecords) {
+		r.records = c.openRecords(ctx, stateTimeout)
+	}
+	defer func() { r.close(ctx, results) }()
+	var begun []*purge
+	for _, name := range queues {
+		p := &purge{removal: r, PurgeResult: PurgeResult{Name: name}}
+		if mayHaveRecords(name) {
+			p.inStore = r.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
+		}
+		if err = begin(p); err != nil {
+			break
+		}
+		begun = append(begun, p)
+	}
+	for _, p := range begun {
+		err = cmp.Or(err, finish(p))
+		results = append(results, p.PurgeResult)
+	}
+	return results, err
+}
+
+// mayHaveRecords is false for the runtime's own queues.
+func mayHaveRecords(queue string) bool { return !strings.HasPrefix(queue, "magne.v1.") }
 
 // reportRecords begins to report the deleted messages to the store, unless that has begun.
-func (p *purge) reportRecords(ctx context.Context) {
-	if p.records.changed == nil {
-		p.records.timeout = storeTimeout
-		p.records.report(jobsPerBatch, func(all []durable.Message) {
-			p.records.ask(context.WithoutCancel(ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
+func (r *removal) reportRecords(ctx context.Context) {
+	if r.records.changed == nil {
+		r.records.timeout = storeTimeout
+		r.records.report(jobsPerBatch, func(all []durable.Message) {
+			r.records.ask(context.WithoutCancel(ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
 		})
 	}
 }
 
-func (p *purge) close(ctx context.Context, out *PurgeResult) {
-	p.instances.close(ctx)
-	problem := cmp.Or(p.records.close(ctx), p.unread)
-	if problem != nil && out != nil && out.Messages+out.Deferred > 0 {
-		p.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
+// close ends the records before it resumes the pools, because a new job may have the id of a deleted one.
+func (r *removal) close(ctx context.Context, results []PurgeResult) {
+	problem := cmp.Or(r.records.close(ctx), r.unread)
+	r.instances.close(ctx)
+	deleted := slices.ContainsFunc(results, func(out PurgeResult) bool { return out.Messages+out.Deferred > 0 })
+	if problem != nil && deleted {
+		r.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
 	}
 }
 
-func (p *purge) isConsumed(ctx context.Context) bool {
-	counts, err := p.admin.Queue(ctx, p.queue)
-	return err == nil && counts.Consumers > 0
-}
-
-// repeatPasses deletes deferred jobs until it finds none, and adds them to out.
-func (p *purge) repeatPasses(ctx context.Context, out *PurgeResult, withDeferred, paused bool) (err error) {
-	for pass := range maxPasses {
-		n := 0
-		if withDeferred {
-			n, err = p.dropDeferred(ctx)
-		}
-		n += p.dropStored(ctx)
-		out.Deferred += n
-		justPaused := paused && pass == 0 // the pools may still be deferring their last jobs
-		done := n == 0 && !justPaused
-		if err == nil && (pass > 0 || !done) { // other deferred messages may have become due meanwhile
-			n, err = p.dropReady(ctx)
-			out.Messages += n
-		}
-		if err != nil || done {
+// begin notes what the queue holds, and pauses its pools. If the messages need not be read, it deletes them at once.
+func (p *purge) begin(ctx context.Context, withDeferred bool) error {
+	p.withDeferred = withDeferred
+	p.began = cutoffNow(p.records.ahead)
+	p.lastArrival = p.began
+	counts, err := p.admin.Queue(ctx, p.Name)
+	p.left = counts.Ready
+	p.consumed = counts.Consumers > 0
+	if err != nil || !needsReading(p.left, p.inStore) { // a user may be allowed to purge a queue, but not to count it
+		if err := p.dropUnread(ctx); err != nil {
 			return err
 		}
-		wait := betweenPasses
-		if p.isConsumed(ctx) {
-			wait = betweenUnpausedPasses
-		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
 	}
-	p.warn(fmt.Sprintf("New jobs for %s keep arriving and being deferred. Stop their sender, and purge again.", display.Printable(p.queue)))
+	if withDeferred || p.inStore.HasRecords {
+		p.pause(ctx)
+	}
+	if p.consumed && !p.paused && p.left > readWhileConsumed {
+		p.noteConsumed()
+		return p.dropUnread(ctx)
+	}
 	return nil
 }
 
-// dropReady deletes the messages in the queue. The broker deletes those that there is no time to read.
-func (p *purge) dropReady(ctx context.Context) (dropped int, err error) {
-	limit := p.readingTime(ctx)
-	if limit <= 0 {
-		return p.admin.Purge(ctx, p.queue)
+// pause pauses the queue's pools if that is possible.
+func (p *purge) pause(ctx context.Context) {
+	result := p.instances.pause(ctx, p.Name)
+	if !result.Paused {
+		return
 	}
-	reading, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	_, err = p.scan(reading, p.queue, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
-		dropped++
-		return p.drop(t, d)
-	}, nil)
-	if err == nil {
-		return dropped, nil
+	p.paused = true
+	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
+	// No new job reaches a paused pool, so the purge can allow for clocks that differ.
+	p.lastArrival = cutoffNow(p.records.ahead).plus(clockMargin)
+	if counts, err := p.admin.Queue(ctx, p.Name); err == nil { // the pools may have taken messages since the first count
+		p.left = min(p.left, counts.Ready)
 	}
-	p.unread = fmt.Errorf("only %s could be read first: %w", display.Count(dropped, "message"), err)
-	rest, err := p.admin.Purge(ctx, p.queue)
-	return dropped + rest, err
 }
 
-// readingTime returns how long the purge may read the messages, or 0.
-func (p *purge) readingTime(ctx context.Context) time.Duration {
-	if !p.inStore.HasRecords {
-		return 0
-	}
-	limit := MaxTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = time.Until(deadline) / 2
-	}
-	switch counts, err := p.admin.Queue(ctx, p.queue); {
-	case err != nil, counts.Ready > alwaysRead && !p.inStore.HasWaiting:
-		return 0
-	case counts.Consumers > 0 && counts.Ready > jobsPerBatch:
-		return min(limit, readWhileConsumed)
-	}
-	return limit
-}
+// awaitsReturns reports whether prefetched jobs return to the queue because of this purge.
+func (p *purge) awaitsReturns() bool { return p.paused && p.consumed }
 
-func (p *purge) drop(t *amqp.Taking, d *broker.Delivery) error {
-	err := t.Ack(d.Tag)
-	if err == nil {
-		p.records.add(p.records.describe(d, p.queue))
+// finish deletes the jobs that were there at the beginning.
+func (p *purge) finish(ctx context.Context) error {
+	if p.inStore.HasRecords {
+		p.reportRecords(ctx)
 	}
-	return err
-}
-
-// dropDeferred removes the deferred messages of a queue from the delay queues, in the order in
-// which a message passes through them.
-func (p *purge) dropDeferred(ctx context.Context) (dropped int, err error) {
-	drop := func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if m, ok := readDelayed(d, l); !ok || m.Queue != p.queue || m.Kind != KindDeferred {
-			return nil
-		}
-		dropped++
-		return p.drop(t, d)
-	}
-	levels, err := topology.DelayLevels(ctx, p.admin)
-	if err != nil {
-		return 0, err
-	}
-	for level := levels - 1; level >= 0; level-- {
-		for digit := 15; digit > 0; digit-- {
-			if delayqueue.Wait(level, digit) > longestDeferral {
-				continue
-			}
-			name := delayqueue.DelayQueue(level, digit)
-			counts, err := p.admin.Queue(ctx, name)
-			if errors.Is(err, broker.ErrDenied) {
-				return dropped, nil // this user may not access the delay queues
-			}
-			if errors.Is(err, amqp.ErrNoQueue) {
-				continue
-			}
-			if err == nil && counts.Ready > 0 {
-				var s Scan
-				if s, err = p.scan(ctx, name, drop, nil); err == nil && s.Shared {
-					err = s.Incomplete()
-				}
-			}
-			if err != nil {
-				return dropped, err
-			}
+	if p.awaitsReturns() {
+		if err := wait(ctx, betweenPasses); err != nil {
+			return err
 		}
 	}
-	return dropped, nil
+	if err := p.dropReady(ctx); err != nil {
+		return err
+	}
+	if err := cmp.Or(p.repeatPasses(ctx), ctx.Err()); err != nil {
+		return exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
+			"run the command again; a longer --timeout helps if there are very many")
+	}
+	consumed := p.isConsumed(ctx)
+	if consumed && !p.paused { // the pools of Celery and Dramatiq do not pause
+		p.warnOfScheduled(ctx)
+	}
+	if p.storeErr != nil {
+		return p.warnIfStopped(storeError{p.storeErr}.explained("jobs that wait for a limit may be left in the job store"))
+	}
+	if consumed && p.Messages+p.Deferred > 0 {
+		p.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(p.Name)))
+	}
+	return nil
+}
+
+func (p *purge) isConsumed(ctx context.Context) bool {
+	counts, err := p.admin.Queue(ctx, p.Name)
+	return err == nil && counts.Consumers > 0
+}
+
+// repeatPasses deletes deferred jobs until it finds none. Those in the delay queues return to the queue meanwhile.
+func (p *purge) repeatPasses(ctx context.Context) error {
+	mayHaveReturned := p.paused && p.withDeferred && !p.inStore.HasRecords
+	for range maxPasses {
+		delayed, err := p.dropDelayed(ctx)
+		found := delayed + p.dropStored(ctx)
+		p.Deferred += found
+		mayHaveReturned = mayHaveReturned || delayed > 0
+		if err != nil {
+			return err
+		}
+		if found == 0 {
+			break
+		}
+		interval := betweenPasses
+		if !p.paused && p.isConsumed(ctx) {
+			interval = betweenUnpausedPasses
+		}
+		if err := wait(ctx, interval); err != nil {
+			return err
+		}
+	}
+	if mayHaveReturned {
+		return p.dropReturned(ctx)
+	}
+	return nil
+}
+
+func wait(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

@@ -8,34 +8,37 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-// HasBacklog reports whether jobs of one of the queues are known to wait in the job store.
-func (c *Client) HasBacklog(ctx context.Context, queues []string) bool {
+// HasManyRecords reports whether the removal of the queues' jobs may have to end very many records.
+func (c *Client) HasManyRecords(ctx context.Context, queues []string) bool {
 	r := c.openRecords(ctx, stateTimeout)
 	defer func() { _ = r.close(ctx) }() // Purge and Delete report a store that fails
 	return r.usable() && slices.ContainsFunc(queues, func(queue string) bool {
 		stored, _ := r.hasBacklog(ctx, queue)
-		return stored != nil && *stored
+		counts, _ := c.admin.Queue(ctx, queue)
+		return stored != nil && *stored || counts.Ready > jobsPerBatch
 	})
 }
 
 // dropStored deletes the queue's jobs that wait in the job store. If the store fails, it sets p.storeErr, so that
 // the purge still does its work on the broker.
 func (p *purge) dropStored(ctx context.Context) (dropped int) {
-	if p.storeErr != nil {
+	if p.storeErr != nil || !mayHaveRecords(p.Name) {
 		return 0
 	}
 	var b *backlog
-	b, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.queue)
-	for page, err := range b.pages(ctx, &DelayedFilter{Queues: []string{p.queue}}) {
+	b, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.Name)
+	query := durable.BacklogQuery{Queues: []string{p.Name}, After: durable.ArrivedBy(p.lastArrival.at), Omit: durable.OmitMessage}
+	for page, err := range b.pages(ctx, query) {
 		p.reportRecords(ctx)
 		for i := 0; err == nil && i < len(page.jobs); i++ {
 			d := page.delivery(i)
 			err = page.remove(d.Tag, func() {
 				dropped++
-				p.records.add(p.records.describe(d, p.queue))
+				p.records.add(page.describe(d, p.Name))
 			})
 		}
 		if err == nil {
@@ -49,34 +52,38 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 	return dropped
 }
 
-// Delete deletes a queue like amqp.Admin.Delete, and then its jobs that wait in the job store.
-func (c *Client) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool) (out *PurgeResult, err error) {
-	p := c.newPurge(ctx, name)
-	defer func() { p.close(ctx, out) }()
+// Delete deletes queues like amqp.Admin.Delete, and then their jobs that wait in the job store. A pool declares its
+// queue again, and the jobs that it then receives stay. Delete handles errors like Purge.
+func (c *Client) Delete(ctx context.Context, queues []string, ifUnused, ifEmpty bool) ([]PurgeResult, error) {
+	return c.removeFrom(ctx, queues, func(p *purge) error { return p.deleteQueue(ctx, ifUnused, ifEmpty) }, func(p *purge) error { return p.deleteBacklog(ctx, ifEmpty) })
+}
+
+func (p *purge) deleteQueue(ctx context.Context, ifUnused, ifEmpty bool) (err error) {
 	if ifEmpty {
-		if stored, _ := p.records.hasBacklog(ctx, name); stored != nil && *stored { // a failure is reported below
-			return nil, exit.Failed(exit.CodeError, fmt.Errorf("the queue %s is not empty: jobs wait for a limit in the job store", display.Printable(name)),
+		if stored, _ := p.records.hasBacklog(ctx, p.Name); stored != nil && *stored { // deleteBacklog reports a failure
+			return exit.Failed(exit.CodeError, fmt.Errorf("the queue %s is not empty: jobs wait for a limit in the job store", display.Printable(p.Name)),
 				"`magne-actors delayed list --kind deferred` shows them")
 		}
 	}
-	n, err := c.admin.Delete(ctx, name, ifUnused, ifEmpty)
-	if err != nil {
-		return nil, err
-	}
-	out = &PurgeResult{Name: name, Messages: n}
-	if ifEmpty {
-		_, p.storeErr = p.openBacklog(ctx, p.records, p.instances, name)
-	} else {
-		out.Deferred = p.dropStored(ctx)
+	p.lastArrival = cutoffNow(p.records.ahead)
+	p.Messages, err = p.admin.Delete(ctx, p.Name, ifUnused, ifEmpty)
+	return err
+}
+
+func (p *purge) deleteBacklog(ctx context.Context, ifEmpty bool) error {
+	if !ifEmpty {
+		p.Deferred = p.dropStored(ctx)
+	} else if mayHaveRecords(p.Name) {
+		_, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.Name)
 	}
 	if p.storeErr == nil {
-		return out, nil
+		return nil
 	}
-	err = fmt.Errorf("the queue is deleted, but jobs that wait for a limit may be left in the job store: %w", cmp.Or(ctx.Err(), p.storeErr))
-	advice := "while an instance runs, `magne-actors delayed cancel --kind deferred --queue " + display.Printable(name) + "` deletes them"
+	err := fmt.Errorf("the queue is deleted, but jobs that wait for a limit may be left in the job store: %w", cmp.Or(ctx.Err(), p.storeErr))
+	advice := "while an instance runs, `magne-actors delayed cancel --kind deferred --queue " + display.Printable(p.Name) + "` deletes them"
 	if errors.Is(err, errNoInstance) { // that is the usual time to delete a queue
-		c.warn(err.Error() + "; " + advice)
-		return out, nil
+		p.warn(err.Error() + "; " + advice)
+		return nil
 	}
-	return out, exit.Failed(exit.CodeError, err, "%s", advice)
+	return exit.Failed(exit.CodeError, err, "%s", advice)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // This file tells the job store about the messages that a command has changed, and asks it about others. A
@@ -32,6 +31,7 @@ type records struct {
 	caller  *publisher.Publisher
 	timeout time.Duration // for one request
 	began   time.Time     // by the database's clock; zero if there is nobody to ask
+	ahead   time.Duration // how far that clock is ahead of this machine's
 	denied  bool          // this user may not see whether there is a store
 	err     error         // the first failure; the goroutine of report owns it until done is closed
 
@@ -59,6 +59,9 @@ func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *record
 		var status store.Record
 		r.err = r.call(ctx, store.TaskStatus, map[string]bool{"now": true}, &status)
 		r.began = status.Now
+	}
+	if !r.began.IsZero() {
+		r.ahead = time.Until(r.began)
 	}
 	return r
 }
@@ -157,9 +160,5 @@ func (r *records) describe(d *broker.Delivery, queue string) durable.Message {
 	if r.began.IsZero() {
 		return durable.Message{}
 	}
-	l := dlq.Read(d)
-	m, _ := codec.JSON{}.Decode(job.Raw(d)) // the store also accepts a message that cannot be decoded
-	described := job.Describe(d, m, queue, max(l.Attempts, 1))
-	described.ID = job.MessageID(d, m)
-	return described
+	return dlq.Describe(d, queue)
 }

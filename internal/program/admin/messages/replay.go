@@ -71,9 +71,10 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) })
 	}
 	c.searchFor(filter.IDs)
+	began := cutoffNow(0)
 	out := &r.result
 	progress := c.progress(scanTitle)
-	s, err := c.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+	s, err := c.skipping(began.precedesFailure).scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		out.LookedAt++
 		defer func() { progress.Show(out.LookedAt, t.Ready, matchedFormat, out.Matched) }()
 		return r.visit(ctx, t, d, l)

@@ -47,6 +47,9 @@ type Scan struct {
 	Uncopied int  // messages for which this read counts towards the queue's delivery limit
 }
 
+// errEnough is returned by a visitFunc to end the scan without an error.
+var errEnough = errors.New("the scan has read enough")
+
 // scan visits the messages that are ready when it begins. It stops at the limit, when all ids are
 // found, when ctx ends, or when visit fails. It always requeues the messages that were not acked.
 // finish may be nil.
@@ -70,15 +73,23 @@ func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish
 		if d, err = t.Next(); d == nil {
 			break // an error, or another consumer has taken the rest
 		}
-		s.Seen++
 		l := dlq.Read(d)
-		if c.only != nil && !c.only(d, &l) {
+		isNew := c.isNew != nil && c.isNew(d, &l)
+		if isNew && d.Priority > 0 { // it may have overtaken one of the messages that were ready
+			t.Most++
+		}
+		s.Seen++
+		if isNew || c.only != nil && !c.only(d, &l) {
 			t.Pass(d.Tag)
 			continue
 		}
 		err = visit(t, d, &l)
 		c.noteFound(&l)
 		s.Found = c.foundAll() && !s.Searched // a search by the broker may return duplicates of an id
+	}
+	if errors.Is(err, errEnough) {
+		t.Most = s.Seen
+		err = nil
 	}
 	s.Limited = s.Seen == t.Most && s.Seen < s.Ready && !s.Found && !s.Searched
 	s.Found = c.foundAll()

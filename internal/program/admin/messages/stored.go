@@ -112,13 +112,15 @@ type storedPage struct {
 	deleted map[string]func() // by key
 }
 
-// pages yields the stored jobs that may match a filter. b may be nil.
-func (b *backlog) pages(ctx context.Context, f *DelayedFilter) iter.Seq2[*storedPage, error] {
+// pages yields the stored jobs that may match a query. b may be nil.
+func (b *backlog) pages(ctx context.Context, query durable.BacklogQuery) iter.Seq2[*storedPage, error] {
 	return func(yield func(*storedPage, error) bool) {
-		for _, ids := range idBatches(f.IDs) {
-			for next := new(durable.BacklogCursor); next != nil && b != nil; {
-				query := &durable.BacklogQuery{IDs: ids, Queues: f.Queues, Tasks: f.Tasks, After: *next}
-				result, err := b.instances.ask(ctx, b.member, fleet.DeferredRequest{List: query, Scheduled: b.scheduled})
+		for _, ids := range idBatches(query.IDs) {
+			for next := &query.After; next != nil && b != nil; {
+				request := query
+				request.IDs = ids
+				request.After = *next
+				result, err := b.instances.ask(ctx, b.member, fleet.DeferredRequest{List: &request, Scheduled: b.scheduled})
 				if err != nil {
 					yield(nil, storeError{err})
 					return
@@ -163,6 +165,14 @@ func (p *storedPage) delivery(i int) *broker.Delivery {
 	return d
 }
 
+// describe describes a result of delivery to the store.
+func (p *storedPage) describe(d *broker.Delivery, queue string) durable.Message {
+	if described := p.jobs[d.Tag].Described; described != nil {
+		return *described
+	}
+	return dlq.Describe(d, queue)
+}
+
 // remove is a removeFunc that takes effect in commit.
 func (p *storedPage) remove(tag uint64, then func()) error {
 	key := p.jobs[tag].Key
@@ -183,6 +193,7 @@ func (p *storedPage) commit(ctx context.Context) error {
 	if err != nil {
 		return storeError{err}
 	}
+	p.backlog.instances.changed = p.backlog.instances.changed || len(result.Deleted) > 0 && !p.backlog.scheduled
 	for _, key := range result.Deleted {
 		if then := p.deleted[key]; then != nil {
 			then()

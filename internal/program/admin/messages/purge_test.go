@@ -1,0 +1,82 @@
+package messages
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/job"
+)
+
+// beginReading begins the purge of a queue whose jobs may have records, so that its messages are read.
+func (s *scene) beginReading(queue string) *purge {
+	r := &removal{Client: s.Client, records: new(records), instances: &instances{dialer: s.opts.Dialer}}
+	p := &purge{removal: r, PurgeResult: PurgeResult{Name: queue}, inStore: job.ReportResult{HasRecords: true}}
+	s.check(p.begin(s.Context(), true))
+	return p
+}
+
+func TestAPurgeThatReadsItsQueueLeavesLaterJobs(t *testing.T) {
+	inScene(t, func(s *scene) {
+		for i := range 100 {
+			s.publish(message("work", fmt.Sprint(i)))
+		}
+		p := s.beginReading("work")
+		defer p.close(s.Context(), nil)
+		s.publish(message("work", "without a timestamp"))
+		<-time.After(time.Second)
+		urgent := message("work", "urgent")
+		urgent.Priority = 5
+		urgent.Timestamp = time.Now()
+		s.publish(urgent)
+		s.check(p.finish(s.Context()))
+		s.holds("work", "urgent", "without a timestamp")
+		if p.Messages != 100 {
+			s.Errorf("got %d deleted messages, want 100", p.Messages)
+		}
+	})
+}
+
+func TestTheBrokerDeletesUnreadMessagesOnlyIfNoneIsNew(t *testing.T) {
+	inScene(t, func(s *scene) {
+		timedOut := errors.New("timed out")
+		s.publish(message("work", "old"))
+		s.publish(message("other", "old"))
+		busy := s.beginReading("work")
+		defer busy.close(s.Context(), nil)
+		quiet := s.beginReading("other")
+		defer quiet.close(s.Context(), nil)
+		s.publish(message("work", "new"))
+		if err := busy.dropRest(s.Context(), timedOut); !errors.Is(err, timedOut) {
+			s.Errorf("got %v, want an error with its cause", err)
+		}
+		s.check(quiet.dropRest(s.Context(), timedOut))
+		s.holds("work", "old", "new")
+		s.holds("other")
+	})
+}
+
+func TestAPurgeOfSeveralQueuesBeginsWithAllAtOnce(t *testing.T) {
+	inScene(t, func(s *scene) {
+		deferred := message("work", "deferred") // it makes the purge of the first queue take a second pass
+		deferred.Headers[delayqueue.HeaderCopies] = int64(1)
+		deferred.Headers[delayqueue.HeaderDeferred] = int64(1)
+		s.check(new(delayqueue.Declarer).Declare(s.Context(), s.session, "work", time.Minute))
+		delayqueue.Postpone(deferred, "work", time.Now().Add(time.Minute), time.Now())
+		s.publish(deferred)
+		s.publish(message("other", "old"))
+		time.AfterFunc(betweenPasses/2, func() {
+			s.publish(message("work", "new"))
+			s.publish(message("other", "new"))
+		})
+		results, err := s.Purge(s.Context(), []string{"work", "other", "missing", "dead"}, func(string) bool { return true })
+		if want := "[{work 0 1} {other 1 0}]"; fmt.Sprint(results) != want || !errors.Is(err, amqp.ErrNoQueue) {
+			s.Errorf("got %v, %v, want %s and an error for the missing queue", results, err, want)
+		}
+		s.holds("work", "new")
+		s.holds("other", "new")
+	})
+}
