@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -97,7 +96,7 @@ func (s *scene) showsOneCrash(id, says string) {
 		s.t.Errorf("top: got no restart of %s in %s", id, top)
 	}
 	if id == "work/1" { // the web UI lists only workers
-		page := webPage(s.t, http.MethodGet, "http://"+s.web+"/ui/pool?name=work")
+		page := signInToUI(s.t, s.App)("pool?name=work") // a visitor without a token sees no error text
 		instance.Contains(s.t, page, `data-unit="restarts">1`, says)
 	}
 	events := slices.DeleteFunc(s.Events(id), func(e supervisor.Event) bool { return e.ID != id || !strings.Contains(e.Error, says) })
