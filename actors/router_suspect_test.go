@@ -162,7 +162,6 @@ func TestPoisonMessagesAreFoundWithoutACrashLog(t *testing.T) {
 	}
 }
 
-// The poison message needs longer than a trial can last, and other jobs are running at each crash.
 // slowPublish delays each message, as declaring a delay queue does.
 type slowPublish struct {
 	broker.Session
@@ -191,6 +190,7 @@ func TestASuspectRunsAloneOnlyWhenTheOtherSuspectsHaveLeftTheInstance(t *testing
 	})
 }
 
+// The poison message needs longer than a trial can last, and other jobs are running at each crash.
 func TestASlowPoisonMessageIsFoundOnABusyInstance(t *testing.T) {
 	for name, queue := range map[string]broker.Queue{"classic": {}, "quorum": quorumQueue(100)} {
 		t.Run(name, func(t *testing.T) {

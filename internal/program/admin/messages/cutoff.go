@@ -38,6 +38,9 @@ func (c cutoff) precedes(times ...time.Time) bool {
 	return slices.ContainsFunc(times, func(t time.Time) bool { return t.After(c.at) && !t.After(latest) })
 }
 
+// precedesSend reports whether a job is known to have been sent after the cutoff.
+func (c cutoff) precedesSend(d *broker.Delivery, _ *dlq.Letter) bool { return c.precedes(d.Timestamp) }
+
 // precedesDelay reports whether a message is known to have begun its wait in the delay queues after the cutoff. A
 // deferred job enters them again and again, so only its first time counts.
 func (c cutoff) precedesDelay(d *broker.Delivery, l *dlq.Letter) bool {

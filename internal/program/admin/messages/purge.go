@@ -40,7 +40,7 @@ const (
 // queues. If it cannot begin with a queue, it purges only those before it. It has a result for each queue that it has
 // begun with.
 func (c *Client) Purge(ctx context.Context, queues []string, mayDefer func(queue string) bool) ([]PurgeResult, error) {
-	return c.removeFrom(ctx, queues, func(p *purge) error { return p.begin(ctx, mayDefer(p.Name)) }, func(p *purge) error { return p.finish(ctx) })
+	return c.removeFrom(ctx, queues, func(p *purge) error { return p.begin(ctx, mayDefer(p.Name)) }, func(all []*purge) error { return finishPurges(ctx, all) })
 }
 
 // removal is the state of one call of Client.Purge or Client.Delete.
@@ -58,23 +58,27 @@ type purge struct {
 	inStore job.ReportResult
 
 	began        cutoff
-	left         int  // how many of the messages that were ready then are still to be read
-	consumed     bool // pools were receiving jobs then
+	left         int  // how many of the messages that were ready at the beginning are still to be read
+	length       int  // of the queue when the prefetched jobs had returned; the messages behind those are new
+	consumed     bool // pools were receiving jobs when the purge began
 	paused       bool // the purge has paused the pools, which return their prefetched jobs to the queue
 	withDeferred bool
 	lastArrival  cutoff // the jobs that reach a pool later are not deleted
 	storeErr     error  // why jobs may be left in the store
 }
 
-// removeFrom calls begin for all queues before it calls finish for the first.
-func (c *Client) removeFrom(ctx context.Context, queues []string, begin, finish func(*purge) error) (results []PurgeResult, err error) {
+// removeFrom calls begin for each queue, and then finish for those that have begun.
+func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*purge) error, finish func([]*purge) error) (results []PurgeResult, err error) {
 	r := &removal{Client: c, records: new(records), instances: &instances{dialer: c.opts.Dialer}}
 	if slices.ContainsFunc(queues, mayHaveRecords) {
 		r.records = c.openRecords(ctx, stateTimeout)
 	}
 	defer func() { r.close(ctx, results) }()
 	var begun []*purge
-	for _, name := range queues {
+	for i, name := range queues {
+		if slices.Contains(queues[:i], name) { // both would count the same messages
+			continue
+		}
 		p := &purge{removal: r, PurgeResult: PurgeResult{Name: name}}
 		if mayHaveRecords(name) {
 			p.inStore = r.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
@@ -84,8 +88,8 @@ func (c *Client) removeFrom(ctx context.Context, queues []string, begin, finish 
 		}
 		begun = append(begun, p)
 	}
+	err = cmp.Or(err, finish(begun))
 	for _, p := range begun {
-		err = cmp.Or(err, finish(p))
 		results = append(results, p.PurgeResult)
 	}
 	return results, err
@@ -122,7 +126,8 @@ func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 	counts, err := p.admin.Queue(ctx, p.Name)
 	p.left = counts.Ready
 	p.consumed = counts.Consumers > 0
-	if err != nil || !needsReading(p.left, p.inStore) { // a user may be allowed to purge a queue, but not to count it
+	if err != nil || !needsReading(p.left, p.consumed, p.inStore) { // a user may be allowed to purge a queue, but not to count it
+		p.noteUnread()
 		if err := p.dropUnread(ctx); err != nil {
 			return err
 		}
@@ -131,7 +136,7 @@ func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 		p.pause(ctx)
 	}
 	if p.consumed && !p.paused && p.left > readWhileConsumed {
-		p.noteConsumed()
+		p.noteUnread()
 		return p.dropUnread(ctx)
 	}
 	return nil
@@ -155,19 +160,28 @@ func (p *purge) pause(ctx context.Context) {
 // awaitsReturns reports whether prefetched jobs return to the queue because of this purge.
 func (p *purge) awaitsReturns() bool { return p.paused && p.consumed }
 
-// finish deletes the jobs that were there at the beginning.
-func (p *purge) finish(ctx context.Context) error {
-	if p.inStore.HasRecords {
-		p.reportRecords(ctx)
-	}
-	if p.awaitsReturns() {
+// finishPurges deletes the jobs that were there at the beginning, and returns the first error. It first measures all
+// queues, and then reads the shortest first, because a pool that is not paused keeps taking messages.
+func finishPurges(ctx context.Context, all []*purge) (err error) {
+	if slices.ContainsFunc(all, (*purge).awaitsReturns) {
 		if err := wait(ctx, betweenPasses); err != nil {
 			return err
 		}
 	}
-	if err := p.dropReady(ctx); err != nil {
-		return err
+	for _, p := range all {
+		err = cmp.Or(err, p.measure(ctx))
 	}
+	for _, p := range slices.SortedStableFunc(slices.Values(all), func(a, b *purge) int { return a.length - b.length }) {
+		err = cmp.Or(err, p.dropReady(ctx))
+	}
+	for _, p := range all {
+		err = cmp.Or(err, p.dropDeferred(ctx))
+	}
+	return err
+}
+
+// dropDeferred deletes the deferred jobs, and says which jobs may be left.
+func (p *purge) dropDeferred(ctx context.Context) error {
 	if err := cmp.Or(p.repeatPasses(ctx), ctx.Err()); err != nil {
 		return exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
 			"run the command again; a longer --timeout helps if there are very many")

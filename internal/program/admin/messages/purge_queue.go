@@ -19,8 +19,8 @@ import (
 // This file deletes the messages of a purge from the broker.
 
 const (
-	// alwaysRead is the length up to which a purge reads the messages of a queue with records. A longer queue is
-	// read only if one of its records is waiting, because the broker deletes it much faster.
+	// alwaysRead is the length up to which a purge reads the messages of a queue with records. The broker deletes a
+	// longer queue much faster, so that is read only if one of its records is waiting and no pool would have to pause.
 	alwaysRead = 20_000
 
 	// readWhileConsumed is the length up to which a purge reads a queue whose pools it could not pause. For each
@@ -33,8 +33,8 @@ const (
 )
 
 // needsReading reports whether a purge reads the ready messages, in order to end their records.
-func needsReading(ready int, inStore job.ReportResult) bool {
-	return inStore.HasRecords && (ready <= alwaysRead || inStore.HasWaiting)
+func needsReading(ready int, consumed bool, inStore job.ReportResult) bool {
+	return inStore.HasRecords && (ready <= alwaysRead || inStore.HasWaiting && !consumed)
 }
 
 // dropUnread lets the broker delete all ready messages.
@@ -45,17 +45,31 @@ func (p *purge) dropUnread(ctx context.Context) error {
 	return err
 }
 
-// noteConsumed notes why the records of the ready messages cannot be ended.
-func (p *purge) noteConsumed() {
-	if p.inStore.HasWaiting {
-		p.unread = fmt.Errorf("the messages in %s were not read, because its pools were not paused", display.Printable(p.Name))
+// noteUnread notes that the ready messages will not be read, if a record may be waiting for one of them.
+func (p *purge) noteUnread() {
+	if p.inStore.HasWaiting && p.left > 0 {
+		p.unread = fmt.Errorf("the messages in %s were too many to read while its pools were running", display.Printable(p.Name))
 	}
 }
 
-// dropReady deletes the messages that were ready at the beginning, and those that the paused pools have returned.
-// Both are at the head of the queue.
-func (p *purge) dropReady(ctx context.Context) error {
+// measure sets p.length, if any message is to be read.
+func (p *purge) measure(ctx context.Context) error {
 	if p.left == 0 && !p.awaitsReturns() {
+		return nil
+	}
+	counts, err := p.admin.Queue(ctx, p.Name)
+	p.length = counts.Ready
+	return err
+}
+
+// dropReady deletes the messages that were ready at the beginning, and those that the paused pools have returned.
+// Both are at the head of the queue. Their number is only an upper limit, because other clients may take some, so a
+// timestamp can still show that a message is new.
+func (p *purge) dropReady(ctx context.Context) error {
+	if p.inStore.HasRecords {
+		p.reportRecords(ctx)
+	}
+	if p.length == 0 {
 		return nil
 	}
 	limit := MaxTimeout
@@ -64,7 +78,9 @@ func (p *purge) dropReady(ctx context.Context) error {
 	}
 	reading, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_, err := p.skipping(p.isSentLater).scan(reading, p.Name, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
+	older := p.skipping(p.began.precedesSend)
+	older.opts.Limit = p.length
+	_, err := older.scan(reading, p.Name, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
 		switch {
 		case p.awaitsReturns() && wasDelivered(d): // it was at a pool, and so is not in the count
 		case p.left == 0:
@@ -79,12 +95,6 @@ func (p *purge) dropReady(ctx context.Context) error {
 		return p.dropRest(ctx, err)
 	}
 	return nil
-}
-
-// isSentLater asks for the timestamp of a message only if its position in the queue is no proof of its age.
-func (p *purge) isSentLater(d *broker.Delivery, _ *dlq.Letter) bool {
-	mayHaveAdvanced := d.Priority > 0 || p.consumed
-	return mayHaveAdvanced && p.began.precedes(d.Timestamp)
 }
 
 // wasDelivered reports whether a message, or the one that it is a copy of, has been delivered before.

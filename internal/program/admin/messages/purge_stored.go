@@ -55,7 +55,12 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 // Delete deletes queues like amqp.Admin.Delete, and then their jobs that wait in the job store. A pool declares its
 // queue again, and the jobs that it then receives stay. Delete handles errors like Purge.
 func (c *Client) Delete(ctx context.Context, queues []string, ifUnused, ifEmpty bool) ([]PurgeResult, error) {
-	return c.removeFrom(ctx, queues, func(p *purge) error { return p.deleteQueue(ctx, ifUnused, ifEmpty) }, func(p *purge) error { return p.deleteBacklog(ctx, ifEmpty) })
+	return c.removeFrom(ctx, queues, func(p *purge) error { return p.deleteQueue(ctx, ifUnused, ifEmpty) }, func(all []*purge) (err error) {
+		for _, p := range all {
+			err = cmp.Or(err, p.deleteBacklog(ctx, ifEmpty))
+		}
+		return err
+	})
 }
 
 func (p *purge) deleteQueue(ctx context.Context, ifUnused, ifEmpty bool) (err error) {

@@ -32,12 +32,65 @@ func TestAPurgeThatReadsItsQueueLeavesLaterJobs(t *testing.T) {
 		urgent.Priority = 5
 		urgent.Timestamp = time.Now()
 		s.publish(urgent)
-		s.check(p.finish(s.Context()))
+		s.check(finishPurges(s.Context(), []*purge{p}))
 		s.holds("work", "urgent", "without a timestamp")
 		if p.Messages != 100 {
 			s.Errorf("got %d deleted messages, want 100", p.Messages)
 		}
 	})
+}
+
+func TestAPurgeLeavesLaterJobsIfAnotherClientHasRemovedOldOnes(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.publish(message("work", "old"))
+		p := s.beginReading("work")
+		defer p.close(s.Context(), nil)
+		_, err := s.admin.Purge(s.Context(), "work")
+		s.check(err)
+		<-time.After(time.Second)
+		later := message("work", "later")
+		later.Timestamp = time.Now()
+		s.publish(later)
+		s.check(finishPurges(s.Context(), []*purge{p}))
+		s.holds("work", "later")
+	})
+}
+
+// The first count includes a message that has been delivered before, which the purge takes for a prefetched one.
+func TestAPurgeReadsNoFurtherThanItHasMeasured(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.publish(message("work", "old"))
+		s.holds("work", "old")
+		p := s.beginReading("work")
+		defer p.close(s.Context(), nil)
+		p.paused = true
+		p.consumed = true
+		s.check(p.measure(s.Context()))
+		s.publish(message("work", "sent while another queue was read"))
+		s.check(p.dropReady(s.Context()))
+		s.holds("work", "sent while another queue was read")
+	})
+}
+
+func TestWhichQueuesAPurgeReads(t *testing.T) {
+	records := job.ReportResult{HasRecords: true}
+	waiting := job.ReportResult{HasRecords: true, HasWaiting: true}
+	for _, c := range []struct {
+		ready    int
+		consumed bool
+		inStore  job.ReportResult
+		want     bool
+	}{
+		{1, false, job.ReportResult{}, false},
+		{alwaysRead, true, records, true},
+		{alwaysRead + 1, false, records, false},
+		{alwaysRead + 1, false, waiting, true},
+		{alwaysRead + 1, true, waiting, false},
+	} {
+		if got := needsReading(c.ready, c.consumed, c.inStore); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
 }
 
 func TestTheBrokerDeletesUnreadMessagesOnlyIfNoneIsNew(t *testing.T) {
@@ -72,7 +125,7 @@ func TestAPurgeOfSeveralQueuesBeginsWithAllAtOnce(t *testing.T) {
 			s.publish(message("work", "new"))
 			s.publish(message("other", "new"))
 		})
-		results, err := s.Purge(s.Context(), []string{"work", "other", "missing", "dead"}, func(string) bool { return true })
+		results, err := s.Purge(s.Context(), []string{"work", "other", "work", "missing", "dead"}, func(string) bool { return true })
 		if want := "[{work 0 1} {other 1 0}]"; fmt.Sprint(results) != want || !errors.Is(err, amqp.ErrNoQueue) {
 			s.Errorf("got %v, %v, want %s and an error for the missing queue", results, err, want)
 		}
