@@ -38,28 +38,34 @@ type applier struct {
 	ch      *amqp091.Channel // nil if a new channel has to be opened
 
 	lenient bool // an object that exists with other arguments is not an error
+	roles   celeryRoles
 }
 
 func (a *applier) run(t broker.Topology) error {
 	for i := range t.Exchanges {
 		x := &t.Exchanges[i]
-		if err := a.accept(a.exchange(x), func(ch *amqp091.Channel) error {
+		exists := func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclarePassive(x.Name, x.Kind, false, false, false, false, nil)
-		}); err != nil {
+		}
+		err := a.accept(a.exchange(x), exists)
+		if err := a.tolerate(a.roles.ofExchange(x.Name), err, exists); err != nil {
 			return err
 		}
 	}
 	for i := range t.Queues {
 		q := &t.Queues[i]
-		if err := a.accept(a.queue(q), func(ch *amqp091.Channel) error {
+		exists := func(ch *amqp091.Channel) error {
 			_, err := ch.QueueDeclarePassive(q.Name, false, false, false, false, nil)
 			return err
-		}); err != nil {
+		}
+		err := a.accept(a.queue(q), exists)
+		if err := a.tolerate(a.roles.ofQueue(q.Name), err, exists); err != nil {
 			return err
 		}
 	}
 	for i := range t.Bindings {
-		if err := a.bind(&t.Bindings[i]); err != nil {
+		b := &t.Bindings[i]
+		if err := a.tolerate(a.roles.ofBinding(b), a.bind(b), nil); err != nil {
 			return err
 		}
 	}

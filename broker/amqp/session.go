@@ -25,7 +25,7 @@ type session struct {
 	expiresAfter  atomic.Int64  // see UnusedQueuesExpire
 
 	transientDenial atomic.Pointer[amqp091.Error] // the broker's reply, once it has denied a transient queue
-	accepted        sync.Map                      // the broker's replies about differing declarations that have been logged
+	accepted        sync.Map                      // what has been logged: replies about differing declarations, and roles with a refusal
 
 	done chan struct{}
 	wg   sync.WaitGroup // goroutines of the session and its consumers

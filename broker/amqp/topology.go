@@ -93,7 +93,7 @@ func (s *session) declareWith(c *creator, q broker.Queue) error {
 		s.d.Logger.Warn("the broker does not fully support the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue")
 	}
 	if q.Topology != nil && q.Declare == broker.DeclareCreate {
-		return (&applier{ctx: context.Background(), s: s, creator: c, lenient: true}).run(*q.Topology)
+		return (&applier{ctx: context.Background(), s: s, creator: c, lenient: true, roles: celeryRolesOf(&q)}).run(*q.Topology)
 	}
 	if q.Dead != nil {
 		dead := *q.Dead

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -78,7 +79,13 @@ func (s firstStart) allowDelays(t *testing.T, allowed bool) {
 	if allowed {
 		pattern = ".*"
 	}
-	script := fmt.Sprintf(`rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<%q>>, <<%q>>, <<".*">>, <<".*">>, <<"test">>)`, s.vhost, pattern)
+	s.permit(t, pattern, ".*")
+}
+
+// permit sets the patterns of the user's configure permission, and of its write and read permissions.
+func (s firstStart) permit(t *testing.T, configure, use string) {
+	t.Helper()
+	script := fmt.Sprintf(`rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<%q>>, <<%q>>, <<%[3]q>>, <<%[3]q>>, <<"test">>)`, s.vhost, configure, use)
 	if _, err := testenv.SharedNode(t).Eval(t.Context(), script); err != nil {
 		t.Fatal(err)
 	}
@@ -109,9 +116,10 @@ func TestCeleryLosesNoRetryAtItsFirstStart(t *testing.T) {
 	})
 }
 
-// The instance declares the delay exchanges for an ordinary pool, and a worker does for a passive one.
-func TestCeleryRunsNoJobWhileItsDelayExchangesAreRefused(t *testing.T) {
-	t.Parallel()
+// byInstanceAndByWorker runs test for an ordinary pool, whose delay exchanges the instance declares, and for a
+// passive pool, whose workers declare them.
+func byInstanceAndByWorker(t *testing.T, test func(*testing.T, firstStart)) {
+	t.Helper()
 	for _, declare := range []string{"create", "passive"} {
 		t.Run(declare, func(t *testing.T) {
 			s := newCeleryStart(t)
@@ -121,30 +129,74 @@ func TestCeleryRunsNoJobWhileItsDelayExchangesAreRefused(t *testing.T) {
 			if err := r.Channel().ExchangeDeclare("magne.v1.dead", "direct", true, false, false, false, nil); err != nil {
 				t.Fatal(err)
 			}
-			s.allowDelays(t, false)
-			a := instance.Launch(t, s.Setup)
-			testenv.Eventually(t, "status to name the refused exchange", func() (bool, any) {
-				got := instance.Command(t, nil, "status", "--socket", a.Socket)
-				return got.Code != 0 && strings.Contains(got.Stdout, "celery_delayed_"), got.Stdout + a.Stderr.Tail()
-			})
-			r.Holds("first", firstJobs)
-			a.Stop()
-
-			s.allowDelays(t, true)
-			a.Again(t, s.Setup)
-			s.allRetriesRun(t, a)
+			test(t, s)
 		})
 	}
 }
 
-func TestPassiveCeleryPoolUsesDelayExchangesThatItMayNotDeclare(t *testing.T) {
+// runsNoJob starts an instance, waits until status fails with the given pattern, and stops the instance.
+func (s firstStart) runsNoJob(t *testing.T, pattern string) *instance.App {
+	t.Helper()
+	a := instance.Launch(t, s.Setup)
+	testenv.Eventually(t, "status to match "+pattern, func() (bool, any) {
+		got := instance.Command(t, nil, "status", "--socket", a.Socket)
+		return got.Code != 0 && regexp.MustCompile(pattern).MatchString(got.Stdout), got.Stdout + a.Stderr.Tail()
+	})
+	instance.Dial(t, s.URL).Holds("first", firstJobs)
+	a.Stop()
+	return a
+}
+
+func TestCeleryRunsNoJobWhileItsDelayExchangesAreRefused(t *testing.T) {
 	t.Parallel()
-	s := newCeleryStart(t)
-	s.Pools = celeryFirstPool
-	instance.CommandIn(t, s.Write(t).Dir, s.Env, nil, "topology", "apply", "--delays=false").Want(t, 0)
-	s.allowDelays(t, false)
-	s.Pools = strings.Replace(celeryFirstPool, "{", "{declare: passive, ", 1)
-	s.allRetriesRun(t, instance.Start(t, s.Setup))
+	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+		s.allowDelays(t, false)
+		a := s.runsNoJob(t, "celery_delayed_")
+		s.allowDelays(t, true)
+		a.Again(t, s.Setup)
+		s.allRetriesRun(t, a)
+	})
+}
+
+func TestCeleryAsksForAHigherQueueLimit(t *testing.T) {
+	t.Parallel()
+	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+		setLimit(t, testenv.SharedNode(t), s.vhost, "max-queues", 20)
+		a := s.runsNoJob(t, "(?s)Celery needs 28 delay queues.*raise the limit on queues")
+		setLimit(t, testenv.SharedNode(t), s.vhost, "max-queues", 60)
+		a.Again(t, s.Setup)
+		s.allRetriesRun(t, a)
+	})
+}
+
+func TestCeleryUsesDelayExchangesThatItMayNotDeclare(t *testing.T) {
+	t.Parallel()
+	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+		admin := s.Setup
+		admin.Pools = celeryFirstPool
+		instance.CommandIn(t, admin.Write(t).Dir, s.Env, nil, "topology", "apply", "--delays=false").Want(t, 0)
+		s.allowDelays(t, false)
+		s.allRetriesRun(t, instance.Start(t, s.Setup))
+	})
+}
+
+func TestCeleryNeedsNoPermissionForAQueueThatItDoesNotConsume(t *testing.T) {
+	t.Parallel()
+	for name, use := range map[string]string{"no permission": "^(?!second)", "no configure permission": ".*"} {
+		t.Run(name, func(t *testing.T) {
+			byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+				s.permit(t, "^(?!second)", use)
+				a := instance.Start(t, s.Setup)
+				s.allRetriesRun(t, a)
+				instance.Contains(t, a.Stderr.String(), "Celery's delayed delivery", "'second'")
+			})
+		})
+	}
+	t.Run("command", func(t *testing.T) {
+		s := newCeleryStart(t)
+		s.permit(t, "^(?!second)", "^(?!second)")
+		s.allRetriesRun(t, s.command(t, "celery", "-A", "celery_retries", "-c", "2", "-Q", "first"))
+	})
 }
 
 func TestCeleryWithDirectExchangesNeedsNoDelayExchanges(t *testing.T) {

@@ -21,6 +21,7 @@ from magne_actors._app import Unusable
 Topology = Dict[str, List[Dict[str, Any]]]
 
 _log = logging.getLogger("celery.worker")
+_PREFIX = "celery_delayed_"
 _ENTRY = "celery_delayed_27"  # the exchange to which Celery publishes
 _CONNECT_TIMEOUT = 10  # seconds; a start that fails tells status the reason, and one that waits does not
 
@@ -77,6 +78,8 @@ def ensure(app: Any) -> None:
         with app.connection_for_write() as connection:
             connection.ensure_connection(unreachable, interval_start=1, interval_max=2, timeout=_CONNECT_TIMEOUT)
             _send(connection, topology)
+    except Unusable:
+        raise
     except Exception as e:
         raise Unusable(
             f"Celery's delay exchanges cannot be declared, so retries would be lost: {e}",
@@ -86,19 +89,39 @@ def ensure(app: Any) -> None:
 
 
 def _send(connection: Any, topology: Topology) -> None:
-    """Send each declaration. Existing objects are used as they are."""
-    from amqp.exceptions import AccessRefused, PreconditionFailed
+    """Send each declaration. Existing objects are used as they are.
+
+    magne-actors applies the same rules in broker/amqp/apply_celery.go.
+    """
+    from amqp.exceptions import AccessRefused, NotFound, PreconditionFailed
 
     channel = connection.channel()
-    refusal = None
+    refusals: Dict[bool, Exception] = {}  # the first one for the delay exchanges, and the first one for anything else
     for method, arguments in _declarations.calls(topology):
+        name = arguments.get("queue") or arguments.get("destination") or arguments["exchange"]
+        is_delay = name.startswith(_PREFIX)
         try:
             getattr(channel, method)(**arguments)
-        except PreconditionFailed:  # if the arguments are invalid instead, the object's binding fails
-            channel = connection.channel()
+            continue
+        except PreconditionFailed as e:  # if the arguments are invalid instead, the object's binding fails
+            if is_delay and "queue limit" in str(e):
+                raise Unusable(
+                    f"Celery's delay queues cannot be declared, so retries would be lost: {e}",
+                    "Celery needs 28 delay queues: raise the limit on queues (max-queues), or delete other queues",
+                ) from None
         except AccessRefused as e:
-            refusal = refusal or e
-            channel = connection.channel()
-    if refusal is not None:
-        channel.exchange_declare(_ENTRY, "topic", passive=True)
-        _log.warning("Celery's delay exchanges exist, but this user may not check their bindings: %s", refusal)
+            refusals.setdefault(is_delay, e)
+        except NotFound as e:
+            if is_delay or arguments.get("queue") in _declarations.requested():
+                raise refusals.get(is_delay, e) from None
+            refusals.setdefault(is_delay, e)
+        channel = connection.channel()
+    if True in refusals:
+        with contextlib.suppress(AccessRefused):  # some versions of RabbitMQ refuse the check too
+            channel.exchange_declare(_ENTRY, "topic", passive=True)
+    for refusal in refusals.values():
+        _log.warning(
+            "a declaration for Celery's delayed delivery was refused, so the retries that need it are lost "
+            "unless somebody else has sent it: %s",
+            refusal,
+        )
