@@ -38,6 +38,40 @@ func TestAutoscalingHurriesOnlyAfterASuccessfulStart(t *testing.T) {
 	}
 }
 
+func TestAutoscalingRemovesIdleWorkersAfterAFailedStart(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		canStart int // how many copies of the program can run
+		ttl      time.Duration
+		warns    bool
+	}{
+		{"a connection limit", 3, 2 * time.Second, false},
+		{"a connection limit and a long idle_ttl", 3, 2 * growthPause, false},
+		{"a broken release", 0, 2 * time.Second, true},
+	} {
+		s := sizer{Size: Size{Max: 5, IdleTTL: c.ttl}.withDefaults()}
+		now := time.Now()
+		failure := errors.New("the program has exited")
+		l := load{workers: 3, idle: 3, added: addition{now, failure}}
+		for range 600 {
+			now = now.Add(time.Second)
+			next := s.next(l, now)
+			if next > max(l.workers, c.canStart) {
+				l.added = addition{now, failure}
+				continue
+			}
+			if next > l.workers {
+				l.added = addition{now, nil}
+			}
+			l.workers = next
+			l.idle = next
+		}
+		if warns := l.added.err != nil; l.workers != 1 || warns != c.warns {
+			t.Errorf("%s: got %d workers and warning %v, want 1 and %v", c.name, l.workers, warns, c.warns)
+		}
+	}
+}
+
 func TestAutoscalingTriesAFailedStartAgainWithoutLoad(t *testing.T) {
 	s := sizer{Size: Size{Max: 8}.withDefaults()}
 	now := time.Now()

@@ -38,6 +38,7 @@ const (
 // It adds one each time deliveries have waited for ScaleUpAfter, and immediately while fewer than
 // Spare workers are idle. It removes one when more than Spare workers have been idle for IdleTTL.
 // After a failed start it tries again even without load, to learn when the program has been corrected.
+// Removing an idle worker takes precedence, which also frees whatever the failed start may have lacked.
 func (s *sizer) next(l load, now time.Time) int {
 	since := func(t *time.Time, so bool) time.Duration {
 		switch {
@@ -58,6 +59,9 @@ func (s *sizer) next(l load, now time.Time) int {
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
+	case l.workers > s.Min && idled >= s.IdleTTL && !l.lastBusy:
+		s.idleSince = time.Time{}
+		return l.workers - 1
 	case failed && now.Before(l.added.at.Add(growthPause)):
 	case l.workers < s.Max && needsMore:
 		s.waitingSince = time.Time{}
@@ -65,9 +69,6 @@ func (s *sizer) next(l load, now time.Time) int {
 			return min(l.workers+max(l.waiting, 1), s.Max)
 		}
 		return l.workers + 1
-	case l.workers > s.Min && idled >= s.IdleTTL && !l.lastBusy:
-		s.idleSince = time.Time{}
-		return l.workers - 1
 	}
 	return l.workers
 }
