@@ -14,7 +14,7 @@ func workerKeys() []key {
 		{
 			path: "pools.<pool>.shared", kind: boolean, def: "false", modes: process,
 			doc: "Whether the pool starts its own processes only while jobs wait, up to workers. It keeps one process, and its second worker uses " +
-				"processes that it shares with the other such pools that have the same process settings. See docs/reference/workers.md.",
+				"processes that it shares with the other such pools that have the same process settings. See docs/workers.md.",
 		},
 		{
 			path: "pools.<pool>.unknown_task_wait", kind: duration, def: "0s", lo: "0s", hi: "720h", modes: process,
