@@ -183,7 +183,11 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 	case fleet.OpTasks:
 		return s.Tasks(), nil
 	case fleet.OpScale:
-		return nil, s.Scale(ctx, c.On, c.Workers)
+		p, err := s.pools.find(c.On)
+		if err != nil {
+			return nil, err
+		}
+		return p.Size != nil, s.Scale(ctx, c.On, c.Workers)
 	case fleet.OpResume:
 		return nil, s.Resume(ctx, c.On)
 	case fleet.OpPause:

@@ -20,7 +20,7 @@ const (
 	OpTasks  = "tasks"
 	OpPause  = "pause"
 	OpResume = "resume"
-	OpScale  = "scale"
+	OpScale  = "scale"  // the result is true if the pool is autoscaled
 	OpCancel = "cancel" // cancels running tasks; the result is their number
 )
 

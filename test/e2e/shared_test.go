@@ -130,7 +130,8 @@ func testFurtherQueues(t *testing.T, p *project, shared bool) {
 
 	p.command(0, "publish", "-n", "5", "--queue", "q0", "hold")
 	p.holds("q0", 3)
-	p.command(0, "scale", "q0", "4")
+	instance.Contains(t, p.command(0, "scale", "q0", "4"), "q0 may have up to 4 workers")
+	instance.Contains(t, p.command(0, "scale", "q0", "4", "--all"), "q0 may have up to 4 workers on ")
 	p.holds("q0", 4)
 	p.command(0, "scale", "q2", "1")
 	p.command(0, "publish", "-n", "2", "--queue", "q1", "hold")

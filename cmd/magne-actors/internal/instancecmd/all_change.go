@@ -30,7 +30,12 @@ func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 			return unkept
 		}
 		cmd := fleet.Command{Op: o.Verb, On: done.Pool, Workers: o.Workers, Kept: kept != nil}
-		g, err := gather(ctx, c, cmd, func(fleet.Identity, any) *pooled { return &done })
+		g, err := gather(ctx, c, cmd, func(_ fleet.Identity, autoscaled bool) *pooled { // only scale has a result
+			if autoscaled {
+				text = newMaximum(o.Workers)
+			}
+			return &done
+		})
 		if err != nil {
 			return err
 		}

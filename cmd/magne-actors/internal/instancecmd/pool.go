@@ -44,6 +44,9 @@ func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 			return l.poolError(ctx, err, o.On)
 		}
 		done.Pool = o.On
+		if o.Verb == "scale" && l.isAutoscaled(ctx, o.On) {
+			text = newMaximum(o.Workers)
+		}
 		return l.Print(done, display.Printable(o.On)+" "+text+"\n")
 	})
 	switch cmd.Name() {
@@ -73,6 +76,24 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 		}
 		return control.Command{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
 	})
+}
+
+// newMaximum returns the text of scale for an autoscaled pool.
+func newMaximum(workers int) string { return "may have up to " + display.Count(workers, "worker") }
+
+// isAutoscaled reports whether the pool is autoscaled, in any replica. It returns false if the instance does not answer.
+func (l *runner) isAutoscaled(ctx context.Context, pool string) bool {
+	root, err := l.client.Tree(ctx)
+	if err != nil {
+		return false
+	}
+	pool, _ = control.CutReplica(pool)
+	for _, n := range treeview.Flat(root) {
+		if id, _ := control.CutReplica(n.ID); id == "pool:"+pool && n.Workers != nil && n.Workers.Max > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func NewPauseCmd(e *term.Env) *cobra.Command {
