@@ -235,7 +235,8 @@ func (r *row) awaitsAnotherMessage(j *Job) bool {
 	case j.origin.Retry && !j.origin.Repeats && j.replayedAt() >= r.replayed:
 		return j.Attempt < next
 	}
-	return j.Attempt != next || r.until > r.now
+	// A read takes its time first, so it can see a replay that was written a moment later.
+	return j.Attempt != next || r.until > max(r.now, r.Updated.UnixMilli())
 }
 
 // cancels reports whether the id has a request to cancel that neither a later replay of j has undone, nor
