@@ -39,6 +39,8 @@ type applier struct {
 
 	lenient bool // an object that exists with other arguments is not an error
 	roles   celeryRoles
+
+	delaysAreForeign bool // this user may not declare Celery's delay exchanges
 }
 
 func (a *applier) run(t broker.Topology) error {
@@ -48,6 +50,9 @@ func (a *applier) run(t broker.Topology) error {
 			return ch.ExchangeDeclarePassive(x.Name, x.Kind, false, false, false, false, nil)
 		}
 		err := a.accept(a.exchange(x), exists)
+		if isCeleryDelay(x.Name) && errors.Is(err, broker.ErrForbidden) {
+			a.delaysAreForeign = true
+		}
 		if err := a.tolerate(a.roles.ofExchange(x.Name), err, exists); err != nil {
 			return err
 		}
@@ -65,7 +70,7 @@ func (a *applier) run(t broker.Topology) error {
 	}
 	for i := range t.Bindings {
 		b := &t.Bindings[i]
-		if err := a.tolerate(a.roles.ofBinding(b), a.bind(b), nil); err != nil {
+		if err := a.tolerateBinding(b, a.bind(b)); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -74,11 +75,11 @@ func (r celeryRoles) of(name string, own []string) role {
 }
 
 // tolerate returns err, the result of declaring an object with that role, or logs a warning if the consumer
-// can work in spite of it. exists is nil for a binding, which AMQP cannot check.
+// can work in spite of it. exists is nil for a binding, which AMQP cannot check; see tolerateBinding.
 func (a *applier) tolerate(r role, err error, exists func(*amqp091.Channel) error) error {
 	forbidden := errors.Is(err, broker.ErrForbidden)
 	switch {
-	case r == roleOther && (forbidden || errors.Is(err, broker.ErrTopology)):
+	case r == roleOther && (forbidden || errors.Is(err, broker.ErrTopology) || brokerlimit.Queues(err)):
 		a.warnOnce(r, err, "retries and jobs with an eta for another queue of the application are lost, unless somebody else has declared that queue")
 		return nil
 	case r != roleDelay:
@@ -90,9 +91,18 @@ func (a *applier) tolerate(r role, err error, exists func(*amqp091.Channel) erro
 	case exists != nil && broker.ErrorCode(a.step("check", exists)) == amqp091.NotFound:
 		return err
 	}
-	// Some versions of RabbitMQ refuse the check too. If the object is missing, its binding fails.
+	// Some versions of RabbitMQ refuse the check too. A retry then fails with an error if the exchange is missing.
 	a.warnOnce(r, err, "the delay exchanges and queues are used as they are; retries and jobs with an eta are lost if a binding is missing")
 	return nil
+}
+
+// tolerateBinding is like tolerate. If this user may declare the delay exchanges, nothing suggests that
+// somebody else has bound them, and RabbitMQ would drop each retry silently.
+func (a *applier) tolerateBinding(b *broker.Binding, err error) error {
+	if isCeleryDelay(cmp.Or(b.ToExchange, b.Queue)) && !a.delaysAreForeign {
+		return err
+	}
+	return a.tolerate(a.roles.ofBinding(b), err, nil)
 }
 
 // warnOnce logs only the session's first refusal for a role, because a missing permission causes up to a hundred.

@@ -158,6 +158,14 @@ func TestCeleryRunsNoJobWhileItsDelayExchangesAreRefused(t *testing.T) {
 	})
 }
 
+func TestCeleryRunsNoJobIfItMayCreateItsDelayExchangesButNotBindThem(t *testing.T) {
+	t.Parallel()
+	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+		s.permit(t, ".*", "^(?!celery_delayed)")
+		s.runsNoJob(t, "celery_delayed_")
+	})
+}
+
 func TestCeleryAsksForAHigherQueueLimit(t *testing.T) {
 	t.Parallel()
 	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {

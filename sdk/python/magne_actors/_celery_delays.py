@@ -97,6 +97,7 @@ def _send(connection: Any, topology: Topology) -> None:
 
     channel = connection.channel()
     refusals: Dict[bool, Exception] = {}  # the first one for the delay exchanges, and the first one for anything else
+    are_foreign = False  # whether this user may not declare the delay exchanges
     for method, arguments in _declarations.calls(topology):
         name = arguments.get("queue") or arguments.get("destination") or arguments["exchange"]
         is_delay = name.startswith(_PREFIX)
@@ -110,6 +111,9 @@ def _send(connection: Any, topology: Topology) -> None:
                     "Celery needs 28 delay queues: raise the limit on queues (max-queues), or delete other queues",
                 ) from None
         except AccessRefused as e:
+            are_foreign = are_foreign or (is_delay and method == "exchange_declare")
+            if is_delay and method.endswith("_bind") and not are_foreign:
+                raise  # this user has declared them, so nothing suggests that somebody else has bound them
             refusals.setdefault(is_delay, e)
         except NotFound as e:
             if is_delay or arguments.get("queue") in _declarations.requested():
