@@ -47,6 +47,11 @@ type backlogEvent struct {
 	paused     bool // afterwards
 }
 
+// interrupts reports whether the pools return their waiting jobs.
+func (e *backlogEvent) interrupts() bool {
+	return e.paused || e.op == restart || e.op == compare || e.op == purge
+}
+
 // backlogHistory is what was done and seen during a backlogSequence.
 type backlogHistory struct {
 	backlogSequence
@@ -69,11 +74,22 @@ func (h *backlogHistory) mayBePurged(j *backlogJob) bool {
 	})
 }
 
+// atInstanceSince returns the earliest time from which a job can be said to have waited for the instance that ran it.
+// Before an interruption, it may have waited at another one.
+func (h *backlogHistory) atInstanceSince(j *backlogJob) time.Duration {
+	since := j.sent
+	for _, e := range h.events {
+		if h.instances > 1 && e.interrupts() && e.start <= j.start {
+			since = max(since, e.start)
+		}
+	}
+	return since
+}
+
 // availableFor returns the end of the first period of this length, from a time on, without a pause or a restart.
 func (h *backlogHistory) availableFor(from, length time.Duration) time.Duration {
 	for i, e := range h.events {
-		interrupts := e.paused || e.op == restart || e.op == compare || e.op == purge
-		if !interrupts || e.start > from+length {
+		if !e.interrupts() || e.start > from+length {
 			continue
 		}
 		from = max(from, e.end)

@@ -108,7 +108,7 @@ func (h *backlogHistory) checkOrder(j *backlogJob, scope []*backlogJob) {
 // checkBlocked lets each task start one job on each worker of j's instance while j waits. With fair queuing, each
 // key may do so. A job whose unique key is free is an ordinary job, so that goes for unique keys too.
 func (h *backlogHistory) checkBlocked(j *backlogJob) {
-	read := h.availableFor(j.sent, settleTime)
+	read := h.availableFor(h.atInstanceSince(j), settleTime)
 	turns := map[string]int{}
 	for _, o := range h.jobs {
 		if o.task == ordinary || o.instance != j.instance || o.start <= read || o.start >= j.start {
