@@ -102,9 +102,9 @@ func testRepeatedSend(t *testing.T, db *sql.DB) {
 		return details
 	}
 	c := claim(t, s, message(durable.Origin{}), store.Run)
-	want(t, "a job that a failure hook may have sent", deferred(durable.Origin{Direct: true}), durable.Details{})
-	want(t, "a replay", deferred(durable.Origin{WasDead: true}), durable.Details{})
-	want(t, "a job that was deferred before", deferred(durable.Origin{}), durable.Details{Repeats: true})
+	want(t, "a job that a failure hook may have sent", deferred(durable.Origin{Direct: true}), durable.Details{Running: true})
+	want(t, "a replay", deferred(durable.Origin{WasDead: true}), durable.Details{Running: true})
+	want(t, "a job that was deferred before", deferred(durable.Origin{}), durable.Details{Running: true, Repeats: true})
 	runtime.NoteRetry(c, 2)
 	finish(s, c, store.Outcome{State: store.Waiting, Error: &store.Failure{Kind: "error"}})
 	want(t, "its attempt once the retry is overdue", deferred(durable.Origin{Repeats: true}).Attempt, 2)
