@@ -116,7 +116,12 @@ func (p *pool) pausesForPurge() bool {
 	case codec.Celery{}.Name(), codec.Dramatiq{}.Name():
 		return false
 	}
-	return p.Store || p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles()
+	return p.Store || p.hasLimits()
+}
+
+// hasLimits reports whether a limit or fair queuing can defer the pool's jobs.
+func (p *pool) hasLimits() bool {
+	return p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles() || p.uniqueWaits.Load()
 }
 
 func (p *pool) endPurgePause(client string) {

@@ -78,11 +78,12 @@ func (j *jobStore) poolOf(queue string) *pool {
 }
 
 func (j *jobStore) beforePurge(ctx context.Context, queue string) (job.ReportResult, error) {
-	if p := j.poolOf(queue); p != nil && !p.Store && !p.RecordOnly {
+	p := j.poolOf(queue)
+	if p != nil && !p.Store && !p.RecordOnly {
 		return job.ReportResult{}, nil
 	}
 	waiting, err := j.List(ctx, store.Filter{State: store.Waiting, Queue: queue, Limit: 1})
-	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0}, err
+	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0, Unlimited: p != nil && !p.hasLimits()}, err
 }
 
 func (j *jobStore) restore(ctx context.Context, all []durable.Message) (ids []string, err error) {

@@ -35,6 +35,7 @@ type ReportResult struct {
 
 	HasRecords bool `json:"has_records,omitempty"` // the jobs of that queue may have records
 	HasWaiting bool `json:"has_waiting,omitempty"` // one of those records is waiting
+	Unlimited  bool `json:"unlimited,omitempty"`   // the queue's pool has no limit; release 0.6.0 does not say
 
 	// HasBacklog says whether jobs wait for a limit in the store. Senders may ask, so the reply has no details.
 	HasBacklog *bool `json:"has_backlog,omitempty"`

@@ -16,7 +16,7 @@ import (
 )
 
 // A purge deletes only the jobs that were there when it began. It therefore has two stages. The first is short: it
-// notes what each queue holds, and pauses its pools. The second deletes those jobs, and can take minutes.
+// notes what each queue holds. The second pauses the pools and deletes those jobs, and can take minutes.
 
 // PurgeResult is the result of Purge, and the JSON output of `queue purge` and `queue delete` for
 // one queue.
@@ -118,7 +118,7 @@ func (r *removal) close(ctx context.Context, results []PurgeResult) {
 	}
 }
 
-// begin notes what the queue holds, and pauses its pools. If the messages need not be read, it deletes them at once.
+// begin notes what the queue holds. If the messages need not be read, it deletes them at once.
 func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 	p.withDeferred = withDeferred
 	p.began = cutoffNow(p.records.ahead)
@@ -128,33 +128,33 @@ func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 	p.consumed = counts.Consumers > 0
 	if err != nil || !needsReading(p.left, p.consumed, p.inStore) { // a user may be allowed to purge a queue, but not to count it
 		p.noteUnread()
-		if err := p.dropUnread(ctx); err != nil {
-			return err
-		}
-	}
-	if withDeferred || p.inStore.HasRecords {
-		p.pause(ctx)
-	}
-	if p.consumed && !p.paused && p.left > readWhileConsumed {
-		p.noteUnread()
 		return p.dropUnread(ctx)
 	}
 	return nil
 }
 
-// pause pauses the queue's pools if that is possible.
-func (p *purge) pause(ctx context.Context) {
+// pause pauses the queue's pools. If that is not possible, the broker deletes a queue that is too long to read.
+func (p *purge) pause(ctx context.Context) error {
+	if !p.withDeferred && !p.inStore.HasRecords {
+		return nil
+	}
 	result := p.instances.pause(ctx, p.Name)
+	if !result.Paused && p.consumed && p.left > readWhileConsumed {
+		p.noteUnread()
+		return p.dropUnread(ctx)
+	}
 	if !result.Paused {
-		return
+		return nil
 	}
 	p.paused = true
 	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
 	// No new job reaches a paused pool, so the purge can allow for clocks that differ.
 	p.lastArrival = cutoffNow(p.records.ahead).plus(clockMargin)
-	if counts, err := p.admin.Queue(ctx, p.Name); err == nil { // the pools may have taken messages since the first count
+	counts, err := p.admin.Queue(ctx, p.Name)
+	if err == nil { // the pools may have taken messages since the first count
 		p.left = min(p.left, counts.Ready)
 	}
+	return nil
 }
 
 // awaitsReturns reports whether prefetched jobs return to the queue because of this purge.
@@ -163,6 +163,9 @@ func (p *purge) awaitsReturns() bool { return p.paused && p.consumed }
 // finishPurges deletes the jobs that were there at the beginning, and returns the first error. It first measures all
 // queues, and then reads the shortest first, because a pool that is not paused keeps taking messages.
 func finishPurges(ctx context.Context, all []*purge) (err error) {
+	for _, p := range all {
+		err = cmp.Or(err, p.pause(ctx))
+	}
 	if slices.ContainsFunc(all, (*purge).awaitsReturns) {
 		if err := wait(ctx, betweenPasses); err != nil {
 			return err

@@ -20,7 +20,7 @@ import (
 
 const (
 	// alwaysRead is the length up to which a purge reads the messages of a queue with records. The broker deletes a
-	// longer queue much faster, so that is read only if one of its records is waiting and no pool would have to pause.
+	// longer queue much faster, so that is read only if one of its records is waiting, and if no pool would be paused just for that.
 	alwaysRead = 20_000
 
 	// readWhileConsumed is the length up to which a purge reads a queue whose pools it could not pause. For each
@@ -34,7 +34,8 @@ const (
 
 // needsReading reports whether a purge reads the ready messages, in order to end their records.
 func needsReading(ready int, consumed bool, inStore job.ReportResult) bool {
-	return inStore.HasRecords && (ready <= alwaysRead || inStore.HasWaiting && !consumed)
+	onlyPausedToRead := consumed && inStore.Unlimited
+	return inStore.HasRecords && (ready <= alwaysRead || inStore.HasWaiting && !onlyPausedToRead)
 }
 
 // dropUnread lets the broker delete all ready messages.

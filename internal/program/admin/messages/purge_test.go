@@ -75,6 +75,7 @@ func TestAPurgeReadsNoFurtherThanItHasMeasured(t *testing.T) {
 func TestWhichQueuesAPurgeReads(t *testing.T) {
 	records := job.ReportResult{HasRecords: true}
 	waiting := job.ReportResult{HasRecords: true, HasWaiting: true}
+	unlimited := job.ReportResult{HasRecords: true, HasWaiting: true, Unlimited: true}
 	for _, c := range []struct {
 		ready    int
 		consumed bool
@@ -85,7 +86,9 @@ func TestWhichQueuesAPurgeReads(t *testing.T) {
 		{alwaysRead, true, records, true},
 		{alwaysRead + 1, false, records, false},
 		{alwaysRead + 1, false, waiting, true},
-		{alwaysRead + 1, true, waiting, false},
+		{alwaysRead + 1, true, waiting, true},
+		{alwaysRead + 1, false, unlimited, true},
+		{alwaysRead + 1, true, unlimited, false},
 	} {
 		if got := needsReading(c.ready, c.consumed, c.inStore); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
