@@ -99,7 +99,7 @@ func TestArgumentsThatCeleryHidesReachNoOutput(t *testing.T) {
 
 // signInToUI opens the link that the command ui prints, and returns a function that reads a page.
 func signInToUI(t *testing.T, a *instance.App) func(path string) string {
-	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print")
+	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print", "--socket", a.Socket)
 	testenv.Eventually(t, "ui prints the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
 	root, signIn, _ := strings.Cut(strings.TrimSpace(ui.Stdout.String()), "/ui/")
 	jar, _ := cookiejar.New(nil) // never fails

@@ -1,8 +1,6 @@
 package e2e_test
 
 import (
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -14,8 +12,8 @@ import (
 // Fleet view and in status --all.
 func TestWarningsOfAnotherInstance(t *testing.T) {
 	t.Parallel()
-	url, web := instance.StartBroker(t).URL, instance.FreeAddress(t)
-	calm := instance.Start(t, instance.Setup{URL: url, Top: "fleet: {name: calm}", Pools: "p: {tasks: {echo: {builtin: echo}}}", Env: []string{"MAGNE_CONTROL_WEB_LISTEN=" + web}})
+	url := instance.StartBroker(t).URL
+	calm := instance.Start(t, instance.Setup{URL: url, Top: "fleet: {name: calm}", Pools: "p: {tasks: {echo: {builtin: echo}}}"})
 	failing := instance.Start(t, instance.Setup{URL: url, Top: "fleet: {name: failing}", Pools: "mail: {retry: {initial: 10m, max: 1h}, tasks: {fail: {builtin: fail}}}"})
 	failing.PublishTo("mail", 5, "fail", "the server is down")
 
@@ -25,16 +23,10 @@ func TestWarningsOfAnotherInstance(t *testing.T) {
 	})
 	said(calm, 1, "status --all --strict", "1 warning", "the server is down", "Fix the cause")
 
+	readPage := signInToUI(t, calm)
 	var html string
 	testenv.Eventually(t, "the Fleet view shows the warning", func() (bool, any) {
-		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+web+"/ui/fleet", nil)
-		response, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
-		if err != nil {
-			return false, err
-		}
-		defer response.Body.Close()
-		body, _ := io.ReadAll(response.Body)
-		html = string(body)
+		html = readPage("fleet")
 		return strings.Contains(html, "1 of 2 instances needs attention") && strings.Contains(html, "jobs failing"), html
 	})
 	instance.Contains(t, html, `title="The name of this instance">calm<`, "the server is down", "Fix the cause")

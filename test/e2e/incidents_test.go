@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"fmt"
 	"html"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -134,14 +133,9 @@ func (s *scene) command(args ...string) instance.Result {
 	return instance.CommandIn(s.t, s.Dir, nil, nil, append(args, "--socket", s.Socket)...)
 }
 
-func (s *scene) overview() string {
-	answer, err := (&http.Client{Timeout: testenv.Timeout}).Get("http://" + s.web + "/ui/")
-	if err != nil {
-		return err.Error()
-	}
-	defer answer.Body.Close()
-	page, _ := io.ReadAll(answer.Body)
-	return strings.NewReplacer("<code>", "`", "</code>", "`").Replace(html.UnescapeString(string(page)))
+// textOf makes the sentences of a page look like those of a command.
+func textOf(page string) string {
+	return strings.NewReplacer("<code>", "`", "</code>", "`").Replace(html.UnescapeString(page))
 }
 
 // reported checks the rule: the log, status, why, the web UI and a metric all report the incident,
@@ -175,8 +169,9 @@ func (s *scene) reported(c incident) {
 	if w.Name == "work" {
 		instance.Contains(s.t, s.command("why", "work").Stdout, wants...)
 	}
+	readPage := signInToUI(s.t, s.App) // a visitor without a token sees no cause, because it may quote an error
 	testenv.Eventually(s.t, fmt.Sprintf("the web UI says %q", wants), func() (bool, any) {
-		page := s.overview()
+		page := textOf(readPage(""))
 		return !slices.ContainsFunc(wants, func(text string) bool { return !strings.Contains(page, text) }), page
 	})
 	testenv.Eventually(s.t, "the metric of the warning", func() (bool, any) {
