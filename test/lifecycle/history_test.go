@@ -124,7 +124,7 @@ func (h *history) unavailable(from, to time.Duration) bool {
 			return true
 		}
 	}
-	return h.during(h.on("", restart), from, to)
+	return h.during(h.on("", restart, purge), from, to) // a purge pauses the pool
 }
 
 func (h *history) String() string {
