@@ -37,9 +37,10 @@ type sharedProcesses struct {
 // sharedSlot is one process of the group.
 type sharedSlot struct {
 	*process.Slot
-	jobs     int                  // guarded by sharedProcesses.mu
-	row      *workerRow           // the worker that has those jobs; guarded likewise
-	user     atomic.Pointer[pool] // the pool of those jobs, or of the last one
+	capacity func() process.Capacity // Slot.Capacity, which tests replace
+	jobs     int                     // guarded by sharedProcesses.mu
+	row      *workerRow              // the worker that has those jobs; guarded likewise
+	user     atomic.Pointer[pool]    // the pool of those jobs, or of the last one
 	restarts localRestarts
 	optional atomic.Bool // autoscaling has added the slot, and it has not come up yet
 }
@@ -133,7 +134,7 @@ func (g *sharedProcesses) leave(b *borrower) {
 func (g *sharedProcesses) slotFor(w *workerRow) (free *sharedSlot) {
 	for _, s := range slices.Backward(g.slots[:g.size]) {
 		switch {
-		case s.Capacity().Running == 0:
+		case s.capacity().Running == 0:
 		case s.jobs == 0:
 			free = s
 		case s.row == w:
@@ -174,7 +175,7 @@ func (g *sharedProcesses) report() {
 	for w, b := range g.borrowers {
 		var c process.Capacity
 		if s := g.slotFor(w); s != nil {
-			c = s.Capacity()
+			c = s.capacity()
 		}
 		if c != b.reported {
 			b.reported = c

@@ -163,6 +163,7 @@ func (g *sharedProcesses) newSlot(id string) *sharedSlot {
 	o.Scheduler = g
 	o.Logger = slog.New(userLog{o.Logger.Handler(), s})
 	s.Slot = process.NewSlot(id, o)
+	s.capacity = s.Capacity
 	s.NeverFatal()
 	s.WatchCapacity(func(process.Capacity) {
 		g.mu.Lock()
