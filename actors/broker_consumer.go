@@ -303,7 +303,7 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	in.tries.Up(time.Now())
 	in.pool.transition(liveEvent{kind: liveSubscribed, tag: m.consumer.Tag()})
 	b.ready()
-	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", min(m.pool.limits.Load().low, m.credit-1), "tag", m.consumer.Tag())
+	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", min(m.pool.watermarks.Load().low, m.credit-1), "tag", m.consumer.Tag())
 	b.bindExit(in.pool)
 	p := &pump{pool: in.pool, from: in.from, finish: in.finish}
 	b.own(func() {

@@ -376,7 +376,7 @@ func (b *brokerActor) bindExit(p *pool) {
 		if errors.Is(err, broker.ErrForbidden) && p.delays.warned.CompareAndSwap(false, true) {
 			p.warnUnbound(err)
 		}
-		// A rate limit defers its backlog to let other tasks pass, and those would wait for the
+		// A rate limit defers its waiting jobs to let other tasks pass, and those would wait for the
 		// declaration. If it fails here, the first deferral tries again and reports the error.
 		if p.RateLimits.isActive() || p.hasTaskThrottles() {
 			_ = p.prepare(b.ctx, session, nextQueue(p), usualDeferral)

@@ -56,7 +56,7 @@ func (c *republisher) holdable(x *run) int {
 	if x.early || x.verdict.reason == reasonTurn || x.verdict.reason == reasonSuspect {
 		return 0
 	}
-	return c.pool.limits.Load().high / 10
+	return c.pool.watermarks.Load().high / 10
 }
 
 // undelayed handles a retry that the delay queues did not accept. They may have been deleted, so it

@@ -78,7 +78,7 @@ func (p *pool) scheduleWindow() time.Duration {
 }
 
 // leadFor returns how long before it is due a job returns from the delay queues. It can then pass a
-// backlog of that length, and wait in the router for the rest of the time.
+// queue of that length, and wait in the router for the rest of the time.
 func (p *pool) leadFor(v *verdict) time.Duration {
 	window := p.scheduleWindow()
 	if !v.schedulable || v.after <= window || p.Forward != "" {
@@ -213,7 +213,7 @@ func (r *router) restorePrefetch() {
 	if room <= 0 {
 		return
 	}
-	if room == credit || r.pool.limits.Load().rise > 0 || r.prefetch.In(fetchFor) > 0 {
+	if room == credit || r.pool.watermarks.Load().rise > 0 || r.prefetch.In(fetchFor) > 0 {
 		room = credit
 		r.schedule.short = nil
 	}

@@ -11,7 +11,7 @@ import (
 
 // This file republishes the jobs that a pool holds beyond its prefetch count once scheduled jobs have
 // become due, so that idle instances can run them. It does so only while the queue is empty and has other
-// consumers. With a backlog, no instance is idle and the jobs would lose their place. A requeue would
+// consumers. While the queue has jobs, no instance is idle and the jobs would lose their place. A requeue would
 // count towards the queue's delivery limit, and could be taken for a crash.
 
 const (

@@ -36,9 +36,9 @@ func (s *System) share(p *pool, others []*pool) (isNew bool) {
 	if i >= 0 {
 		p.shared = others[i].shared
 	} else {
-		s.groups++
+		s.sharedGroups++
 		p.shared = &sharedProcesses{
-			id: fmt.Sprint("shared:", s.groups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*workerRow]*borrower{},
+			id: fmt.Sprint("shared:", s.sharedGroups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*workerRow]*borrower{},
 		}
 		p.shared.grow(p.shared.least())
 	}
@@ -192,7 +192,7 @@ func (g *sharedProcesses) load() (l load, most int) {
 	l = load{workers: g.size, idle: max(free-1, 0), lastBusy: g.slots[g.size-1].jobs > 0, added: g.added.get()}
 	if free == 0 {
 		for _, b := range g.borrowers {
-			if b.reported.Running == 0 && b.pool.backlog.Load() > 0 {
+			if b.reported.Running == 0 && b.pool.waiting.Load() > 0 {
 				l.waiting++
 			}
 		}

@@ -106,7 +106,7 @@ func TestIdleInstanceNoticesANewMemberImmediately(t *testing.T) {
 		wait(idleFor)
 		r.start()
 		wait(storeCheckEvery)
-		r.want("the store is shared", first.fleetState.Load().Shared, true)
+		r.want("the store is shared", first.fleetState.Load().HasPeers, true)
 	})
 }
 

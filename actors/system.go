@@ -27,26 +27,26 @@ import (
 type System struct {
 	warnings atomic.Pointer[[]supervisor.Warning] // see SetWarnings
 
-	opts        Options
-	system      *supervisor.System
-	pools       poolList
-	changes     changeLock    // serializes operator changes
-	node        string        // host name
-	host        *process.Host // the Host that the System created; nil without processes or with Options.Host
-	ready       chan struct{} // closed when all pools are consuming for the first time
-	emptied     chan struct{} // closed when all pools have ended by themselves, see Options.Burst
-	broker      address
-	status      brokerStatus
-	self        osproc.Self
-	stop        shutdownState
-	delayQueues delayqueue.Declarer
-	shares      credit.Shares
-	groups      int // how many groups of shared processes have been created; guarded by changes
-	crashes     crashEvidence
-	abort       chan struct{}             // closed by Abort
-	aborted     atomic.Pointer[time.Time] // when Abort was first called
-	failed      failure                   // receives the error that ends Run
-	log         *slog.Logger
+	opts         Options
+	system       *supervisor.System
+	pools        poolList
+	changes      changeLock    // serializes operator changes
+	node         string        // host name
+	host         *process.Host // the Host that the System created; nil without processes or with Options.Host
+	ready        chan struct{} // closed when all pools are consuming for the first time
+	emptied      chan struct{} // closed when all pools have ended by themselves, see Options.Burst
+	broker       address
+	status       brokerStatus
+	self         osproc.Self
+	stop         shutdownState
+	delayQueues  delayqueue.Declarer
+	sizeGroups   credit.SizeGroups
+	sharedGroups int // how many groups of shared processes have been created; guarded by changes
+	crashes      crashEvidence
+	abort        chan struct{}             // closed by Abort
+	aborted      atomic.Pointer[time.Time] // when Abort was first called
+	failed       failure                   // receives the error that ends Run
+	log          *slog.Logger
 
 	watchers watchers
 	fleet    *Fleet
@@ -139,7 +139,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.burst = s.opts.Burst
 	p.status = &s.status
 	p.delayQueues = &s.delayQueues
-	p.shares = &s.shares
+	p.sizeGroups = &s.sizeGroups
 	p.ackTimeout = s.opts.AckTimeout
 	p.crashes = &s.crashes
 	p.tracer = spans.New(s.opts.TracerProvider)

@@ -222,7 +222,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	low := w.Low()
 	paused := w.Paused()
 	pauses := w.Pauses()
-	queued := p.backlog.Load()
+	queued := p.waiting.Load()
 	settled := p.settled.Load()
 	n.InFlight = &depth
 	n.Peak = &peak

@@ -307,8 +307,8 @@ func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes 
 	alone := v.lostAmong <= 1
 	v.deaths = earlier + 1
 	v.uncounted = true
-	ignoresSharedCrash := reportsCrashes || earlier > 0
-	if !alone && ignoresSharedCrash {
+	ignoresCrashWithOthers := reportsCrashes || earlier > 0
+	if !alone && ignoresCrashWithOthers {
 		v.deaths = earlier
 	}
 	most := process.DefaultMaxLost

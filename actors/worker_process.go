@@ -95,7 +95,7 @@ func (p *pool) freshWorker(i int) *workerRow {
 func newWorker(p *pool, i int) actor.Actor {
 	w := &worker{pool: p, index: i, row: p.grow(i)}
 	if p.ProcessOf != "" {
-		w.handle = w.submitShared
+		w.handle = w.submitToOwner
 		return w
 	}
 	if w.row.borrows != nil {

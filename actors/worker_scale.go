@@ -112,13 +112,13 @@ type scaler struct {
 
 // run scales the pool until ctx ends.
 func (s *scaler) run(ctx context.Context) error {
-	defer s.shares.Leave(s.Name)
+	defer s.sizeGroups.Leave(s.Name)
 	for resting := false; awaitLoadCheck(ctx, resting, s.jobsWait); {
 		size := int(s.size.Load())
 		s.sizer.Size = *s.sizing.Load()
 		resting = false
 		if s.parked.Load() || s.isDraining() {
-			s.shares.Leave(s.Name)
+			s.sizeGroups.Leave(s.Name)
 			continue
 		}
 		if size >= s.sizer.Max {
@@ -127,8 +127,8 @@ func (s *scaler) run(ctx context.Context) error {
 		l := s.load(size)
 		next := s.sizer.next(l, time.Now())
 		if s.sizer.Share != "" {
-			next = s.shares.Settle(s.Name, credit.Claim{
-				Share: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
+			next = s.sizeGroups.Settle(s.Name, credit.Claim{
+				Group: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
 			})
 		}
 		switch {
@@ -137,7 +137,7 @@ func (s *scaler) run(ctx context.Context) error {
 		case next < size:
 			s.removeWorkers(ctx, size, next)
 		default:
-			resting = s.sizer.mayRest(l) && s.backlog.Load() == 0
+			resting = s.sizer.mayRest(l) && s.waiting.Load() == 0
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func wake(c chan<- struct{}) {
 }
 
 func (s *scaler) load(size int) load {
-	runs := int(s.backlog.Load() - s.suspects.Load() - s.throttle.waiting.Load())
+	runs := int(s.waiting.Load() - s.suspects.Load() - s.throttle.waiting.Load())
 	each := s.workerSlots()
 	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.added.get()}
 	for i, w := range s.workers.all() {

@@ -12,12 +12,12 @@ import (
 // This file implements Pool.ProcessOf. The worker of such a pool has no process slot, and submits its
 // tasks to that of the other pool. Size.Running ensures that only one of the pools does so at a time.
 
-// askSharedAgain is how long a task waits before it is reassigned, if the shared process is not ready.
-const askSharedAgain = 100 * time.Millisecond
+// askOwnerAgain is how long a task waits before it is reassigned, if the other pool's process is not ready.
+const askOwnerAgain = 100 * time.Millisecond
 
-// sharedProcess returns the slot that runs the pool's tasks, or nil while the other pool is being
+// ownerProcess returns the slot that runs the pool's tasks, or nil while the other pool is being
 // replaced.
-func (p *pool) sharedProcess() *process.Slot {
+func (p *pool) ownerProcess() *process.Slot {
 	owner, err := p.pools.find(p.ProcessOf)
 	if err != nil {
 		return nil
@@ -25,18 +25,18 @@ func (p *pool) sharedProcess() *process.Slot {
 	return owner.workers.all()[0].slot
 }
 
-// submitShared is like submit, for a pool with ProcessOf. Its router does not learn when the process
+// submitToOwner is like submit, for a pool with ProcessOf. Its router does not learn when the process
 // is down, so a task that could not start is returned after a pause.
-func (w *worker) submitShared(ctx context.Context, m *task.Message) error {
+func (w *worker) submitToOwner(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
-	slot := w.pool.sharedProcess()
+	slot := w.pool.ownerProcess()
 	err := process.ErrNotStarted
 	if slot != nil {
 		err = slot.Offer(ctx, m, x.onBegin)
 	}
 	if errors.Is(err, process.ErrNotStarted) {
 		select {
-		case <-time.After(askSharedAgain):
+		case <-time.After(askOwnerAgain):
 		case <-ctx.Done():
 		}
 	}

@@ -8,10 +8,10 @@ import (
 
 // Two pools share four workers. If only one pool has jobs, it gets all four, and the idle pool keeps its
 // minimum. If both have jobs, each gets two and keeps them.
-func TestShares(t *testing.T) {
-	s, sizes := new(credit.Shares), map[string]int{"a": 1, "b": 1}
+func TestSizeGroups(t *testing.T) {
+	s, sizes := new(credit.SizeGroups), map[string]int{"a": 1, "b": 1}
 	settle := func(pool string, waiting bool) {
-		c := credit.Claim{Share: "both", Workers: sizes[pool], Next: sizes[pool], Min: 1, Max: 4, Idle: !waiting, Waiting: waiting}
+		c := credit.Claim{Group: "both", Workers: sizes[pool], Next: sizes[pool], Min: 1, Max: 4, Idle: !waiting, Waiting: waiting}
 		if waiting && c.Next < c.Max {
 			c.Next++
 		}

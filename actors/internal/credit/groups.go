@@ -2,34 +2,34 @@ package credit
 
 import "sync"
 
-// Shares divides a maximum number of workers among the pools of a group. The zero value is ready to
+// SizeGroups divides a maximum number of workers among the pools of a group. The zero value is ready to
 // use, and the methods are safe for concurrent use.
-type Shares struct {
+type SizeGroups struct {
 	mu     sync.Mutex       // Mutex: held only to read and update claims
 	claims map[string]claim // by pool name
 	slots  sync.Map         // *Slots by the name of the group
 }
 
 // Slots returns the Slots of a group.
-func (s *Shares) Slots(share string) *Slots {
-	slots, found := s.slots.Load(share)
+func (g *SizeGroups) Slots(group string) *Slots {
+	slots, found := g.slots.Load(group)
 	if !found {
-		slots, _ = s.slots.LoadOrStore(share, new(Slots))
+		slots, _ = g.slots.LoadOrStore(group, new(Slots))
 	}
 	return slots.(*Slots)
 }
 
 // Claim describes how many workers a pool has and wants.
 type Claim struct {
-	Share         string // name of the group
+	Group         string // name of the group
 	Workers, Next int    // current number of workers, and the number that the pool wants
 	Min, Max      int    // the pool's own minimum, and the group's maximum
 	Idle, Waiting bool   // whether a worker is idle, and whether a job waits for a worker
 }
 
-// claim is what Shares remembers about a pool's last Claim.
+// claim is what SizeGroups remembers about a pool's last Claim.
 type claim struct {
-	share     string
+	group     string
 	workers   int  // the larger of the old and the new number of workers
 	wantsMore bool // the pool wants another worker
 	giving    bool // the pool is giving up a worker
@@ -37,29 +37,29 @@ type claim struct {
 }
 
 // Settle returns how many workers a pool should have now. When the group is at its maximum, a pool
-// that is idle or has more than its share gives up a worker. The waiting pool with the fewest workers
+// that is idle or has more than its part gives up a worker. The waiting pool with the fewest workers
 // gets it.
-func (s *Shares) Settle(pool string, c Claim) (next int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.claims == nil {
-		s.claims = map[string]claim{}
+func (g *SizeGroups) Settle(pool string, c Claim) (next int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.claims == nil {
+		g.claims = map[string]claim{}
 	}
-	next, s.claims[pool] = settle(s.claims, pool, c)
+	next, g.claims[pool] = settle(g.claims, pool, c)
 	return next
 }
 
 // Leave releases a pool's workers to the other pools of its group.
-func (s *Shares) Leave(pool string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.claims, pool)
+func (g *SizeGroups) Leave(pool string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.claims, pool)
 }
 
 // settle computes the pool's next size and its new claim. It has no side effects.
 func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	stillWantsMore := claims[pool].wantsMore && c.Waiting
-	m := claim{share: c.Share, workers: c.Workers, wantsMore: c.Next > c.Workers || stillWantsMore}
+	m := claim{group: c.Group, workers: c.Workers, wantsMore: c.Next > c.Workers || stillWantsMore}
 	hasSpare := c.Idle && !c.Waiting
 	all := c.Workers
 	first := true
@@ -67,7 +67,7 @@ func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	asked := false
 	giving := false
 	for other, o := range claims {
-		if other == pool || o.share != c.Share || o.atMinimum {
+		if other == pool || o.group != c.Group || o.atMinimum {
 			continue
 		}
 		all = all + o.workers
