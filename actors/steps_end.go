@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/steps"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
@@ -18,8 +19,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file ends a run that has to wait. A suspension is completed like a success: publish the members,
-// write the record, ack. The record then holds the job's message.
+// This file ends a run that has used steps. If the job has to wait, it is suspended. A suspension is completed
+// like a success: publish the members, write the record, ack. The record then holds the job's message.
 
 // reasonSuspended is the reason of the verdict that acks a job which the store keeps from now on.
 const reasonSuspended = "suspended"
@@ -38,12 +39,12 @@ func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
 	if s == nil {
 		return v, false
 	}
-	waits, members := s.end()
+	waits, members := s.End()
 	if len(waits) == 0 || errors.As(err, new(*process.LostError)) || errors.As(err, new(*task.PanicError)) {
 		return v, false
 	}
 	children := t.takeSent()
-	if !s.durable.Load() { // its last run sends them
+	if !s.Durable() { // its last run sends them
 		children = nil
 	}
 	attempt := t.run.task.Load().Attempt
@@ -54,54 +55,48 @@ func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
 		return deadLetter(attempt, reasonDiscarded, fmt.Errorf("the job's message cannot be stored while it waits: %w", err)), true
 	}
 	v = verdict{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true, suspension: &suspension{
-		Suspension: store.Suspension{Waits: waits, Message: message}, rows: s.rowsOfSuspension(children),
+		Suspension: store.Suspension{Waits: waits, Message: message}, rows: s.RowsOfSuspension(children),
 	}}
 	if jobs := slices.Concat(children, members); len(jobs) > 0 {
 		v.followUps = &followUps{jobs: jobs}
 	}
-	s.reportRetry(v.suspension)
+	t.reportRetry(s, v.suspension)
 	return v, true
+}
+
+// history returns the counts by which a failed run is judged. A durable job that has recorded a step has all
+// its attempts again.
+func (x *run) history() history {
+	if s := x.context.steps.Load(); s != nil && s.Durable() && s.Progressed() {
+		return history{attempt: 1}
+	}
+	return historyOf(x.message)
+}
+
+// explainFailure gives a dead letter the reason of the step's failure that its task has not caught.
+func (t *taskContext) explainFailure(v *verdict) {
+	if s := t.steps.Load(); s != nil && v.reason == reasonDiscarded {
+		var reason string
+		reason, v.err = s.Explain(v.kind, v.err)
+		v.deadLetter(cmp.Or(reason, v.reason))
+	}
 }
 
 // reportRetry shows the error of a step that is tried again in the job's record. If the run has recorded
 // nothing, it also counts as failed, so that a pool whose steps only fail is reported as failing.
-func (s *steps) reportRetry(u *suspension) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var retry *verdict
-	for _, w := range s.activeWaits() {
-		retry = cmp.Or(w.retry, retry)
-	}
+func (t *taskContext) reportRetry(s *steps.Run, u *suspension) {
+	retry := s.Retry()
 	if retry == nil {
 		return
 	}
-	u.failure = (*store.Failure)(failureOf(retry))
-	err := retry.err
-	if retry.uncounted {
+	u.failure = (*store.Failure)(failureOf(&verdict{action: retryIt, attempt: retry.Attempt, kind: retry.Kind, reason: retry.Reason, err: retry.Err}))
+	err := retry.Err
+	if retry.Snooze {
 		err = task.WithKind(err, kindSnooze)
 	}
-	if !s.progressed.Load() {
-		s.task.Retried(err, retry.after)
+	if !s.Progressed() {
+		t.Retried(err, retry.After)
 	}
-}
-
-// end returns nothing unless the run is suspended.
-func (s *steps) end() (waits []store.Wait, members []childJob) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, step := range s.running {
-		s.pool.tracer.EndStep(step.span, "interrupted")
-	}
-	clear(s.running)
-	s.ended = true
-	if !s.isSuspended() {
-		return nil, nil
-	}
-	for _, w := range s.activeWaits() {
-		waits = append(waits, s.storedWaits(w)...)
-		members = append(members, w.unsent...)
-	}
-	return waits, members
 }
 
 // suspendedMessage returns the message with which a job continues after its wait. The job has started, so
@@ -130,7 +125,7 @@ func (x *run) addStepHeaders(headers map[string]any) {
 	}
 	job.NeedSteps(headers)
 	delete(headers, job.HeaderRetrySteps) // it applies to one run
-	if s.durable.Load() {
+	if s.Durable() {
 		job.NeedDurable(headers)
 	}
 	x.addRecordHeader(headers)

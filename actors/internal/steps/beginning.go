@@ -1,4 +1,4 @@
-package actors
+package steps
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 // recordBeginning writes a row before a step that directly follows a failure. That step may be a refund, which
 // can take effect without recording a result.
-func (s *steps) recordBeginning(name string) (step runningStep, err error) {
+func (s *Run) recordBeginning(name string) (step runningStep, err error) {
 	s.mu.Lock()
 	step.after = s.reportedFailure
 	step.marked = step.after > s.handledUpTo && !durable.IsStoppedStep(name) && !s.hasBegun(name)
@@ -23,14 +23,14 @@ func (s *steps) recordBeginning(name string) (step runningStep, err error) {
 		return step, err
 	}
 	s.noticeCancellation()
-	if s.task.Err() != nil {
-		return step, context.Cause(s.task)
+	if s.job.Err() != nil {
+		return step, context.Cause(s.job)
 	}
 	return step, nil
 }
 
 // hasBegun reports whether an earlier attempt of a step is recorded. The caller holds the mutex.
-func (s *steps) hasBegun(step string) bool {
+func (s *Run) hasBegun(step string) bool {
 	retries, _ := s.attempts(durable.KindRetry, step)
 	snoozes, _ := s.attempts(durable.KindSnooze, step)
 	_, began := s.known[store.StepKey{Kind: durable.KindBegan, Name: step}]
@@ -38,7 +38,7 @@ func (s *steps) hasBegun(step string) bool {
 }
 
 // forgetBeginning deletes the row of recordBeginning for a step that was cancelled before its function started.
-func (s *steps) forgetBeginning(name string) error {
+func (s *Run) forgetBeginning(name string) error {
 	s.mu.Lock()
 	marked := s.running[name].marked
 	s.mu.Unlock()
@@ -46,5 +46,5 @@ func (s *steps) forgetBeginning(name string) error {
 		return nil
 	}
 	rows := []durable.Row{{Kind: durable.KindBegan, Name: name}}
-	return s.task.untilAnswered(func() error { return s.pool.records.steps.DeleteRows(s.task, s.claim, rows) })
+	return untilAnswered(s.job, func() error { return s.store.DeleteRows(s.job, s.claim, rows) })
 }
