@@ -307,7 +307,7 @@ func TestBacklogRunsWhenItsPoolHasChanged(t *testing.T) {
 	}{
 		"no limit":    {task.Policy{}, func(*Options) {}, 2 * time.Second},
 		"another key": {task.Policy{RateLimit: "10/s", Per: "arg:0"}, func(*Options) {}, 5 * time.Second},
-		"no records":  {task.Policy{}, withoutRecords, abandonedAfter + 5*time.Second},
+		"no records":  {task.Policy{}, withoutRecords, time.Minute + 5*time.Second},
 		"burst mode": {task.Policy{RateLimit: "10/s"}, func(o *Options) {
 			o.Burst = func(context.Context, string) (int, error) { return 0, nil }
 		}, 5 * time.Second},
@@ -455,7 +455,7 @@ func TestBacklogStaysWhileOneInstanceKeepsRecords(t *testing.T) {
 		r.put("a", 1, 20)
 		wait(2 * time.Second)
 		r.start(withoutRecords)
-		r.runsAfter(abandonedAfter+5*time.Second, 1)
+		r.runsAfter(time.Minute+5*time.Second, 1)
 		r.wantStored(19)
 	})
 }

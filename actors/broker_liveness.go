@@ -301,7 +301,7 @@ func (p *pool) inspectIntake(n *supervisor.Node, paused bool) {
 	c := p.liveness()
 	n.Consumer = &c
 	if counts := p.outcomes.recorded.Load(); counts != nil {
-		n.Backlog = maps.Clone(counts.backlog)
+		n.Backlog = maps.Clone(counts.Backlog)
 	}
 	if n.State != treenode.Up {
 		return

@@ -206,7 +206,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		return in.resetThrottle(ctx, c.On)
 	case fleet.OpCancel:
 		n := cancelRunning(s.pools.all(), ErrCancelled, func(x *run) bool { return x.givenID() == c.On })
-		_, err := s.records.cancelRecorded(ctx, c.On, c.Kept)
+		_, err := s.cancelRecorded(ctx, c.On, c.Kept)
 		return n, err
 	}
 	return nil, c.Unknown()
@@ -300,16 +300,7 @@ func replayedSince(d *broker.Delivery, cancelled time.Time) bool {
 // the id of x.
 func (x *run) chainID() string {
 	parent, _ := x.message.Headers[job.HeaderParent].(string)
-	return chainOf(x.givenID(), parent)
-}
-
-// chainOf is chainID for a job with that id and parent.
-func chainOf(id, parent string) string {
-	chain, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), ".")
-	if numbered && strings.HasPrefix(parent+".", chain+".") {
-		return chain
-	}
-	return id
+	return job.ChainOf(x.givenID(), parent)
 }
 
 // givenID returns the id that the publisher gave to a job. An id that a pool generates is of

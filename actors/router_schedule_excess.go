@@ -68,7 +68,7 @@ func (r *router) checkExcess() {
 }
 
 // othersMayBeIdle reports whether the pool's queue is empty and has other consumers. It blocks until the
-// broker has replied, for at most confirmWait.
+// broker has replied, for at most queueCountWait.
 func (p *pool) othersMayBeIdle() bool {
 	session := p.status.session.Load()
 	if session == nil {
@@ -78,7 +78,7 @@ func (p *pool) othersMayBeIdle() bool {
 	if !canCount {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(p.generation.Load().ctx, confirmWait)
+	ctx, cancel := context.WithTimeout(p.generation.Load().ctx, queueCountWait)
 	defer cancel()
 	ready, consumers, err := counter.QueueCounts(ctx, p.Queue.Name)
 	return err == nil && ready == 0 && consumers > 1
@@ -128,4 +128,12 @@ func (r *router) onExcessRefused(x *run, err error) {
 	}
 	r.schedule.refusedAt = time.Now()
 	r.giveUp(x)
+}
+
+// queueCountWait limits the wait for the counts of a queue.
+const queueCountWait = 8 * time.Second
+
+// queueCounter is implemented by a session that can count the messages and consumers of a queue.
+type queueCounter interface {
+	QueueCounts(ctx context.Context, queue string) (ready, consumers int, err error)
 }

@@ -132,7 +132,7 @@ func (r *stepsRig) replayed(queue, name string) broker.Publication {
 }
 
 func (r *stepsRig) overdue() string {
-	for _, w := range r.system.records.resumer.current() {
+	for _, w := range r.system.records.resumer.Warnings() {
 		return w.Cause
 	}
 	return ""

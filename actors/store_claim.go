@@ -200,7 +200,7 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 	if j.ID == "" { // only a record can hold a key
 		j.ID = rand.Text()
 	}
-	if chainOf(j.ID, described.Parent) != j.ID {
+	if job.ChainOf(j.ID, described.Parent) != j.ID {
 		j.Previous = described.Parent
 	}
 	if !x.isCall() && len(m.Then) == 0 { // otherwise somebody needs the result of this very job

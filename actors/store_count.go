@@ -1,16 +1,14 @@
 package actors
 
 import (
-	"cmp"
-	"context"
-	"maps"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/actors/internal/waitingjobs"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-// This file counts the waiting jobs from their records. Unlike a pool's own counts, those survive a restart,
-// and leave out the jobs that were cancelled or deleted.
+// This file gives the pools the counts of their waiting jobs from the records. Unlike a pool's own counts,
+// those survive a restart, and leave out the jobs that were cancelled or deleted.
 
 // RecordCounts counts the waiting jobs of a queue on all instances, as of a few seconds ago.
 type RecordCounts struct {
@@ -26,92 +24,29 @@ type RecordCounts struct {
 	Exported bool
 }
 
-// countCost limits counting to one part in this many of the database's time.
-const countCost = 100
-
 // recordCounts is the result of one count for a pool.
 type recordCounts struct {
-	durable.Waiting
-	backlog   map[string]int64
+	waitingjobs.Counts
 	exported  bool
 	scheduled int64 // outcomes.scheduled before the count
 }
 
-// keepCounting counts until ctx ends. While that fails, the pools report their own counts.
-func (j *jobStore) keepCounting(ctx context.Context) {
-	var cursor durable.CountCursor
-	var requested chan struct{}
-	for ctx.Err() == nil {
-		pause := storeCheckEvery
-		if j.ID() != "" {
-			began := time.Now()
-			j.count(ctx, &cursor)
-			pause = j.untilCount(min(countCost*time.Since(began), countAtLeastEvery), recordCountShift)
+// countedPools returns the pools with records, each with the function that gives it its next counts.
+func countedPools(pools *poolList, member *fleet.Member) (all []waitingjobs.Pool) {
+	for _, p := range pools.all() {
+		if !p.Store {
+			continue
 		}
-		if requested != nil {
-			close(requested)
-			requested = nil
-		}
-		select {
-		case <-time.After(pause):
-		case requested = <-j.recounts:
-		case <-ctx.Done():
-		}
+		scheduled := p.outcomes.scheduled.Load()
+		all = append(all, waitingjobs.Pool{Queue: p.Queue.Name, Report: func(c *waitingjobs.Counts) {
+			var next *recordCounts
+			if c != nil {
+				next = &recordCounts{*c, member.IsFirstFor(p.Queue.Name), scheduled}
+			}
+			p.outcomes.recorded.Store(next)
+		}})
 	}
-}
-
-// countNow blocks until the waiting jobs have been counted again. The next regular count may be a minute away.
-func (j *jobStore) countNow(ctx context.Context) error {
-	counted := make(chan struct{})
-	select {
-	case j.recounts <- counted:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	select {
-	case <-counted:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// The two counts run at different polls for due jobs, and not with the work of each full second. By default
-// an sql.DB keeps only two idle connections, so a third concurrent query would open a new one each time.
-const (
-	recordCountShift    = resumeEvery
-	suspendedCountShift = 2 * resumeEvery
-)
-
-// untilCount returns the time until the next regular count, unless an expensive count needs a longer pause.
-func (j *jobStore) untilCount(pause, shift time.Duration) time.Duration {
-	if pause > countEvery {
-		return pause
-	}
-	return cmp.Or((j.untilPoll(countEvery)+shift)%countEvery, countEvery)
-}
-
-func (j *jobStore) count(ctx context.Context, cursor *durable.CountCursor) {
-	scheduled := map[*pool]int64{}
-	for _, p := range j.system.pools.all() {
-		if p.Store {
-			scheduled[p] = p.outcomes.scheduled.Load()
-		}
-	}
-	backlogs, backlogErr := j.Runtime(durable.Access{}).CountBacklogs(ctx)
-	j.resumer.findAbandoned(backlogs, time.Now())
-	if len(scheduled) == 0 {
-		return
-	}
-	counts, err := j.Runtime(durable.Access{}).CountWaiting(ctx, cursor)
-	for p, n := range scheduled {
-		var next *recordCounts
-		if err == nil && backlogErr == nil {
-			maps.DeleteFunc(backlogs[p.Queue.Name], func(_ string, n int64) bool { return n <= 0 })
-			next = &recordCounts{counts[p.Queue.Name], backlogs[p.Queue.Name], j.system.fleet.member.IsFirstFor(p.Queue.Name), n}
-		}
-		p.outcomes.recorded.Store(next)
-	}
+	return all
 }
 
 // fillRecorded adds the last count to s, which has the pool's own counts. Retries that the pool has scheduled
@@ -121,7 +56,7 @@ func (o *outcomes) fillRecorded(s *PoolStats, now time.Time) {
 	if c == nil {
 		return
 	}
-	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Backlog: c.backlog, Exported: c.exported}
+	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Backlog: c.Backlog, Exported: c.exported}
 	s.Records.OtherRetries = o.unrecorded.Read(now).Count
 	if recent := min(s.Retrying, o.scheduled.Load()-c.scheduled); recent > c.Retries {
 		s.Records.Retries = recent

@@ -32,7 +32,7 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 			p.endPurgePause(r.Client)
 		}
 	case r.Recount && j != nil:
-		err = j.countNow(ctx)
+		err = j.counter.CountNow(ctx)
 	case r.List == nil && len(r.Delete) == 0:
 		out.Scheduled = s.countScheduled()
 	case r.Scheduled && r.List != nil:

@@ -13,6 +13,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+// How often an instance looks for due jobs, and counts the suspended ones.
+const (
+	resumeInterval = 250 * time.Millisecond
+	countInterval  = 2 * time.Second
+)
+
 // idleFor is long enough for each timer to have fired several times. It ends just after all of them.
 const idleFor = 20*time.Second + time.Millisecond
 
@@ -40,9 +46,9 @@ func TestIdleInstanceResumesAJobThatAnotherProgramSignals(t *testing.T) {
 
 		_, err = other.Signal(r.t.Context(), "a", "approval", []byte("true"))
 		r.check(err)
-		wait(resumeEvery + 10*time.Millisecond)
+		wait(resumeInterval + 10*time.Millisecond)
 		r.want("state", r.get("a").State, store.Done)
-		wait(countEvery)
+		wait(countInterval)
 		r.want("waiting jobs", r.records.Suspended()["work"].Signal, 0)
 	})
 }
@@ -115,7 +121,7 @@ func TestShutdownEndsWaitingRequestsImmediately(t *testing.T) {
 		wait(idleFor)
 		r.broker.Put(store.Queue, broker.Publication{Body: []byte(`{"task":"` + store.TaskWait + `","args":["a"]}`)})
 		wait(10 * time.Millisecond)
-		r.want("waiting requests", r.system.records.requests().inFlight(), 1)
+		r.want("waiting requests", r.system.pools.requestPool().inFlight(), 1)
 		r.stop()
 		wait(storeCheckEvery)
 		r.want("unsettled requests", r.broker.Unsettled(), 0)

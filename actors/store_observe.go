@@ -30,7 +30,8 @@ const warnRecordsDropped = "records_dropped"
 
 // observer collects the observations of a System's pools.
 type observer struct {
-	records *jobStore
+	store   *store.Store
+	pools   *poolList
 	revoker revoker
 	needed  chan struct{} // closed by startIfNeeded
 
@@ -77,25 +78,25 @@ func (b *observer) written(batch []durable.Observation) {
 	b.unwritten = b.unwritten[len(batch):]
 }
 
-// startIfNeeded starts the periodic work when the first pool has RecordOnly. The caller holds jobStore.updating.
+// startIfNeeded starts the periodic work when the first pool has RecordOnly. The caller holds storeMonitor.updating.
 func (b *observer) startIfNeeded() {
-	if !isDone(b.needed) && slices.ContainsFunc(b.records.system.pools.all(), func(p *pool) bool { return p.RecordOnly }) {
+	if !isDone(b.needed) && slices.ContainsFunc(b.pools.all(), func(p *pool) bool { return p.RecordOnly }) {
 		close(b.needed)
 	}
 }
 
-// repeat is like jobStore.repeat, but first waits until the observer is needed.
+// repeat is like repeatWithPolls, but first waits until the observer is needed.
 func (b *observer) repeat(ctx context.Context, interval time.Duration, f func()) {
 	select {
 	case <-b.needed:
-		b.records.repeat(ctx, interval, f)
+		repeatWithPolls(ctx, b.store, interval, f)
 	case <-ctx.Done():
 	}
 }
 
 // pollCancellations applies the store's cancellations until ctx ends.
 func (b *observer) pollCancellations(ctx context.Context) {
-	b.repeat(ctx, revokeEvery, func() { b.revoker.poll(ctx, b.records) })
+	b.repeat(ctx, revokeEvery, func() { b.revoker.poll(ctx, b.store, b.pools.all()) })
 }
 
 // run writes observations until ctx ends, and then tries once more.
@@ -118,7 +119,7 @@ func (b *observer) run(ctx context.Context) {
 // between two calls costs one write.
 func (b *observer) addRunning(seen map[*run]bool) map[*run]bool {
 	running := map[*run]bool{}
-	for _, p := range b.records.system.pools.all() {
+	for _, p := range b.pools.all() {
 		if !p.RecordOnly {
 			continue
 		}
@@ -142,7 +143,7 @@ func (b *observer) addRunning(seen map[*run]bool) map[*run]bool {
 // addRevoked observes the jobs that a Celery application has revoked. A delayed one reaches no worker until it is due.
 func (b *observer) addRevoked(since time.Time) {
 	asked := map[broadcaster]bool{}
-	for _, p := range b.records.system.pools.all() {
+	for _, p := range b.pools.all() {
 		app, ok := p.Codec.(broadcaster)
 		if !ok || !p.RecordOnly || asked[app] {
 			continue
@@ -158,9 +159,9 @@ func (b *observer) addRevoked(since time.Time) {
 
 // flush writes batches until one is not full, so that it does not chase single jobs.
 func (b *observer) flush(ctx context.Context) {
-	for b.records.Outage() == nil && b.records.ID() != "" {
+	for b.store.Outage() == nil && b.store.ID() != "" {
 		batch := b.oldest()
-		if len(batch) == 0 || b.records.Runtime(durable.Access{}).Observe(ctx, batch) != nil { // the store reports its outage
+		if len(batch) == 0 || b.store.Runtime(durable.Access{}).Observe(ctx, batch) != nil { // the store reports its outage
 			return
 		}
 		b.written(batch)
@@ -178,7 +179,7 @@ func (b *observer) warnings(now time.Time) []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: warnRecordsDropped, Name: b.records.name(),
+		Kind: warnRecordsDropped, Name: storeName(b.store),
 		Cause:  fmt.Sprintf("%d changes of job records were dropped, because the database was unavailable or too slow. The jobs were not affected.", b.dropped),
 		Remedy: "Check the database. The records of those jobs are missing, or show an earlier state.",
 	}}

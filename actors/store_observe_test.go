@@ -11,7 +11,7 @@ import (
 )
 
 func TestObservationsAreDroppedOnlyWhileTheBufferIsFull(t *testing.T) {
-	b := &observer{records: &jobStore{Store: new(store.Store)}}
+	b := &observer{store: new(store.Store)}
 	large := durable.Observation{Args: strings.Repeat("x", maxUnwritten/3)}
 	b.add(large)
 	b.add(large)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -38,16 +39,16 @@ type revoker struct {
 }
 
 // poll reads the cancellations that have changed, and applies them.
-func (r *revoker) poll(ctx context.Context, j *jobStore) {
-	pools := slices.DeleteFunc(slices.Clone(j.system.pools.all()), func(p *pool) bool { return !p.RecordOnly })
-	if len(pools) == 0 || j.Outage() != nil || j.ID() == "" {
+func (r *revoker) poll(ctx context.Context, records *store.Store, all []*pool) {
+	pools := slices.DeleteFunc(slices.Clone(all), func(p *pool) bool { return !p.RecordOnly })
+	if len(pools) == 0 || records.Outage() != nil || records.ID() == "" {
 		return
 	}
 	var since time.Time
 	if !r.read.IsZero() {
 		since = r.read.Add(-revokeOverlap)
 	}
-	changes, now, err := j.Runtime(durable.Access{}).Cancellations(ctx, since)
+	changes, now, err := records.Runtime(durable.Access{}).Cancellations(ctx, since)
 	if err != nil { // the store notices an outage by itself
 		return
 	}

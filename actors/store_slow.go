@@ -38,22 +38,22 @@ func (m *writeMeter) observe(now time.Time, l store.Latency, usable bool) {
 }
 
 // measure raises or clears the warning. Only one goroutine calls it.
-func (j *jobStore) measure(m *writeMeter) {
-	m.observe(time.Now(), j.Latency(), j.hold.Load() == nil)
-	old := time.Duration(j.slow.Swap(int64(m.slow)))
-	j.logChanges(j.slowWarnings(old), j.slowWarnings(m.slow))
+func (m *storeMonitor) measure(meter *writeMeter) {
+	meter.observe(time.Now(), m.store.Latency(), m.hold.Load() == nil)
+	old := time.Duration(m.slow.Swap(int64(meter.slow)))
+	logWarningChanges(m.log, m.slowWarnings(old), m.slowWarnings(meter.slow))
 }
 
 // slowWarnings returns a warning for each pool with records, or none if mean is 0.
-func (j *jobStore) slowWarnings(mean time.Duration) (all []supervisor.Warning) {
+func (m *storeMonitor) slowWarnings(mean time.Duration) (all []supervisor.Warning) {
 	if mean == 0 {
 		return nil
 	}
-	for _, p := range j.system.pools.all() {
+	for _, p := range m.pools.all() {
 		if p.Store {
 			all = append(all, supervisor.Warning{
 				Kind: warnStoreSlow, Name: p.Name,
-				Cause:  fmt.Sprintf("The job store %s is slow: a write takes %v, and each job waits for two.", j.name(), mean.Round(100*time.Millisecond)),
+				Cause:  fmt.Sprintf("The job store %s is slow: a write takes %v, and each job waits for two.", storeName(m.store), mean.Round(100*time.Millisecond)),
 				Remedy: "Check the database's load, its disk and the network. Nothing is lost.",
 			})
 		}

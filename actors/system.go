@@ -86,7 +86,7 @@ func New(o Options) (*System, error) {
 		s.records = newJobStore(s)
 		s.opts.Services = slices.Concat([]Service{s.records.service()}, s.opts.Services)
 		if o.Burst == nil {
-			o.Pools = append(o.Pools, s.records.requestPool(o.Pools))
+			o.Pools = append(o.Pools, s.requestPoolOptions(o.Pools))
 		}
 	}
 	var pools []*pool

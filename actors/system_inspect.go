@@ -138,7 +138,7 @@ func (s *System) Taken() []Taken {
 // [store.Store.Cancel]. Cancel waits for the store, but not for the tasks.
 func (s *System) Cancel(ctx context.Context, id string) (int, error) {
 	n, notRunning := cancelID(s.pools.all(), id, ErrCancelled)
-	cancelled, err := s.records.cancelRecorded(ctx, id, false)
+	cancelled, err := s.cancelRecorded(ctx, id, false)
 	switch {
 	case err != nil:
 		return n, err

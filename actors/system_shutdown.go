@@ -33,7 +33,7 @@ func (s drainer) run() (over bool, err error) {
 	s.log.Info("draining", "in_flight", s.pools.inFlight(), "shutdown", s.opts.Shutdown)
 	s.stop.draining.Store(true)
 	s.tellBroker(&drain{})
-	requests := s.records.requests()
+	requests := s.pools.requestPool()
 	why, err := s.finish(without(s.pools.all(), requests), s.opts.Shutdown)
 	if why != drainOver && requests != nil { // last, because tasks and applications send requests meanwhile
 		requests.leaving.Store(true)

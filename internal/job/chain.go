@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -67,4 +68,14 @@ func edit[T any](text json.RawMessage, v T, change func(T)) (json.RawMessage, er
 	e.SetEscapeHTML(false)
 	err := e.Encode(v)
 	return bytes.TrimSpace(b.Bytes()), err
+}
+
+// ChainOf returns the id of the first job of a chain, given the id and the parent of one of its jobs. For a job
+// that is not a later step of a chain, it returns id.
+func ChainOf(id, parent string) string {
+	chain, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), ".")
+	if numbered && strings.HasPrefix(parent+".", chain+".") {
+		return chain
+	}
+	return id
 }

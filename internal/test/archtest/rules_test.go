@@ -57,10 +57,12 @@ func Project() Rules {
 			"task/httptask":       {"task", "internal/clip"},
 		},
 		Seams: map[string][]string{
-			"actors/internal/steps": {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "store", "supervisor/process", "task"},
-			"broker/amqp":           {"broker", "internal/align", "internal/brokerlimit", "internal/delayqueue"},
-			"broker/embedded":       {"internal/align", "internal/version"},
-			"supervisor":            {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
+			"actors/internal/requests":    {"broker", "internal/delayqueue", "internal/durable", "internal/job", "store", "task"},
+			"actors/internal/waitingjobs": {"broker", "internal/clip", "internal/delayqueue", "internal/dlq", "internal/durable", "store", "supervisor"},
+			"actors/internal/steps":       {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "store", "supervisor/process", "task"},
+			"broker/amqp":                 {"broker", "internal/align", "internal/brokerlimit", "internal/delayqueue"},
+			"broker/embedded":             {"internal/align", "internal/version"},
+			"supervisor":                  {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{
 			// The program is built on actors, so no library may depend on it. The packages

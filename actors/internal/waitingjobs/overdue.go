@@ -1,4 +1,4 @@
-package actors
+package waitingjobs
 
 import (
 	"context"
@@ -25,18 +25,18 @@ const (
 	overdueAfter    = 30 * time.Second
 )
 
-// count keeps the store's counts of suspended jobs and the warnings up to date, until ctx ends.
-func (r *resumer) count(ctx context.Context) {
+// Watch keeps the store's counts of suspended jobs and the warnings up to date. It blocks until ctx ends.
+func (r *Resumer) Watch(ctx context.Context) {
 	stuck := map[string]stuckJob{}
 	idle := unconsumed{queues: map[string]time.Time{}}
 	for ctx.Err() == nil {
-		if r.records.hold.Load() == nil && r.records.CountSuspended(ctx) == nil {
-			stuck = stillDue(stuck, r.records.Suspended(), time.Now())
+		if r.instance.StoreUsable() && r.store.CountSuspended(ctx) == nil {
+			stuck = stillDue(stuck, r.store.Suspended(), time.Now())
 			idle.update(ctx, r)
 			r.warn(stuck, idle.warnings(time.Now()), time.Now())
 		}
 		select {
-		case <-time.After(r.records.untilCount(countPause(r.records.Suspended()), suspendedCountShift)):
+		case <-time.After(untilCount(r.store.UntilPoll, countPause(r.store.Suspended()), suspendedCountShift)):
 		case <-ctx.Done():
 		}
 	}
@@ -71,7 +71,7 @@ func stillDue(before map[string]stuckJob, counts map[string]store.SuspendedJobs,
 }
 
 // warn raises the warnings about stuck jobs, together with the others in all.
-func (r *resumer) warn(stuck map[string]stuckJob, all []supervisor.Warning, now time.Time) {
+func (r *Resumer) warn(stuck map[string]stuckJob, all []supervisor.Warning, now time.Time) {
 	for queue, j := range stuck {
 		if now.Sub(j.seen) >= overdueAfter {
 			all = append(all, supervisor.Warning{
@@ -82,19 +82,20 @@ func (r *resumer) warn(stuck map[string]stuckJob, all []supervisor.Warning, now 
 			})
 		}
 	}
-	r.records.logChanges(r.current(), all)
+	r.instance.LogWarnings(r.Warnings(), all)
 	r.warnings.Store(&all)
 }
 
-func (r *resumer) current() []supervisor.Warning {
+// Warnings returns the warnings about suspended jobs that do not continue.
+func (r *Resumer) Warnings() []supervisor.Warning {
 	if all := r.warnings.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-func (r *resumer) cause(queue string) string {
-	if err := r.records.system.status.accepts(); err != nil {
+func (r *Resumer) cause(queue string) string {
+	if err := r.broker.Accepts(); err != nil {
 		return err.Error()
 	}
 	if problem, found := r.problems.Load(queue); found && problem != "" {
@@ -106,10 +107,10 @@ func (r *resumer) cause(queue string) string {
 // unconsumed finds the queues that have woken jobs and no consumer, as after a pool was renamed.
 type unconsumed struct {
 	// queues has those that need watching, each with the time since when it has had no consumer.
-	queues  map[string]time.Time
-	woken   map[string]durable.Woken
-	readAt  time.Time         // when woken was read; zero until then
-	readers *map[string]*Pool // the instance's pools at that time
+	queues map[string]time.Time
+	woken  map[string]durable.Woken
+	readAt time.Time // when woken was read; zero until then
+	pools  any       // Instance.PoolsVersion at that time
 }
 
 // queueCounter is implemented by a session that can count the messages and consumers of a queue.
@@ -119,17 +120,12 @@ type queueCounter interface {
 
 // update asks the broker about the queues that have no pool here. It rarely asks the store, which has to
 // read all waiting jobs: when the pools change, and when a queue has had no consumer for a while.
-func (u *unconsumed) update(ctx context.Context, r *resumer) {
-	system := r.records.system
-	session := system.status.session.Load()
-	if session == nil {
-		return
-	}
-	counter, canCount := (*session).(queueCounter)
+func (u *unconsumed) update(ctx context.Context, r *Resumer) {
+	counter, canCount := r.broker.Session().(queueCounter)
 	if !canCount {
 		return
 	}
-	poolsChanged := system.pools.readers.Load() != u.readers
+	poolsChanged := r.instance.PoolsVersion() != u.pools
 	if poolsChanged && !u.read(ctx, r) {
 		return
 	}
@@ -144,7 +140,7 @@ func (u *unconsumed) update(ctx context.Context, r *resumer) {
 		limited, cancel := context.WithTimeout(ctx, confirmWait)
 		_, n, err := counter.QueueCounts(limited, queue)
 		cancel()
-		if n > 0 || r.hasPool(queue) || errors.Is(err, broker.ErrForbidden) {
+		if n > 0 || r.instance.HasPool(queue) || errors.Is(err, broker.ErrForbidden) {
 			delete(u.queues, queue)
 		} else if err == nil || errors.Is(err, broker.ErrTopology) {
 			overdue = overdue || now.Sub(since) >= overdueAfter
@@ -164,15 +160,15 @@ func (u *unconsumed) watch(queue string, now time.Time) {
 }
 
 // read watches exactly the queues that have woken jobs, and reports whether the store has answered.
-func (u *unconsumed) read(ctx context.Context, r *resumer) bool {
-	readers := r.records.system.pools.readers.Load()
-	woken, err := r.records.steps.Woken(ctx)
+func (u *unconsumed) read(ctx context.Context, r *Resumer) bool {
+	pools := r.instance.PoolsVersion()
+	woken, err := r.store.Woken(ctx)
 	if err != nil {
 		return false
 	}
 	u.woken = woken
 	u.readAt = time.Now()
-	u.readers = readers
+	u.pools = pools
 	maps.DeleteFunc(u.queues, func(queue string, _ time.Time) bool { return woken[queue].Count == 0 })
 	for queue := range woken {
 		u.watch(queue, u.readAt)

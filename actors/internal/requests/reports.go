@@ -1,4 +1,4 @@
-package actors
+package requests
 
 import (
 	"context"
@@ -9,33 +9,32 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // This file answers the requests in which commands report messages; see job.Report.
 
 // orReport returns a handler that answers a report, and passes any other request on.
-func (j *jobStore) orReport(next task.HandlerFunc) task.HandlerFunc {
+func (h *handlers) orReport(next task.HandlerFunc) task.HandlerFunc {
 	return func(ctx context.Context, m *task.Message) (err error) {
 		var r job.Report
 		if len(m.Kwargs) == 0 || json.Unmarshal(m.Kwargs, &r) != nil {
 			return next(ctx, m)
 		}
 		var out job.ReportResult
-		records := j.Runtime(durable.Access{})
+		records := h.Store.Runtime(durable.Access{})
 		switch {
 		case r.Deleted != nil:
-			return respond(ctx, nil, records.Deleted(ctx, j.completed(r.Deleted, true), true, r.ByID))
+			return respond(ctx, nil, records.Deleted(ctx, h.completed(r.Deleted, true), true, r.ByID))
 		case r.Purged != nil:
-			err = records.Deleted(ctx, j.completed(r.Purged, false), false, false)
+			err = records.Deleted(ctx, h.completed(r.Purged, false), false, false)
 		case r.Rescheduled != nil && !r.Due.IsZero():
-			err = records.Rescheduled(ctx, j.completed(r.Rescheduled, false), r.Due)
+			err = records.Rescheduled(ctx, h.completed(r.Rescheduled, false), r.Due)
 		case r.Listed != nil:
-			out.States, err = records.Examine(ctx, j.completed(r.Listed, false))
+			out.States, err = records.Examine(ctx, h.completed(r.Listed, false))
 		case r.Restore != nil:
-			out.Restored, err = j.restore(ctx, r.Restore)
+			out.Restored, err = h.restore(ctx, r.Restore)
 		case r.Purging != "":
-			out, err = j.beforePurge(ctx, r.Purging)
+			out, err = h.beforePurge(ctx, r.Purging)
 		case r.Backlog != nil:
 			out.HasBacklog = new(false)
 			*out.HasBacklog, err = records.AnyInBacklog(ctx, *r.Backlog)
@@ -48,15 +47,15 @@ func (j *jobStore) orReport(next task.HandlerFunc) task.HandlerFunc {
 
 // completed adds to the descriptions of messages what only an instance knows. A deleted job gets a record if
 // its id is to stay cancelled, or if a chain or another job waits for it.
-func (j *jobStore) completed(all []durable.Message, cancelled bool) []durable.Message {
+func (h *handlers) completed(all []durable.Message, cancelled bool) []durable.Message {
 	for i := range all {
 		m := &all[i]
-		m.NeedsRecord = cancelled || m.MemberOf != "" || chainOf(m.ID, m.Parent) != m.ID
-		p := j.poolOf(m.Queue)
+		m.NeedsRecord = cancelled || m.MemberOf != "" || job.ChainOf(m.ID, m.Parent) != m.ID
+		p := h.poolOf(m.Queue)
 		if p == nil {
 			continue
 		}
-		if _, plain := p.Codec.(codec.JSON); !plain { // commands decode only that format
+		if !p.PlainJSON { // commands decode only that format
 			m.Digest = 0
 		}
 		m.NeedsRecord = m.NeedsRecord && p.Store
@@ -68,30 +67,28 @@ func (j *jobStore) completed(all []durable.Message, cancelled bool) []durable.Me
 }
 
 // poolOf returns this instance's pool for a queue, or nil.
-func (j *jobStore) poolOf(queue string) *pool {
-	for _, p := range j.system.pools.all() {
-		if p.Queue.Name == queue {
-			return p
-		}
+func (h *handlers) poolOf(queue string) *Pool {
+	if pools := h.Pools(queue); len(pools) > 0 {
+		return &pools[0]
 	}
 	return nil
 }
 
-func (j *jobStore) beforePurge(ctx context.Context, queue string) (job.ReportResult, error) {
-	p := j.poolOf(queue)
+func (h *handlers) beforePurge(ctx context.Context, queue string) (job.ReportResult, error) {
+	p := h.poolOf(queue)
 	if p != nil && !p.Store && !p.RecordOnly {
 		return job.ReportResult{}, nil
 	}
-	waiting, err := j.List(ctx, store.Filter{State: store.Waiting, Queue: queue, Limit: 1})
-	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0, Unlimited: p != nil && !p.hasLimits()}, err
+	waiting, err := h.Store.List(ctx, store.Filter{State: store.Waiting, Queue: queue, Limit: 1})
+	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0, Unlimited: p != nil && !p.HasLimits()}, err
 }
 
-func (j *jobStore) restore(ctx context.Context, all []durable.Message) (ids []string, err error) {
+func (h *handlers) restore(ctx context.Context, all []durable.Message) (ids []string, err error) {
 	for _, m := range all {
-		if p := j.poolOf(m.Queue); p != nil && !p.Store { // a framework's revocation cannot be undone
+		if p := h.poolOf(m.Queue); p != nil && !p.Store { // a framework's revocation cannot be undone
 			continue
 		}
-		if restored, err := j.Runtime(durable.Access{}).Restore(ctx, m.ID, m.Queue); err != nil {
+		if restored, err := h.Store.Runtime(durable.Access{}).Restore(ctx, m.ID, m.Queue); err != nil {
 			return nil, err
 		} else if restored {
 			ids = append(ids, m.ID)
@@ -100,7 +97,7 @@ func (j *jobStore) restore(ctx context.Context, all []durable.Message) (ids []st
 	return ids, nil
 }
 
-func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
+func (h *handlers) replayed(ctx context.Context, m *task.Message) error {
 	var r struct {
 		store.Replay
 		job.Report
@@ -109,8 +106,8 @@ func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
 		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s must be queue, ids and began", store.ErrInvalid, store.TaskReplayed))
 	}
 	if r.Replayed == nil {
-		return respond(ctx, nil, j.Replayed(ctx, r.Replay))
+		return respond(ctx, nil, h.Store.Replayed(ctx, r.Replay))
 	}
-	states, err := j.Runtime(durable.Access{}).ReplayedMessages(ctx, r.Replay, j.completed(r.Replayed, false))
+	states, err := h.Store.Runtime(durable.Access{}).ReplayedMessages(ctx, r.Replay, h.completed(r.Replayed, false))
 	return respond(ctx, job.ReportResult{States: states}, err)
 }

@@ -1,4 +1,4 @@
-package actors
+package waitingjobs
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
@@ -25,11 +26,16 @@ const (
 	// refusedPause is how long a group waits after a whole batch of its jobs has failed. It is shorter than
 	// that time too, so that the jobs behind the batch get their turn.
 	refusedPause = 4 * time.Second
+	// maxProblem limits the bytes of a broker's error in a warning.
+	maxProblem = 512
 )
 
-// resumer belongs to a jobStore.
-type resumer struct {
-	records  *jobStore
+// Resumer publishes the waiting jobs that are due, and warns about those that do not continue.
+type Resumer struct {
+	store    ResumerStore
+	broker   Broker
+	instance Instance
+
 	caughtUp atomic.Bool                          // no job was due at the last poll
 	problems sync.Map                             // by queue, why the last publication has failed
 	foreign  sync.Map                             // the queues without a pool here that have received a job; see unconsumed
@@ -38,18 +44,23 @@ type resumer struct {
 	abandoned atomic.Pointer[map[string]time.Time] // see findAbandoned
 }
 
-// CaughtUp reports whether a burst may end; see relaySet.
-func (r *resumer) CaughtUp() bool { return r.caughtUp.Load() && len(r.records.SuspendedChanged()) == 0 }
+// NewResumer returns a Resumer that does nothing until Resume and Watch are called.
+func NewResumer(s ResumerStore, b Broker, in Instance) *Resumer {
+	return &Resumer{store: s, broker: b, instance: in}
+}
 
-// resume publishes the due jobs until ctx ends.
-func (r *resumer) resume(ctx context.Context) {
-	tick := time.NewTimer(r.records.untilPoll(resumeEvery))
+// CaughtUp reports whether no job is known to be due, so that a burst may end.
+func (r *Resumer) CaughtUp() bool { return r.caughtUp.Load() && len(r.store.SuspendedChanged()) == 0 }
+
+// Resume publishes the due jobs. It blocks until ctx has ended and its last batches have returned.
+func (r *Resumer) Resume(ctx context.Context) {
+	tick := time.NewTimer(r.store.UntilPoll(resumeEvery))
 	defer tick.Stop()
 	busy := map[durable.DueGroup]bool{}
 	ended := make(chan durable.DueGroup)
 	for ctx.Err() == nil {
 		if r.usable() {
-			groups, err := r.records.steps.DueGroups(ctx)
+			groups, err := r.store.DueGroups(ctx)
 			for _, g := range append(groups, r.abandonedGroups()...) {
 				if !busy[g] {
 					busy[g] = true
@@ -60,10 +71,10 @@ func (r *resumer) resume(ctx context.Context) {
 		}
 		select {
 		case <-tick.C:
-			tick.Reset(r.records.untilPoll(resumeEvery))
+			tick.Reset(r.store.UntilPoll(resumeEvery))
 		case g := <-ended:
 			delete(busy, g)
-		case <-r.records.SuspendedChanged():
+		case <-r.store.SuspendedChanged():
 			r.caughtUp.Store(false)
 		case <-ctx.Done():
 		}
@@ -74,11 +85,11 @@ func (r *resumer) resume(ctx context.Context) {
 }
 
 // startBatch publishes one batch of a group in the background, and then sends the group to ended.
-func (r *resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan<- durable.DueGroup) {
-	// Goroutines: one for each batch; resume waits for them.
-	goSafe(func() {
+func (r *Resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan<- durable.DueGroup) {
+	// Goroutines: one for each batch; Resume waits for them.
+	r.instance.Go(func() {
 		pause := time.Duration(0)
-		n, err := r.records.steps.ResumeGroup(ctx, g, func(due []store.DueJob) []store.DueJob {
+		n, err := r.store.ResumeGroup(ctx, g, func(due []store.DueJob) []store.DueJob {
 			confirmed := r.publish(ctx, g.Queue, due)
 			if len(confirmed) == 0 && len(due) == durable.ResumeBatch {
 				pause = refusedPause
@@ -107,25 +118,19 @@ func (r *resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan
 
 // usable is false while the jobs could not be published, and so are better left to other instances. A
 // store that differs from that of the fleet must not add jobs either.
-func (r *resumer) usable() bool {
-	if r.records.system.opts.RequestsOnly { // it would take the backlogs of pools that are about to start for abandoned
-		return false
-	}
-	if r.records.system.stop.draining.Load() { // a job that it reserves just before it exits would wait for 10 s
-		return false
-	}
-	return r.records.hold.Load() == nil && r.records.system.status.accepts() == nil
+func (r *Resumer) usable() bool {
+	return r.instance.Resumes() && r.instance.StoreUsable() && r.broker.Accepts() == nil
 }
 
 // publish returns the jobs that the broker has confirmed. It bypasses the spool, which is only as safe as
 // this machine.
-func (r *resumer) publish(ctx context.Context, queue string, due []store.DueJob) (confirmed []store.DueJob) {
+func (r *Resumer) publish(ctx context.Context, queue string, due []store.DueJob) (confirmed []store.DueJob) {
 	var jobs []store.DueJob
 	var all []*broker.Publication
 	problem := ""
 	now := time.Now().UTC().Format(delayqueue.ETAFormat)
 	defer func() { r.problems.Store(queue, problem) }()
-	if !r.hasPool(queue) {
+	if !r.instance.HasPool(queue) {
 		defer r.foreign.Store(queue, nil)
 	}
 	for _, j := range due {
@@ -144,12 +149,12 @@ func (r *resumer) publish(ctx context.Context, queue string, due []store.DueJob)
 	ctx, cancel := context.WithTimeout(ctx, confirmWait)
 	defer cancel()
 	results := make(chan []error, 1)
-	r.records.system.status.publish(ctx, all, func(errs []error) { results <- errs })
+	r.broker.Publish(ctx, all, func(errs []error) { results <- errs })
 	select {
 	case errs := <-results:
 		for i, err := range errs {
 			if err != nil {
-				problem = errorText(err)
+				problem = clip.Prefix(err.Error(), maxProblem)
 			} else {
 				confirmed = append(confirmed, jobs[i])
 			}
@@ -158,5 +163,3 @@ func (r *resumer) publish(ctx context.Context, queue string, due []store.DueJob)
 	}
 	return confirmed
 }
-
-func (r *resumer) hasPool(queue string) bool { return r.records.poolOf(queue) != nil }

@@ -1,4 +1,4 @@
-package actors
+package requests
 
 import (
 	"cmp"
@@ -25,37 +25,40 @@ const listingTimeout = 10 * time.Second
 
 // handleListing runs one request of each kind at a time. They then leave most of the database's
 // connections to the jobs, and a slow text search delays only other searches.
-func (j *jobStore) handleListing(mux *task.Mux) {
-	listing := make(changeLock, 1)
-	searching := make(changeLock, 1)
-	counting := make(changeLock, 1)
+func (h *handlers) handleListing(mux *task.Mux) {
+	listing := make(chan struct{}, 1)
+	searching := make(chan struct{}, 1)
+	counting := make(chan struct{}, 1)
 	mux.Handle(job.TaskList, task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
 		f, err := readFilter(m)
-		if err = cmp.Or(err, j.listAccess().check(senderOf(ctx), &f)); err != nil {
+		if err = cmp.Or(err, h.listAccess().check(senderOf(ctx), &f)); err != nil {
 			return respond(ctx, nil, fmt.Errorf("%w: %w", store.ErrInvalid, err))
 		}
 		lock := listing
 		if f.Grep != "" {
 			lock = searching
 		}
-		return respondInTurn(ctx, lock, func(ctx context.Context) (any, error) { return j.list(ctx, f) })
+		return respondInTurn(ctx, lock, func(ctx context.Context) (any, error) { return h.list(ctx, f) })
 	}))
 	mux.Handle(job.TaskCounts, task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
 		var args []string
 		if json.Unmarshal(m.Args, &args) != nil || len(args) != 1 || args[0] == "" || len(args[0]) > 255 {
 			return respond(ctx, nil, fmt.Errorf("%w: name one queue, with 1 to 255 bytes", store.ErrInvalid))
 		}
-		return respondInTurn(ctx, counting, func(ctx context.Context) (any, error) { return j.queueCounts(ctx, args[0]) })
+		return respondInTurn(ctx, counting, func(ctx context.Context) (any, error) { return h.queueCounts(ctx, args[0]) })
 	}))
 }
 
-func respondInTurn(ctx context.Context, l changeLock, query func(context.Context) (any, error)) error {
+// respondInTurn runs a query while it holds lock, a channel of capacity 1.
+func respondInTurn(ctx context.Context, lock chan struct{}, query func(context.Context) (any, error)) error {
 	limited, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
-	if l.lock(limited) != nil {
+	select {
+	case lock <- struct{}{}:
+	case <-limited.Done():
 		return respond(ctx, nil, errors.New("the instance is busy with earlier requests to list or count jobs: ask less often"))
 	}
-	defer l.unlock()
+	defer func() { <-lock }()
 	value, err := query(limited)
 	return respond(ctx, value, err)
 }
@@ -73,11 +76,10 @@ func readFilter(m *task.Message) (store.Filter, error) {
 	}, nil
 }
 
-// senderOf returns the user_id of a request. The broker rejects a message in which that differs from the
-// sender's login.
+// senderOf returns the broker user who has sent a request, or "".
 func senderOf(ctx context.Context) string {
-	if t, ok := ctx.Value(task.ResultKey{}).(*taskContext); ok {
-		return t.run.message.User
+	if call, ok := ctx.Value(task.ResultKey{}).(Call); ok {
+		return call.Sender()
 	}
 	return ""
 }
@@ -90,9 +92,9 @@ type listAccess struct {
 	hideBodies bool
 }
 
-func (j *jobStore) listAccess() listAccess {
-	a := listAccess{readers: j.system.opts.StoreReaders, hideBodies: j.system.opts.HideBodies}
-	if s, ok := j.liveSession().(broker.Identified); ok {
+func (h *handlers) listAccess() listAccess {
+	a := listAccess{readers: h.Readers, hideBodies: h.HideBodies}
+	if s, ok := h.Session().(broker.Identified); ok {
 		a.ownUser = s.User()
 	}
 	return a
@@ -116,9 +118,9 @@ func (a listAccess) check(user string, f *store.Filter) error {
 }
 
 // list returns a page without arguments. It shortens a page that would not fit into a reply.
-func (j *jobStore) list(ctx context.Context, f store.Filter) (json.RawMessage, error) {
+func (h *handlers) list(ctx context.Context, f store.Filter) (json.RawMessage, error) {
 	for {
-		page, err := j.List(ctx, f)
+		page, err := h.Store.List(ctx, f)
 		if err != nil {
 			return nil, err
 		}
@@ -126,22 +128,15 @@ func (j *jobStore) list(ctx context.Context, f store.Filter) (json.RawMessage, e
 			page.Jobs[i].Args = ""
 		}
 		text, err := json.Marshal(page)
-		if len(text) <= DefaultMaxBody/2 || len(page.Jobs) == 1 {
+		if len(text) <= h.MaxListBytes || len(page.Jobs) == 1 {
 			return text, err
 		}
 		f.Limit = len(page.Jobs) / 2
 	}
 }
 
-func (j *jobStore) liveSession() broker.Session {
-	if s := j.system.status.session.Load(); s != nil {
-		return *s
-	}
-	return nil
-}
-
-func (j *jobStore) queueCounts(ctx context.Context, queue string) (c store.Counts, err error) {
-	session, ok := j.liveSession().(interface {
+func (h *handlers) queueCounts(ctx context.Context, queue string) (c store.Counts, err error) {
+	session, ok := h.Session().(interface {
 		QueueLength(ctx context.Context, name string) (int, error)
 	})
 	if !ok {
@@ -153,12 +148,10 @@ func (j *jobStore) queueCounts(ctx context.Context, queue string) (c store.Count
 	} else if err != nil {
 		return c, err
 	}
-	for _, p := range j.system.pools.all() {
-		if p.Queue.Name == queue {
-			queued += int(p.stats().Queued)
-		}
+	for _, p := range h.Pools(queue) {
+		queued += p.Queued()
 	}
-	c, err = j.Runtime(durable.Access{}).CountQueue(ctx, queue)
+	c, err = h.Store.Runtime(durable.Access{}).CountQueue(ctx, queue)
 	c.Queued = queued
 	return c, err
 }

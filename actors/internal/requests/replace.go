@@ -1,0 +1,42 @@
+package requests
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file answers the requests with which a sender replaces a job.
+
+// nextRevision answers job.TaskRevision.
+func (h *handlers) nextRevision(ctx context.Context, m *task.Message) error {
+	var id, queue string
+	if args := []any{&id, &queue}; json.Unmarshal(m.Args, &args) != nil || len(args) != 2 {
+		return respond(ctx, nil, fmt.Errorf("%w: the args of %s must be the job's id and its queue", store.ErrInvalid, job.TaskRevision))
+	}
+	for _, p := range h.Pools(queue) {
+		if !p.Store {
+			return respond(ctx, nil, fmt.Errorf("%w: the pool %q keeps no records, so its jobs cannot be replaced: set store: true in it", store.ErrInvalid, p.Name))
+		}
+	}
+	revision, err := h.Store.Runtime(durable.Access{}).NextRevision(ctx, id, queue)
+	return respond(ctx, map[string]int64{"revision": revision}, err)
+}
+
+// replace answers job.TaskReplace.
+func (h *handlers) replace(ctx context.Context, m *task.Message) error {
+	var by durable.Replacement
+	var seconds float64
+	if args := []any{&by.ID, &by.Revision, &by.Task, &seconds}; json.Unmarshal(m.Args, &args) != nil || len(args) != 4 || by.Revision <= 0 {
+		return respond(ctx, nil, fmt.Errorf("%w: the args of %s must be the job's id, revision, task and delay in seconds", store.ErrInvalid, job.TaskReplace))
+	}
+	by.Delay = time.Duration(min(max(seconds, 0), delayqueue.MaxDelay.Seconds()) * float64(time.Second))
+	return respond(ctx, struct{}{}, h.Store.Runtime(durable.Access{}).Replace(ctx, by))
+}
