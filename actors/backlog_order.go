@@ -14,32 +14,31 @@ import (
 // and the order does not depend on when the broker redelivers a message.
 
 // noteCurrent notes that x has its key's turn, because it is assigned to a worker or waits apart as a suspect.
-// b may be nil.
 func (b *storedBacklog) noteCurrent(x *run) {
-	if b == nil || !b.pool.runsInOrder(x) {
+	if !b.pool.limits.runsInOrder(x) {
 		return
 	}
-	if partition := b.pool.limitPartition(x); partition != nil && !b.isBehindCurrent(x) {
+	if partition := b.pool.limits.partitionOf(x); partition != nil && !b.isBehindCurrent(x) {
 		b.current[partition.name] = x
 	}
 }
 
-// endCurrent is called when x has left its worker or the pool. b may be nil.
+// endCurrent is called when x has left its worker or the pool.
 func (b *storedBacklog) endCurrent(x *run) {
-	if b != nil && x.partition != nil && b.current[x.partition.name] == x {
+	if x.partition != nil && b.current[x.partition.name] == x {
 		delete(b.current, x.partition.name)
 	}
 }
 
 // isBehindCurrent reports whether x must wait although its key's permit is free. A worker releases that permit
-// before the router learns that the job was interrupted, and a waiting suspect has none. b may be nil.
+// before the router learns that the job was interrupted, and a waiting suspect has none.
 func (b *storedBacklog) isBehindCurrent(x *run) bool {
-	if b == nil || len(b.current) == 0 || b.pool.limitPartition(x) == nil {
+	if len(b.current) == 0 || b.pool.limits.partitionOf(x) == nil {
 		return false
 	}
 	current := b.current[x.partition.name]
 	switch {
-	case current == nil || current == x || !b.pool.runsInOrder(x):
+	case current == nil || current == x || !b.pool.limits.runsInOrder(x):
 		return false
 	case current.stage == assigned:
 		return true
@@ -55,11 +54,8 @@ func (b *storedBacklog) storeCurrent(name durable.Partition) {
 	}
 }
 
-// storeAllCurrent is called when the pool returns its waiting jobs to the broker. b may be nil.
+// storeAllCurrent is called when the pool returns its waiting jobs to the broker.
 func (b *storedBacklog) storeAllCurrent() {
-	if b == nil {
-		return
-	}
 	for name := range b.current {
 		b.storeCurrent(name)
 	}
@@ -91,7 +87,7 @@ func (b *storedBacklog) storeLeased(x *run) {
 	x.deliveries = []delivery{{from, b.leases.add(l), time.Since(from.opened) - x.deliveries[0].age()}}
 	from.open++
 	b.index.Leased(l.partition)
-	b.pool.leased.Add(1)
+	b.pool.backlog.leased.Add(1)
 	b.pool.counters.delivered.Add(1)
 	if x.stage != waiting {
 		b.started(l)
@@ -108,14 +104,14 @@ func (b *storedBacklog) mayStoreCurrent(x *run) bool {
 }
 
 // takeInterrupted makes a job of an ordered key wait at its place in the store if its verdict is an interruption,
-// and reports whether it did. b may be nil.
+// and reports whether it did.
 func (b *storedBacklog) takeInterrupted(x *run) bool {
-	if b == nil || !x.verdict.isInterruption() || !b.pool.runsInOrder(x) {
+	if !x.verdict.isInterruption() || !b.pool.limits.runsInOrder(x) {
 		return false
 	}
 	v := *x.verdict
 	leavesAnyway := v.action == requeueIt && !b.router.takes() // and is stored already if a later job has left
-	if leavesAnyway || b.pool.limitPartition(x) == nil || !b.mayStoreCurrent(x) {
+	if leavesAnyway || b.pool.limits.partitionOf(x) == nil || !b.mayStoreCurrent(x) {
 		return false
 	}
 	v.after = min(v.after, longestAwait)

@@ -19,7 +19,7 @@ func backlogWithoutDatabase(t *testing.T, leaseTime time.Duration) *storedBacklo
 	}
 	p := newPool(Pool{}, slog.New(slog.DiscardHandler))
 	p.records = &jobStore{Store: s}
-	return &storedBacklog{router: &router{pool: p}, pool: p, index: backlog.NewIndex(), leases: leases{byTag: map[uint64]*lease{}}}
+	return &storedBacklog{limiter: new(limiter), router: &router{pool: p}, pool: p, index: backlog.NewIndex(), leases: leases{byTag: map[uint64]*lease{}}}
 }
 
 // An expired lease would let another instance take a job that this one still holds.

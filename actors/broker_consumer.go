@@ -36,7 +36,7 @@ type subscribeAttempt struct {
 
 // nextAttempt returns what a subscription would depend on if it started now.
 func (b *brokerActor) nextAttempt(in *intake) subscribeAttempt {
-	return subscribeAttempt{in.try, b.epoch, in.pool.throttle.credit(), in.pool.generation.Load()}
+	return subscribeAttempt{in.try, b.epoch, in.pool.prefetchCount(), in.pool.generation.Load()}
 }
 
 // closingConsumer is a consumer that was cancelled and is closed when its last delivery is
@@ -85,7 +85,7 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 		return
 	}
 	held := m.pool.heldBy() != ""
-	mustRetire := held || in.credit != m.pool.throttle.credit()
+	mustRetire := held || in.credit != m.pool.prefetchCount()
 	if in.consumer != nil && mustRetire {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
 		b.reconcile(in)

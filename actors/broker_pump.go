@@ -118,7 +118,7 @@ func (p *pump) requeueBuffered() {
 	watermark := p.from.generation.watermark
 	var tags []uint64
 	for d := range p.from.consumer.Deliveries() {
-		fits := !watermark.Paused() || p.pool.hasOrderedKeys() // the next consumer would get later jobs first
+		fits := !watermark.Paused() || p.pool.limits.ordersJobs() // the next consumer would get later jobs first
 		if p.wanted() && fits {
 			p.forward(d)
 		} else {

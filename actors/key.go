@@ -41,7 +41,7 @@ func (k Key) of(p *pool, d *broker.Delivery) string {
 	if value, _ := k.header(d); value != "" {
 		return hashKey(value)
 	}
-	return k.ofDecoded(p, d, peek(p, d), &p.throttle.keys)
+	return k.ofDecoded(p, d, peek(p, d), &p.limits.throttle.keys)
 }
 
 // ofDecoded is like of, for a delivery that has been decoded to m. m is nil if that has failed. If

@@ -53,7 +53,7 @@ func (p *pool) inspectPolicies(n *supervisor.Node) {
 		return
 	}
 	s := p.policies.current.Load()
-	configured := p.taskThrottles.all()
+	configured := p.limits.configured.all()
 	names := slices.Concat(slices.Collect(maps.Keys(s.declared)), slices.Collect(maps.Keys(s.throttles)),
 		slices.Collect(maps.Keys(p.Retry.Tasks)), slices.Collect(maps.Keys(p.Unique)))
 	slices.Sort(names)

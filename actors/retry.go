@@ -378,7 +378,7 @@ func (b *brokerActor) bindExit(p *pool) {
 		}
 		// A rate limit defers its waiting jobs to let other tasks pass, and those would wait for the
 		// declaration. If it fails here, the first deferral tries again and reports the error.
-		if p.RateLimits.isActive() || p.hasTaskThrottles() {
+		if p.RateLimits.isActive() || p.limits.hasTaskThrottles() {
 			_ = p.prepare(b.ctx, session, nextQueue(p), usualDeferral)
 		}
 	})

@@ -208,7 +208,7 @@ func (r *router) restorePrefetch() {
 	if from == nil || !r.takes() {
 		return
 	}
-	credit := r.pool.throttle.credit()
+	credit := r.pool.prefetchCount()
 	room := credit - (from.open - from.excluded) - len(from.consumer.Deliveries())
 	if room <= 0 {
 		return

@@ -50,7 +50,7 @@ func (r *router) excess() int {
 		return 0
 	}
 	held := r.ledger.count[waiting] + r.ledger.count[assigned]
-	return min(max(held-p.throttle.credit(), 0), r.ledger.count[waiting])
+	return min(max(held-p.prefetchCount(), 0), r.ledger.count[waiting])
 }
 
 // hasLimits reports whether q drops or refuses messages when too many wait, or when they wait too long.

@@ -69,15 +69,13 @@ const (
 type run struct {
 	message    *broker.Delivery // the first delivery of the message
 	generation *generation      // generation of the router that received it
-	fairKey    string           // the message's key for Pool.Fair
-	limit      *taskLimit       // nil unless its task has a throttle
 	state      atomic.Uint32    // stateQueued, stateRunning and so on
 
 	runProgress
 	runResult
 	runAssignment
 	runTracking
-	runBacklog
+	runLimits
 }
 
 // runProgress is written by the task's goroutine. Any goroutine may read it once task is set.
@@ -107,7 +105,6 @@ type runAssignment struct {
 	key         redelivery.Key // identifies redeliveries of the message; zero if nothing does
 	deaths      int            // worker processes that have died while running the task
 	groupSize   int            // the most suspects that may run in one process with it, including itself; 0 if it is no suspect
-	permitted   time.Duration  // when it asked the throttle for its permit, measured from the start of the pool
 	worker      int            // index of the assigned worker
 	summed      bool           // sum has been computed already
 	quarantined bool           // it runs on a worker that is reserved for suspects
@@ -168,14 +165,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 	x.verdict = noVerdict
 	x.first[0] = delivery{from, d.Tag, arrived}
 	x.deliveries = x.first[:]
-	p := from.generation.pool
-	if p.Fair != "" {
-		x.fairKey = p.Fair.of(p, d)
-	}
-	x.limit = p.limitFor(d)
-	if p.uniqueWaits.Load() {
-		x.unique = p.uniquePartition(x, peek(p, d))
-	}
+	from.generation.pool.limits.classify(x)
 	return x
 }
 
@@ -183,10 +173,10 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // reused, because a worker may still hold it and would start it. The new run gets the current
 // generation, because the context of an earlier router has been cancelled.
 func (x *run) renewed(current *generation) *run {
-	fresh := &run{message: x.message, generation: current, fairKey: x.fairKey, limit: x.limit.renewed()}
-	fresh.runBacklog = x.runBacklog
+	fresh := &run{message: x.message, generation: current}
+	fresh.runLimits = x.runLimits.renewed()
 	fresh.number = x.number
-	if x.lease == nil { // a stored job relies on its record
+	if x.isOnBroker() {
 		fresh.key = x.key
 	}
 	fresh.deaths = x.deaths

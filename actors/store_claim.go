@@ -85,8 +85,8 @@ func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool 
 	case details.KeyHeld:
 		*v = busy(x)
 		v.wait = &backlog.Wait{Unique: true}
-		x.unique = p.newPartition(0, durable.LimitUnique+m.Name, j.Key)
-	case decision == store.Busy && details.Running && p.runsInOrder(x): // the interrupted attempt still has its lease
+		x.unique = p.limits.newPartition(0, durable.LimitUnique+m.Name, j.Key)
+	case decision == store.Busy && details.Running && p.limits.runsInOrder(x): // the interrupted attempt still has its lease
 		*v = awaiting(x, details)
 		v.wait = new(backlog.Wait)
 	case decision == store.Busy:

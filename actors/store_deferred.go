@@ -121,7 +121,7 @@ func (p *pool) pausesForPurge() bool {
 
 // hasLimits reports whether a limit or fair queuing can defer the pool's jobs.
 func (p *pool) hasLimits() bool {
-	return p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles() || p.uniqueWaits.Load()
+	return p.Fair != "" || p.Throttle != "" || p.limits.hasTaskThrottles() || p.backlog.uniqueWaits.Load()
 }
 
 func (p *pool) endPurgePause(client string) {

@@ -155,7 +155,7 @@ func storeName(s *store.Store) string { return cmp.Or(s.Options().Name, "of this
 // backlogWarnings reports the pools that cannot read their backlogs although the store is available.
 func (m *storeMonitor) backlogWarnings() (all []supervisor.Warning) {
 	for _, p := range m.pools.all() {
-		if text := p.backlogError.Load(); text != nil {
+		if text := p.backlog.failure.Load(); text != nil {
 			all = append(all, supervisor.Warning{
 				Kind: warnStoreUnavailable, Name: p.Name, Cause: "It cannot read the jobs that wait for a limit from the job store: " + *text + ".",
 				Remedy: "Run `magne-actors doctor`. The jobs are safe in the job store, and the pool keeps trying.",

@@ -147,8 +147,8 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	if o.Store || o.RecordOnly || o.Name == store.Queue {
 		p.records = s.records
 	}
-	p.taskThrottles = s.fleet.taskThrottles
-	p.throttle.open(s.fleet)
+	p.limits.configured = s.fleet.taskThrottles
+	p.limits.throttle.open(s.fleet)
 	s.fleet.openPolicies(p)
 	return p, nil
 }

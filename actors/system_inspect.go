@@ -244,8 +244,8 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	if abandoned > 0 {
 		n.Abandoned = &abandoned
 	}
-	n.Throttle = p.inspectThrottle()
-	p.throttle.inspectWarnings(n)
+	n.Throttle = p.limits.inspect()
+	p.limits.throttle.inspectWarnings(n)
 	p.inspectPolicyWarnings(n)
 	p.inspectPolicies(n)
 	p.inspectQuarantine(n)

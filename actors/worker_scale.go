@@ -169,7 +169,7 @@ func wake(c chan<- struct{}) {
 }
 
 func (s *scaler) load(size int) load {
-	runs := int(s.waiting.Load() - s.suspects.Load() - s.throttle.waiting.Load())
+	runs := int(s.waiting.Load() - s.suspects.Load() - s.limits.throttle.waiting.Load())
 	each := s.workerSlots()
 	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.added.get()}
 	for i, w := range s.workers.all() {
@@ -238,7 +238,7 @@ func (p *burstWatch) run(ctx context.Context) error {
 		}
 		delivered := p.counters.delivered.Load()
 		if ready, err := p.ready(ctx); err != nil || ready > 0 || p.live.Load().state != LiveConsuming || p.inFlight() > 0 ||
-			p.hasStored.Load() || p.counters.delivered.Load() != delivered {
+			p.backlog.hasJobs.Load() || p.counters.delivered.Load() != delivered {
 			empty = 0
 			continue
 		}
@@ -259,7 +259,7 @@ func (p *burstWatch) ready(ctx context.Context) (int, error) {
 
 func (p *pool) inFlight() int64 {
 	if w := p.generation.Load(); w != nil {
-		return w.watermark.Depth() + p.leasedStarted.Load()
+		return w.watermark.Depth() + p.backlog.started.Load()
 	}
 	return 0
 }

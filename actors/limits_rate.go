@@ -2,7 +2,6 @@ package actors
 
 import (
 	"maps"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,11 +91,11 @@ func (v *verdict) wasUnreadable() bool { return v.kind == "DecodeError" && v.tra
 const rateLimitName = "rate_limit"
 
 // inspectRateLimits returns the state of the pool's RateLimits, or nil if none is set.
-func (p *pool) inspectRateLimits() *supervisor.Throttle {
-	if !p.RateLimits.isActive() {
+func (pl *poolLimits) inspectRateLimits() *supervisor.Throttle {
+	if !pl.pool.RateLimits.isActive() {
 		return nil
 	}
-	return &supervisor.Throttle{Name: rateLimitName, Waiting: p.throttle.waiting.Load()}
+	return &supervisor.Throttle{Name: rateLimitName, Waiting: pl.throttle.waiting.Load()}
 }
 
 // heldRuns holds the runs that wait for their rate limit, by task name. They are kept apart so that
@@ -122,87 +121,35 @@ func (h heldRuns) toDefer() (name string) {
 	return name
 }
 
-// holdBack moves runs from the front of l to d.held while their rate limit is used up. It reports
-// whether l still has a run.
-func (d *dispatcher) holdBack(l *waitQueue) bool {
-	for limits := d.pool.RateLimits; l.n > 0 && limits.isActive(); {
+// holdBack moves runs from the front of l to lm.held while their rate limit is used up.
+func (lm *limiter) holdBack(l *waitQueue) {
+	for limits := lm.pool.RateLimits; l.n > 0 && limits.isActive(); {
 		name := limits.Name(l.head.message)
 		wait := time.Until(limits.of(name).next)
 		if wait <= 0 {
 			break
 		}
-		if d.held[name] == nil {
-			d.held[name] = new(waitQueue)
+		if lm.held[name] == nil {
+			lm.held[name] = new(waitQueue)
 		}
-		d.held[name].push(l.pop())
-		d.alarm.within(d.pool, min(wait, recheckAfter))
+		lm.held[name].push(l.pop())
+		lm.workers.alarm.within(min(wait, recheckAfter))
 	}
-	return l.n > 0
 }
 
 // releaseHeld returns the held runs of each task that may start again to their wait queues. The first
 // one starts, and holdBack takes the others out again.
-func (d *dispatcher) releaseHeld() {
-	maps.DeleteFunc(d.held, func(name string, l *waitQueue) bool {
-		if wait := time.Until(d.pool.RateLimits.of(name).next); wait > 0 && l.n > 0 {
-			d.alarm.within(d.pool, min(wait, recheckAfter)) // the limit may be changed before then
+func (lm *limiter) releaseHeld() {
+	maps.DeleteFunc(lm.held, func(name string, l *waitQueue) bool {
+		if wait := time.Until(lm.pool.RateLimits.of(name).next); wait > 0 && l.n > 0 {
+			lm.workers.alarm.within(min(wait, recheckAfter)) // the limit may be changed before then
 			return false
 		}
 		for l.n > 0 {
 			x := l.tail
 			x.leave()
-			d.queueFor(x).pushFront(x)
+			lm.workers.queueFor(x).pushFront(x)
 		}
 		return true
 	})
-}
-
-// limitedAfter is how long workers must have been idle because of a rate limit before runs are deferred.
-const limitedAfter = time.Second
-
-// limitedTime measures whether runs wait for their rate limit or for a worker. It rises while a worker
-// is free and runs are held, and falls at other times.
-type limitedTime struct {
-	sum     time.Duration
-	limited bool // the state since at
-	at      time.Time
-}
-
-func (t *limitedTime) note(limited bool, now time.Time) {
-	passed := min(now.Sub(t.at), 2*limitedAfter)
-	if t.limited {
-		t.sum = min(t.sum+passed, 2*limitedAfter)
-	} else {
-		t.sum = max(t.sum-passed, 0)
-	}
-	t.limited = limited
-	t.at = now
-}
-
-func (t *limitedTime) isBottleneck() bool { return t.sum >= limitedAfter }
-
-// deferHeld defers the held runs that the pool has no room for. Otherwise they would use up its
-// prefetch, and other tasks would wait behind them in the broker's queue. It leaves runs alone that
-// mostly wait for a worker, because deferring changes their order.
-func (o *deferrer) deferHeld() {
-	held := o.workers.held
-	p := o.pool
-	if !p.RateLimits.isActive() {
-		return
-	}
-	o.limited.note(len(held) > 0 && o.workers.ledger.count[assigned] < int(p.up.Load())*p.workerSlots(), time.Now())
-	if len(held) == 0 || !o.limited.isBottleneck() || p.burst != nil || p.Retry.Delay == DelayMemory {
-		return
-	}
-	room := max(p.watermarks.Load().low-int(p.size.Load())*p.workerSlots(), 0)
-	for now, n := time.Now(), held.len(); n > room && p.delays.usable(now); n-- {
-		name := held.toDefer()
-		spacing := o.spacing(subqueueID{key: name}, now)
-		spacing.Ended(0) // the limit sets the pace, however long the tasks take
-		wait, ok := spacing.Next(now, 1, p.RateLimits.of(name).gap, rand.Float64())
-		if !ok {
-			return
-		}
-		o.deferRun(held[name].tail, wait)
-	}
 }

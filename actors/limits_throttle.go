@@ -85,39 +85,13 @@ func (f *Fleet) checkThrottle(p *Pool) error {
 	return nil
 }
 
-// recheckAfter is how soon the router rechecks runs that wait for something other than a worker.
-const recheckAfter = 100 * time.Millisecond
-
-// dispatchDue asks the router to check whether a run can start.
-type dispatchDue struct{}
-
-// alarm sends dispatchDue to the router. It uses one timer, however often it is set.
-type alarm struct {
-	timer *time.Timer
-	at    time.Time
-}
-
-// within makes the alarm fire after wait at the latest.
-func (a *alarm) within(p *pool, wait time.Duration) {
-	now := time.Now()
-	switch {
-	case a.timer == nil:
-		a.timer = time.AfterFunc(wait, p.throttle.wake)
-	case a.at.After(now) && a.at.Sub(now) <= wait:
-		return
-	default:
-		a.timer.Reset(wait)
-	}
-	a.at = now.Add(wait)
-}
-
 // enterThrottle asks the throttle, if there is one, whether the first run of l may start.
-func (d *dispatcher) enterThrottle(l *waitQueue) bool {
-	if d.pool.throttle.gate == nil {
+func (lm *limiter) enterThrottle(l *waitQueue) bool {
+	if lm.pool.limits.throttle.gate == nil {
 		return true
 	}
-	l.head.permitted = time.Since(d.pool.throttle.opened)
-	return d.request(&d.pool.throttle, l.head.fairKey, l)
+	l.head.permitted = time.Since(lm.pool.limits.throttle.opened)
+	return lm.request(&lm.pool.limits.throttle, l.head.fairKey, l)
 }
 
 // throttleRefusal describes how a throttle holds the first run of a wait queue back. It is zero if none does.
@@ -135,8 +109,8 @@ func (r throttleRefusal) isStuck() bool {
 }
 
 // request asks a throttle for one permit, for the first run of q.
-func (d *dispatcher) request(t *poolThrottle, key string, q *waitQueue) bool {
-	free := int(d.pool.up.Load())*d.pool.workerSlots() - d.ledger.count[assigned]
+func (lm *limiter) request(t *poolThrottle, key string, q *waitQueue) bool {
+	free := int(lm.pool.up.Load())*lm.pool.workerSlots() - lm.ledger.count[assigned]
 	ok, again := t.gate.Enter(key, max(min(q.n, free), 1))
 	if !ok {
 		now := time.Now()
@@ -149,16 +123,16 @@ func (d *dispatcher) request(t *poolThrottle, key string, q *waitQueue) bool {
 		if again <= 0 {
 			again = recheckAfter
 		}
-		d.alarm.within(d.pool, min(again, recheckAfter))
+		lm.workers.alarm.within(min(again, recheckAfter))
 		t.logExhausted()
 	}
 	return ok
 }
 
 // begun returns how many of the pool's unsettled runs have been assigned to a worker.
-func (d *dispatcher) begun() int {
-	count := &d.ledger.count
-	if d.refreshing = d.refreshing && count[publishing] > 0; d.refreshing {
+func (lm *limiter) begun() int {
+	count := &lm.ledger.count
+	if lm.refreshing = lm.refreshing && count[publishing] > 0; lm.refreshing {
 		return count[assigned] + count[onHold]
 	}
 	return count[assigned] + count[onHold] + count[publishing]
@@ -196,7 +170,7 @@ func (t *poolThrottle) key() Key {
 
 func (t *poolThrottle) open(f *Fleet) {
 	if t.pool.Throttle != "" {
-		t.gate = f.member.Throttles().Open(t.pool.Name, t.pool.Throttle, t.wake)
+		t.gate = f.member.Throttles().Open(t.pool.Name, t.pool.Throttle, t.pool.wakeRouter)
 		t.opened = time.Now()
 		t.fit(0)
 		f.join()
@@ -209,8 +183,6 @@ func (t *poolThrottle) close() {
 	}
 }
 
-func (t *poolThrottle) wake() { t.pool.toRouter(&dispatchDue{}) }
-
 // release releases the permit of a run, once its task has ended or was revoked. An abandoned
 // task, or one that outlives its router, therefore keeps its permit while it runs.
 func (t *poolThrottle) release(key string, permitted time.Duration, started bool) {
@@ -221,17 +193,6 @@ func (t *poolThrottle) release(key string, permitted time.Duration, started bool
 		t.gate.Refund(key, t.opened.Add(permitted))
 	}
 	t.gate.Leave(key)
-}
-
-// credit returns the prefetch count for the pool's consumer. The jobs that adaptive prefetch adds do
-// not count against the ceiling, because the pool has shown that it starts them in time. With
-// them, empty tasks under a limit of 10 running ones take half the CPU time, including RabbitMQ's.
-func (t *poolThrottle) credit() int {
-	l := t.pool.watermarks.Load()
-	if ceiling := int(t.ceiling.Load()); ceiling > 0 && !t.pool.hasTaskThrottles() {
-		return min(l.high, ceiling+l.high-l.base)
-	}
-	return l.high
 }
 
 // fit limits the prefetch of a throttled pool to about twice the runs that have started or may
@@ -249,22 +210,13 @@ func (t *poolThrottle) fit(begun int) {
 		soon = limit.Running
 	}
 	need := int64(begun + max(soon, 1))
-	before := t.credit()
+	before := t.pool.prefetchCount()
 	if ceiling := t.ceiling.Load(); need > ceiling || need < ceiling/8 {
 		t.ceiling.Store(2 * need)
 	}
-	if t.credit() != before {
+	if t.pool.prefetchCount() != before {
 		t.pool.send(t.pool.broker, &intakeChanged{pool: t.pool})
 	}
-}
-
-// inspectThrottle returns the state of the pool's throttle, or else of another limit that holds its
-// jobs back, or nil.
-func (p *pool) inspectThrottle() *supervisor.Throttle {
-	if p.throttle.gate != nil {
-		return p.throttle.inspect()
-	}
-	return cmp.Or(p.inspectTaskThrottles(), p.inspectRateLimits(), p.inspectDeferringThrottle())
 }
 
 func (t *poolThrottle) inspect() *supervisor.Throttle {
@@ -367,98 +319,4 @@ func exhaustedCause(name string, l Throttle, d throttle.Delay) string {
 		cause += " The count includes the permits of an instance that has stopped or crashed."
 	}
 	return cause
-}
-
-const (
-	// keySample is how many of the most recent messages are checked for the pool's key.
-	keySample = 100
-	// missingKeyLasts is how long throttle_key_missing lasts after the last message without a key.
-	missingKeyLasts = 10 * time.Minute
-)
-
-// keyCheck counts the recent messages that lack the key of Pool.Fair.
-type keyCheck struct {
-	example atomic.Pointer[string]      // describes the latest such message; written by Key.ofDecoded
-	missing atomic.Pointer[missingKeys] // nil while there are too few to warn about
-
-	// Owned by the router.
-	lacks       [keySample]bool // a ring buffer
-	seen, count int
-}
-
-// missingKeys says that count of the last total messages had no key.
-type missingKeys struct {
-	count, total int
-	last         time.Time // when the latest of them arrived
-}
-
-// note counts a message, and reports whether the warning begins with it. It begins when at least
-// three messages and a tenth of the sample lack the key: an occasional task that belongs to no
-// tenant is normal. It ends when the whole sample has the key.
-func (c *keyCheck) note(lacks bool) (begins bool) {
-	slot := &c.lacks[c.seen%keySample]
-	if *slot {
-		c.count--
-	}
-	*slot = lacks
-	c.seen = c.seen + 1
-	if lacks {
-		c.count++
-	}
-	before := c.missing.Load()
-	if before == nil && !lacks {
-		return false
-	}
-	now := time.Now()
-	m := &missingKeys{c.count, min(c.seen, keySample), now}
-	active := before != nil && now.Sub(before.last) < missingKeyLasts
-	switch {
-	case active && m.count > 0:
-		if !lacks {
-			m.last = before.last
-		}
-	case lacks && m.count >= 3 && m.count*10 >= m.total:
-		begins = true
-	default:
-		m = nil
-	}
-	c.missing.Store(m)
-	return begins
-}
-
-// noteKeys is called by the router for each message that arrives.
-func (p *pool) noteKeys(x *run) {
-	p.throttle.noteKey(x.fairKey)
-	if x.limit != nil {
-		x.limit.throttle.noteKey(x.limit.key)
-	}
-}
-
-// noteKey counts a message with that key, which is empty if the jobs are not grouped.
-func (t *poolThrottle) noteKey(key string) {
-	if key != "" && t.keys.note(key == noKey) {
-		t.logWarning("messages lack the pool's key", t.keyMissing(t.keys.missing.Load()))
-	}
-}
-
-// keyMissing returns the warning throttle_key_missing.
-func (t *poolThrottle) keyMissing(m *missingKeys) supervisor.Warning {
-	shared := "one turn in the fair queue"
-	setting := "pools." + t.pool.Name + ".fair.by"
-	if t.gate != nil && t.gate.Limit().Per != "" {
-		shared = "one limit of the throttle " + t.pool.Throttle
-		setting = "throttles." + t.pool.Throttle + ".per"
-	}
-	if t.task != "" {
-		shared = "one limit of the throttle " + t.name()
-		setting = "the task's per"
-	}
-	cause := fmt.Sprintf("%d of the last %d messages have no value for the key %s, so they share %s.", m.count, m.total, t.key(), shared)
-	if example := t.keys.example.Load(); example != nil {
-		cause += " " + *example
-	}
-	return supervisor.Warning{
-		Kind: "throttle_key_missing", Name: t.pool.Name, Cause: cause,
-		Remedy: fmt.Sprintf("Send %s with every job, or set %s to a key that the messages have: kwarg:NAME, arg:N, header:NAME or task.", t.key(), setting),
-	}
 }
