@@ -113,7 +113,7 @@ func (b *brokerActor) showHeld(in *intake) {
 		if err := in.pool.noSlots.Load(); err != nil {
 			in.pool.transition(liveEvent{kind: liveNoSlots, err: *err})
 		}
-	case in.pool.records.holds(in.pool):
+	case in.pool.recorder.holds():
 		in.pool.transition(liveEvent{kind: liveStoreFailed, err: errors.New(by)})
 	default:
 		in.pool.transition(liveEvent{kind: liveHeld})

@@ -62,7 +62,7 @@ func newFleet(s *System) *Fleet {
 	f.member = fleet.New(fleet.Options{
 		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version, Roles: strings.Join(o.Roles, " ")},
 		Dialer:   s.opts.Dialer, Instance: instance{f}, Operators: o.Operators, Logger: s.log,
-		OnState: func() { s.records.noteChange() },
+		OnState: func() { wake(s.storeChanged) },
 	})
 	if o.Join {
 		f.join()

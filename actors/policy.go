@@ -155,7 +155,7 @@ func (f *Fleet) adoptPolicies(p *pool, next *policySet) {
 	next.warnings = p.unknownTaskWarnings(next.tasks)
 	f.openTaskThrottles(p, old, next)
 	p.policies.current.Store(next)
-	p.records.noteChange()
+	wake(f.system.storeChanged)
 	old.closeThrottles(next)
 	for _, w := range next.warnings {
 		if !slices.Contains(old.warnings, w) {

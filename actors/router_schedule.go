@@ -108,7 +108,7 @@ func (r *router) maySchedule(x *run) bool {
 func (r *router) scheduleRun(x *run) {
 	s := &r.schedule
 	wait := x.verdict.after
-	x.releaseClaim()
+	r.pool.recorder.release(x)
 	fresh := x.renewed(r.pool.generation.Load())
 	r.ledger.replace(x, fresh)
 	r.ledger.move(fresh, scheduled)

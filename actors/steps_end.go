@@ -149,17 +149,16 @@ func (x *run) addRecordHeader(headers map[string]any) {
 // notSuspended tells the router that the store has refused to keep a job, because its claim was lost.
 type notSuspended run
 
-// writeSuspension is like writeOutcome.
-func (x *run) writeSuspension() {
+// writeSuspension is like write.
+func (cr *claimRecorder) writeSuspension(x *run) {
 	r := x.end.record
-	p := x.generation.pool
 	u := x.verdict.suspension
-	p.records.steps.SuspendWith(r.claim, u.Suspension, u.rows, u.failure, func(written bool) {
+	cr.store.steps.SuspendWith(r.claim, u.Suspension, u.rows, u.failure, func(written bool) {
 		r.leased.Store(false)
 		if written {
-			p.toRouter((*recorded)(x))
+			cr.pool.toRouter((*recorded)(x))
 		} else {
-			p.toRouter((*notSuspended)(x))
+			cr.pool.toRouter((*notSuspended)(x))
 		}
 	})
 }
@@ -182,7 +181,7 @@ func membershipOf(headers map[string]any) (m store.Membership) {
 
 // reportUnclaimedMember tells a member's parent about the verdict v, which writes no outcome: the member's
 // id is done already, or belongs to another job. It blocks until the store has answered.
-func (p *pool) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
+func (cr *claimRecorder) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
 	writesNoOutcome := v.reason == reasonDuplicate || v.reason == reasonIDReused || v.reason == reasonReplaced
 	if j.Member.Parent == "" || !writesNoOutcome {
 		return
@@ -190,12 +189,12 @@ func (p *pool) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
 	r := store.Record{ID: j.ID, State: store.Failed, Task: j.Task, Queue: j.Queue}
 	err := error(nil)
 	if v.reason == reasonDuplicate {
-		r, err = p.records.GetIn(x.generation.ctx, j.ID, j.Queue)
+		r, err = cr.store.GetIn(x.generation.ctx, j.ID, j.Queue)
 	} else {
 		r.Error = (*store.Failure)(failureOf(v))
 	}
 	if err == nil && r.State.Final() {
-		err = p.records.ReportMember(x.generation.ctx, j.Member, r)
+		err = cr.store.ReportMember(x.generation.ctx, j.Member, r)
 	}
 	if err != nil {
 		*v = busy(x)

@@ -1,7 +1,6 @@
 package actors
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +45,7 @@ func newJobStore(s *System) *jobStore {
 
 	observer := &observer{store: records, pools: pools, needed: make(chan struct{})}
 	monitor := &storeMonitor{
-		store: records, pools: pools, member: member, log: s.log, startObserver: observer.startIfNeeded, changed: make(chan struct{}, 1),
+		store: records, pools: pools, member: member, log: s.log, startObserver: observer.startIfNeeded, changed: s.storeChanged,
 	}
 	monitor.hold.Store(new(storeHold))
 	monitor.fleetState.Store(new(fleet.StoreUse))
@@ -73,6 +72,21 @@ func (s *System) checkStore(p *Pool) error {
 		return fmt.Errorf("actors: pool %q keeps records, but the instance was started without a job store", p.Name)
 	}
 	return nil
+}
+
+// connect gives p its recorder, if it keeps records or answers requests about them.
+func (j *jobStore) connect(p *pool) {
+	switch {
+	case p.Store:
+		p.recorder = &claimRecorder{pool: p, store: j}
+	case p.RecordOnly:
+		p.recorder = &observingRecorder{pool: p, observer: j.observer}
+	case p.Name == store.Queue:
+		p.recorder = &requestRecorder{store: j}
+	default:
+		return
+	}
+	p.records = j
 }
 
 func (j *jobStore) service() Service {
@@ -122,30 +136,6 @@ func repeat(ctx context.Context, untilNext func() time.Duration, f func()) {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// noteChange tells watch that the fleet, the pools or their throttles have changed, or that the pool for
-// requests has begun to drain. It does not block. j may be nil.
-func (j *jobStore) noteChange() {
-	if j != nil {
-		wake(j.changed)
-	}
-}
-
-// holds returns why the store keeps a pool from consuming, or "". j may be nil. The pool for requests
-// continues during an outage, so that callers learn the cause.
-func (j *jobStore) holds(p *pool) string {
-	if j == nil || p.RecordOnly {
-		return ""
-	}
-	h := j.hold.Load()
-	if h == nil {
-		return ""
-	}
-	if !p.Store && h.kind == warnStoreUnavailable {
-		return ""
-	}
-	return cmp.Or(h.cause, heldOpeningStore)
 }
 
 // inspect adds a warning for each pool that the store stops.

@@ -50,10 +50,35 @@ type record struct {
 	final bool // the final outcome is being written; only the router uses it
 }
 
+// claimRecorder is the recorder of a pool with Pool.Store. Its jobs wait for the store before and after they run.
+type claimRecorder struct {
+	pool  *pool
+	store *jobStore
+}
+
+func (cr *claimRecorder) holds() string {
+	if h := cr.store.hold.Load(); h != nil {
+		return h.reason()
+	}
+	return ""
+}
+
+func (cr *claimRecorder) admit(x *run, m *task.Message) (v verdict) {
+	cr.claimWithinQuotas(x, m, &v)
+	return v
+}
+
+func (cr *claimRecorder) refused(x *run, v verdict) verdict {
+	if v.reason == reasonExpired {
+		cr.checkExpired(x, &v)
+	}
+	return v
+}
+
 // claim reports whether the task of x may run. Otherwise it sets v. It blocks until the store has
 // answered.
-func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
-	j := p.storeJob(x, m)
+func (cr *claimRecorder) claim(x *run, m *task.Message, v *verdict) bool {
+	j := cr.storeJob(x, m)
 	if j.ID == "" && x.isOutOfTurn() {
 		*v = waitsFor(x, 0)
 		return false
@@ -61,14 +86,14 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	if j.ID == "" {
 		return true
 	}
-	return p.claimJob(x, m, &j, v)
+	return cr.claimJob(x, m, &j, v)
 }
 
 // claimJob is separate from claim because its stack frame is large. With storeJob on top of it, each job's
 // goroutine would have to grow its stack once more.
-func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool {
+func (cr *claimRecorder) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool {
 	x.record.Store(new(record))
-	c, decision, details, err := p.records.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, *j)
+	c, decision, details, err := cr.store.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, *j)
 	r := &record{claim: c, claimed: time.Now(), revision: details.Revision, key: j.Key}
 	showRevision(m, details.Revision)
 	r.leased.Store(c != nil)
@@ -79,20 +104,20 @@ func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool 
 	case err != nil:
 		v.action = reassignIt
 		v.err = err
-		p.records.update() // so that the router requeues the job
+		cr.store.update() // so that the router requeues the job
 	case decision == durable.NotEnded:
 		*v = waitsFor(x, 0)
 	case details.KeyHeld:
 		*v = busy(x)
 		v.wait = &backlog.Wait{Unique: true}
-		x.unique = p.limits.newPartition(0, durable.LimitUnique+m.Name, j.Key)
-	case decision == store.Busy && details.Running && p.limits.runsInOrder(x): // the interrupted attempt still has its lease
+		x.unique = cr.pool.limits.newPartition(0, durable.LimitUnique+m.Name, j.Key)
+	case decision == store.Busy && details.Running && cr.pool.limits.runsInOrder(x): // the interrupted attempt still has its lease
 		*v = awaiting(x, details)
 		v.wait = new(backlog.Wait)
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:
-		p.replyFromRecord(x, j, v)
+		cr.replyFromRecord(x, j, v)
 	case decision == store.WasCancelled:
 		r.claim = store.Unclaimed(*j, false)
 		*v = deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
@@ -112,22 +137,22 @@ func (p *pool) claimJob(x *run, m *task.Message, j *store.Job, v *verdict) bool 
 		v.reason = reasonDropped
 		v.err = errDropped
 	}
-	p.reportUnclaimedMember(x, j, v)
+	cr.reportUnclaimedMember(x, j, v)
 	x.record.Store(r)
 	return v.action == 0
 }
 
 // checkExpired replaces the verdict on an expired message if the store says that it must wait, or that a
 // later job has replaced it.
-func (p *pool) checkExpired(x *run, v *verdict) {
-	j := p.unclaimedJob(x)
+func (cr *claimRecorder) checkExpired(x *run, v *verdict) {
+	j := cr.unclaimedJob(x)
 	if store.CheckID(j.ID) != nil {
 		return
 	}
-	switch decision, details, err := p.records.Runtime(durable.Access{}).CheckExpired(x.generation.ctx, j); {
+	switch decision, details, err := cr.store.Runtime(durable.Access{}).CheckExpired(x.generation.ctx, j); {
 	case err != nil:
 		*v = verdict{action: reassignIt, attempt: v.attempt, err: err}
-		p.records.update()
+		cr.store.update()
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == durable.Replaced:
@@ -164,13 +189,13 @@ func busyDelay(copies int32, random float64) time.Duration {
 }
 
 // replyFromRecord acks a job that is already done. If it is a call, the reply comes from the record.
-func (p *pool) replyFromRecord(x *run, j *store.Job, v *verdict) {
+func (cr *claimRecorder) replyFromRecord(x *run, j *store.Job, v *verdict) {
 	v.action = ackIt
 	v.reason = reasonDuplicate
 	if !x.isCall() {
 		return
 	}
-	r, err := p.records.GetIn(x.generation.ctx, j.ID, j.Queue)
+	r, err := cr.store.GetIn(x.generation.ctx, j.ID, j.Queue)
 	switch {
 	case err != nil:
 		*v = busy(x)
@@ -186,16 +211,16 @@ func (p *pool) replyFromRecord(x *run, j *store.Job, v *verdict) {
 }
 
 // storeJob describes a decoded job to the store. The id is empty if the job gets no record.
-func (p *pool) storeJob(x *run, m *task.Message) store.Job {
+func (cr *claimRecorder) storeJob(x *run, m *task.Message) store.Job {
 	d := x.message
-	key := p.uniqueKey(x, m)
+	key := cr.pool.uniqueKey(x, m)
 	if d.MessageID == "" && m.ID == "" && key == "" {
 		return store.Job{}
 	}
-	described := job.Describe(d, m, p.Queue.Name, m.Attempt)
+	described := job.Describe(d, m, cr.pool.Queue.Name, m.Attempt)
 	described.OutOfTurn = x.isOutOfTurn()
 	described.NewRecord = x.newRecord
-	j := p.jobOf(described, m)
+	j := cr.jobOf(described, m)
 	j.Key = key
 	if j.ID == "" { // only a record can hold a key
 		j.ID = rand.Text()
@@ -210,15 +235,15 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 }
 
 // unclaimedJob describes a job that ends before it could be claimed.
-func (p *pool) unclaimedJob(x *run) store.Job {
-	m := peek(p, x.message)
-	return p.jobOf(job.Describe(x.message, m, p.Queue.Name, attemptOf(x.message)), m)
+func (cr *claimRecorder) unclaimedJob(x *run) store.Job {
+	m := peek(cr.pool, x.message)
+	return cr.jobOf(job.Describe(x.message, m, cr.pool.Queue.Name, attemptOf(x.message)), m)
 }
 
 // jobOf adds to the description of a message what its record shows. m is nil if it cannot be decoded.
-func (p *pool) jobOf(described durable.Message, m *task.Message) store.Job {
-	j := p.records.Runtime(durable.Access{}).JobOf(described)
-	j.Node = p.node
+func (cr *claimRecorder) jobOf(described durable.Message, m *task.Message) store.Job {
+	j := cr.store.Runtime(durable.Access{}).JobOf(described)
+	j.Node = cr.pool.node
 	if m != nil {
 		j.Args = job.ArgumentsText(m)
 	}

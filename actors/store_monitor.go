@@ -42,7 +42,7 @@ type storeMonitor struct {
 	hold       atomic.Pointer[storeHold] // nil while the store can be used
 	slow       atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
 	fleetState atomic.Pointer[fleet.StoreUse]
-	changed    chan struct{} // capacity 1; noteChange sends
+	changed    <-chan struct{} // see System.storeChanged
 
 	updating sync.Mutex // Mutex: serializes update, which only sends messages
 	offered  string     // the store id that the fleet has been told; guarded by updating
@@ -52,6 +52,8 @@ type storeMonitor struct {
 type storeHold struct {
 	kind, cause, remedy string // those of the warning; empty while the store is being opened
 }
+
+func (h *storeHold) reason() string { return cmp.Or(h.cause, heldOpeningStore) }
 
 // watch keeps the pools and the warnings up to date with the store and the fleet, until ctx ends.
 func (m *storeMonitor) watch(ctx context.Context) {

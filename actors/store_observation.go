@@ -31,6 +31,13 @@ const (
 // maxShownArgs is a little more than a record keeps, so that the store marks where it cuts the text off.
 const maxShownArgs = 5 << 10
 
+// observingRecorder is the recorder of a pool with RecordOnly. Its jobs never wait for the store.
+type observingRecorder struct {
+	noRecords
+	pool     *pool
+	observer *observer
+}
+
 // describe returns what the message of x says about its job. The id is empty if it cannot be read.
 func (p *pool) describe(x *run) durable.Observation {
 	read := describeDramatiq
@@ -97,29 +104,29 @@ func shownArguments(args, kwargs []byte) string {
 	return job.ArgumentsText(&task.Message{Args: args[:min(len(args), maxShownArgs)], Kwargs: kwargs[:min(len(kwargs), maxShownArgs)]})
 }
 
-// observe notes how a run has ended. It does not block.
-func (p *pool) observe(x *run, v *verdict, started bool) {
+// ended notes how a run has ended. It does not block.
+func (or *observingRecorder) ended(x *run, v verdict, started bool) {
 	returned := v.action == reassignIt || v.action == requeueIt
 	if !started && returned {
 		return
 	}
 	if started && x.context.settled.Load() && v.action != ackIt {
-		v = v.afterEarlyAck(x.task.Load())
+		v = *v.afterEarlyAck(x.task.Load())
 	}
-	o := p.describe(x)
+	o := or.pool.describe(x)
 	o.At = time.Now()
 	onlyPostponed := v.action == retryIt && v.err == nil // the worker has only said that the job is not due
 	if started && !onlyPostponed {
 		o.Started = x.began
 	}
-	setOutcome(&o, v, x.context.retried.Load(), cmp.Or(x.context.result.Load(), new(result)).raw)
+	setOutcome(&o, &v, x.context.retried.Load(), cmp.Or(x.context.result.Load(), new(result)).raw)
 	if o.State == string(store.Waiting) && o.Started.IsZero() {
 		o.Attempt--
 	}
-	p.records.observer.add(o)
+	or.observer.add(o)
 	if o.State == string(store.Failed) {
 		for _, dependent := range dependentsOf(&o, job.WorkflowOf(x.message)) {
-			p.records.observer.add(dependent)
+			or.observer.add(dependent)
 		}
 	}
 }

@@ -98,11 +98,27 @@ func (s *System) cancelRecorded(ctx context.Context, id string, queued bool) (bo
 	return found, nil
 }
 
-// refuseRequest replaces the verdict on a request that cannot be read, for example because a signal is too
-// large. Its caller gets the reason, and does not take the store for unavailable.
-func refuseRequest(x *run, v *verdict) {
-	if v.action == deadLetterIt && x.isCall() {
-		x.context.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: "the request is refused: " + errorText(v.err)}})
-		*v = verdict{action: ackIt, attempt: v.attempt}
+// requestRecorder is the recorder of the pool for requests, which get no records.
+type requestRecorder struct {
+	noRecords
+	store *jobStore
+}
+
+// holds lets the pool continue during an outage, so that callers learn the cause.
+func (rr *requestRecorder) holds() string {
+	h := rr.store.hold.Load()
+	if h == nil || h.kind == warnStoreUnavailable {
+		return ""
 	}
+	return h.reason()
+}
+
+// refused replaces the verdict on a request that cannot be read, for example because a signal is too
+// large. Its caller gets the reason, and does not take the store for unavailable.
+func (*requestRecorder) refused(x *run, v verdict) verdict {
+	if v.action != deadLetterIt || !x.isCall() {
+		return v
+	}
+	x.context.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: "the request is refused: " + errorText(v.err)}})
+	return verdict{action: ackIt, attempt: v.attempt}
 }

@@ -122,16 +122,19 @@ func (r *revoker) cancels(x *run, m *task.Message) bool {
 	return found && !replayedSince(x.message, at)
 }
 
-// prepareObserved prepares the decoded job of a pool with RecordOnly for its worker, and reports whether it may
-// go there. A cancelled Celery job does, because the worker has to tell the application.
-func (p *pool) prepareObserved(x *run, m *task.Message) bool {
+// admit prepares a decoded job for its worker. A cancelled Celery job goes there too, because the worker has to
+// tell the application.
+func (or *observingRecorder) admit(x *run, m *task.Message) verdict {
 	if m.Headers == nil {
 		m.Headers = map[string]string{}
 	}
 	m.Headers[headerRecord] = "true"
-	if !p.records.observer.revoker.cancels(x, m) {
-		return true
+	if !or.observer.revoker.cancels(x, m) {
+		return verdict{}
 	}
 	m.Headers[headerRevoked] = "true"
-	return p.Codec.Name() == "celery"
+	if or.pool.Codec.Name() == "celery" {
+		return verdict{}
+	}
+	return deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
 }

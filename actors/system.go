@@ -52,6 +52,10 @@ type System struct {
 	fleet    *Fleet
 	records  *jobStore // nil without Options.Store
 	relays   relaySet
+
+	// storeChanged tells the store's monitor, if there is one, that the fleet, the pools or their throttles have
+	// changed, or that the pool for requests has begun to drain. Its capacity is 1.
+	storeChanged chan struct{}
 }
 
 // New validates the options and builds a System, without starting anything. The error joins all
@@ -69,7 +73,7 @@ func New(o Options) (*System, error) {
 	s := &System{
 		opts: o, log: o.Logger, system: supervisor.NewSystem(o.Logger),
 		abort: make(chan struct{}), failed: make(chan error, 1), changes: make(changeLock, 1),
-		node: node, emptied: make(chan struct{}), ready: make(chan struct{}),
+		node: node, emptied: make(chan struct{}), ready: make(chan struct{}), storeChanged: make(chan struct{}, 1),
 	}
 	s.status.spool = o.Spool
 	s.opts.Burst = s.relays.beforeBurst(o.Burst)
@@ -144,8 +148,8 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.crashes = &s.crashes
 	p.tracer = spans.New(s.opts.TracerProvider)
 	p.escalate = s.failed.send
-	if o.Store || o.RecordOnly || o.Name == store.Queue {
-		p.records = s.records
+	if s.records != nil {
+		s.records.connect(p)
 	}
 	p.limits.configured = s.fleet.taskThrottles
 	p.limits.throttle.open(s.fleet)

@@ -37,7 +37,7 @@ func (s drainer) run() (over bool, err error) {
 	why, err := s.finish(without(s.pools.all(), requests), s.opts.Shutdown)
 	if why != drainOver && requests != nil { // last, because tasks and applications send requests meanwhile
 		requests.leaving.Store(true)
-		s.records.noteChange()
+		wake(s.storeChanged)
 		s.tellBroker(&drainPool{requests})
 		why, err = s.awaitDrained([]*pool{requests}, s.abort, requestDrain)
 	}
