@@ -1,0 +1,235 @@
+package steps
+
+import (
+	"context"
+	"errors"
+	"net"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/task"
+)
+
+func TestReplayTriesAFailedStepAgainIfNothingFollowedIt(t *testing.T) {
+	var j journal
+	var left atomic.Int64
+	left.Store(3)
+	withOrder(t, func(ctx context.Context) error {
+		if err := j.step(ctx, "charge", nil); err != nil {
+			return err
+		}
+		_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 2}), "ship", failsWhile(&left))
+		return err
+	}, func(r *rig) {
+		r.send(failed)
+		r.want("failures left", left.Load(), 1)
+		r.replay(done)
+		r.want("steps", &j, "charge")
+	})
+}
+
+func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		uncancelled := func(context.Context) error { return j.slowStep("b", 2*time.Second, &broken)(ctx) }
+		return inGroup(ctx, j.slowStep("a", time.Second, &broken), uncancelled, j.slowStep("c", 3*time.Second, &broken), j.slowStep("slow", 4*time.Second, nil))
+	}, func(r *rig) {
+		r.send(failed)
+		broken.Store(false)
+		r.replay(done)
+		r.want("steps", &j, "slow a b c")
+	})
+}
+
+// shipOrRefund returns a task that refunds and fails if it cannot ship.
+func (j *journal) shipOrRefund(broken *atomic.Bool) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := j.slowStep("ship", 0, broken)(ctx); err != nil {
+			return errors.Join(err, j.step(ctx, "refund", nil))
+		}
+		return nil
+	}
+}
+
+func TestRetryStepsAppliesOnceToEachReplay(t *testing.T) {
+	var j journal
+	var cannotReserve, broken atomic.Bool
+	cannotReserve.Store(true)
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+			return err
+		}
+		return j.shipOrRefund(&broken)(ctx)
+	}, func(r *rig) {
+		r.send(failed)
+		cannotReserve.Store(false)
+		replay := r.replayWithRetrySteps()
+		r.deliver(replay, failed)
+		r.want("steps after the replay", &j, "reserve refund")
+		broken.Store(false)
+		r.deliver(replay, failed)
+		r.want("steps after its duplicate", &j, "reserve refund")
+		r.deliver(r.replayWithRetrySteps(), done)
+		r.want("steps after the next replay", &j, "reserve refund ship")
+	})
+}
+
+func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	var runs atomic.Int64
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if runs.Add(1) == 2 {
+			return errors.New("the first run of the replay is interrupted")
+		}
+		if j.slowStep("ship", 0, &broken)(ctx) != nil {
+			return j.slowStep("refund", 0, &broken)(ctx)
+		}
+		return nil
+	}, func(r *rig) {
+		r.send(failed)
+		broken.Store(false)
+		r.replay(done)
+		r.want("steps", &j, "refund")
+	})
+}
+
+func TestUnnecessaryRetryStepsDoesNotAffectLaterReplays(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, j.slowStep("ship", 0, &broken), func(r *rig) {
+		r.send(failed)
+		r.deliver(r.replayWithRetrySteps(), failed)
+		broken.Store(false)
+		r.replay(done)
+		r.want("steps", &j, "ship")
+	})
+}
+
+func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
+	var j journal
+	var failures atomic.Int64
+	failures.Store(1)
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		retried := func(context.Context) error { // its second attempt begins after the failure, and is no refund
+			_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{Initial: 200 * time.Millisecond}), "label", failsWhile(&failures))
+			return err
+		}
+		err := inGroup(ctx, j.slowStep("ship", 10*time.Millisecond, &broken), retried)
+		if err != nil {
+			_, err = task.Step(ctx, "refund", func(context.Context) ([]byte, error) {
+				j.add("refund")
+				return make([]byte, 2<<20), nil // exceeds store.max_result
+			})
+		}
+		return err
+	}, func(r *rig) {
+		r.send(failed)
+		broken.Store(false)
+		r.replay(failed)
+		r.want("steps", &j, "refund refund")
+	})
+}
+
+func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	late := func(name string, errorOf func(context.Context) error) func(context.Context) error {
+		return func(ctx context.Context) error {
+			wait(2 * time.Second)
+			_, err := task.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, errorOf(ctx) })
+			return err
+		}
+	}
+	dial := func(ctx context.Context) error { // package net has its own text for a cancellation
+		if ctx.Err() == nil {
+			return nil
+		}
+		_, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(t.TempDir(), "unused"))
+		return err
+	}
+	withOrder(t, func(ctx context.Context) error {
+		return inGroup(ctx, j.slowStep("a", time.Second, &broken), late("b", context.Context.Err), late("c", context.Cause), late("d", dial))
+	}, func(r *rig) {
+		r.send(failed)
+		broken.Store(false)
+		r.replay(done)
+		r.want("steps", &j, "a")
+	})
+}
+
+func TestDuplicateOfAReplayIsRecognizedAfterARestart(t *testing.T) {
+	var j journal
+	var cannotReserve, broken atomic.Bool
+	cannotReserve.Store(true)
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if j.String() != "" {
+			return j.shipOrRefund(&broken)(ctx)
+		}
+		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+			return err
+		}
+		return task.Restart(ctx, 1)
+	}, func(r *rig) {
+		r.send(failed)
+		cannotReserve.Store(false)
+		replay := r.replayWithRetrySteps()
+		r.deliver(replay, failed)
+		broken.Store(false)
+		r.deliver(replay, failed)
+		r.want("steps", &j, "reserve refund")
+	})
+}
+
+func TestRefundThatIsCancelledWhileItRunsPreventsShipping(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	refund := func(ctx context.Context) error {
+		_, err := task.Step(ctx, "refund", func(ctx context.Context) (any, error) {
+			wait(3 * time.Second)
+			return nil, ctx.Err()
+		})
+		return err
+	}
+	approval := func(ctx context.Context) error {
+		_, err := task.WaitFor[any](ctx, "ok", time.Second)
+		return err
+	}
+	withOrder(t, func(ctx context.Context) error {
+		if err := j.slowStep("ship", 0, &broken)(ctx); err != nil {
+			return errors.Join(err, inGroup(ctx, refund, approval))
+		}
+		return nil
+	}, func(r *rig) {
+		r.send(failed)
+		broken.Store(false)
+		r.replay(failed)
+		r.want("steps", &j, "")
+	})
+}
+
+func TestRefundDoesNotStartInACancelledJob(t *testing.T) {
+	var j journal
+	var records *memoryStore
+	withOrder(t, func(ctx context.Context) error {
+		err := j.step(ctx, "ship", task.Discard(errors.New("no stock")))
+		records.cancelsAtNextWrite.Store(true)
+		return errors.Join(err, j.step(ctx, "refund", nil))
+	}, func(r *rig) {
+		records = r.store
+		r.send(cancelled)
+		r.want("steps", &j, "ship")
+	})
+}
