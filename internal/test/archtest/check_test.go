@@ -112,6 +112,9 @@ func (c *checker) thirdPartyImport(f *file, where, imported string) {
 	if i >= 0 && !below(f.dir, c.rules.ThirdParty[i].Packages...) {
 		c.report(where, "%s must not import %s: only [%s] may", f.dir, c.rules.ThirdParty[i].Path, strings.Join(c.rules.ThirdParty[i].Packages, " "))
 	}
+	if i >= 0 && below(f.dir, c.rules.ThirdParty[i].Except...) {
+		c.report(where, "%s must not import %s: Project() of internal/test/archtest says so", f.dir, c.rules.ThirdParty[i].Path)
+	}
 }
 
 // statements checks what a file does rather than what it imports.

@@ -32,6 +32,7 @@ type Rules struct {
 type ThirdParty struct {
 	Path     string   // module path; it covers the packages below it
 	Packages []string // directories
+	Except   []string // directories below those, which may not
 }
 
 // Project returns the rules of this repository.
@@ -70,7 +71,7 @@ func Project() Rules {
 			"internal/program": {"cmd", "control", "instance", "metrics", "internal/test", testModule},
 		},
 		ThirdParty: []ThirdParty{
-			{Path: "github.com/asynkron/protoactor-go", Packages: []string{"actors", "supervisor"}},
+			{Path: "github.com/asynkron/protoactor-go", Packages: []string{"actors", "supervisor"}, Except: []string{"actors/internal"}},
 			{Path: "github.com/rabbitmq/amqp091-go", Packages: []string{"broker/amqp", "bench", "internal/test", testModule}},
 			{Path: "github.com/Azure/go-amqp", Packages: []string{"broker/amqp"}},
 			{Path: "github.com/spf13/viper", Packages: []string{"config"}},
