@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 // DefaultDir returns the directory for a program that has none of its own.
@@ -26,14 +28,14 @@ func (l *Log) Lasting() bool { return l != nil && l.lasting }
 // because another replica may just have created it. The creator therefore keeps it locked.
 func (l *Log) prepareDir() {
 	if dir, err := os.Open(l.dir); err == nil {
-		l.lasting = lockShared(dir) && isWritable(l.dir)
+		l.lasting = filelock.Shared(dir) == nil && isWritable(l.dir)
 		_ = dir.Close() // it was only locked
 		return
 	}
 	l.isNew = true
 	_ = os.MkdirAll(l.dir, 0o700) // the first write reports the error
 	if dir, err := os.Open(l.dir); err == nil {
-		lock(dir)
+		_ = filelock.Exclusive(dir) // another replica may have created and locked it too
 		l.created = dir
 	}
 }

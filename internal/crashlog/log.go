@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const (
@@ -85,7 +87,7 @@ func takeOver(dir string) (all []record) {
 		if err != nil {
 			continue
 		}
-		if lock(f) && os.Remove(name) == nil { // only one process can remove it
+		if filelock.Exclusive(f) == nil && os.Remove(name) == nil { // only one process can remove it
 			for r := (record{}); binary.Read(f, binary.LittleEndian, &r) == nil; {
 				all = append(all, r)
 			}
@@ -235,7 +237,7 @@ func (l *Log) create() (err error) {
 	if l.file, err = os.OpenFile(l.name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600); err != nil {
 		return err
 	}
-	if !lock(l.file) {
+	if filelock.Exclusive(l.file) != nil {
 		return &os.PathError{Op: "lock", Path: l.name, Err: os.ErrPermission}
 	}
 	if err = os.Rename(l.name, l.name+suffix); err == nil {

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const (
@@ -265,7 +268,7 @@ func (s *Spool) adopt() error {
 	}
 	for _, path := range paths {
 		g, found, err := adopt(path)
-		if errors.Is(err, errOwned) || errors.Is(err, os.ErrNotExist) {
+		if errors.Is(err, filelock.ErrLocked) || errors.Is(err, os.ErrNotExist) {
 			continue
 		}
 		if errors.Is(err, errForeign) {
@@ -301,4 +304,10 @@ func (s *Spool) takeOver(g *segment, found *scanResult) {
 	if g.open == 0 {
 		s.retire(g)
 	}
+}
+
+// isFull reports whether err means that the disk is full, or that a quota or file size limit was
+// reached.
+func isFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG)
 }

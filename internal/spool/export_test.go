@@ -1,6 +1,10 @@
 package spool
 
-import "os"
+import (
+	"os"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
+)
 
 // Break replaces how the bytes get to the disk; nil stays as it is. Nothing may
 // have been put yet.
@@ -14,7 +18,7 @@ func (s *Spool) Break(writeAt func(*os.File, []byte, int64) (int, error), sync f
 }
 
 // Lock takes a file as a process that owns it does.
-func Lock(f *os.File) error { return lock(f) }
+func Lock(f *os.File) error { return filelock.Exclusive(f) }
 
 // Bounds of records in the text of a segment, for tests that damage one.
 func Bounds(text []byte) [][2]int64 {

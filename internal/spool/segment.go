@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const (
@@ -21,9 +22,6 @@ const (
 	damagedSuffix = ".damaged"
 	newSuffix     = ".new" // added to the name of a segment while it is being created
 )
-
-// errOwned means that another process has locked the segment.
-var errOwned = errors.New("another process owns the segment")
 
 // segment is a spool file that this process owns. Only the committer goroutine modifies it. The field
 // open counts its messages that are not done.
@@ -89,7 +87,7 @@ func create(dir string, now time.Time, d disk) (*segment, error) {
 	}
 	head := append(make([]byte, 0, segmentHead), magic...)
 	head = binary.BigEndian.AppendUint64(head, rand.Uint64())
-	if err = lock(f); err == nil {
+	if err = filelock.Exclusive(f); err == nil {
 		_, err = d.writeAt(f, head, 0)
 	}
 	if err == nil {
@@ -114,7 +112,7 @@ func syncDir(dir string) error {
 }
 
 // adopt takes over a segment whose owner has exited, and returns it with its contents. The error is
-// errOwned if another process still owns it, and errForeign if it is not a spool file.
+// filelock.ErrLocked if another process still owns it, and errForeign if it is not a spool file.
 func adopt(path string) (*segment, scanResult, error) {
 	if err := readable(path); err != nil {
 		return nil, scanResult{}, err
@@ -159,12 +157,12 @@ func renamed(path string) string {
 // lockSame locks f and checks that path still refers to it. Between opening and locking, the owner
 // may have removed the file or another process may have adopted it.
 func lockSame(f *os.File, path string) error {
-	if err := lock(f); err != nil {
+	if err := filelock.Exclusive(f); err != nil {
 		return err
 	}
 	there, err := leadsTo(path, f)
 	if err == nil && !there {
-		return errOwned
+		return filelock.ErrLocked
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 // Summary describes the contents of a spool directory, for all processes that use it.
@@ -96,8 +98,8 @@ func owned(path string) (bool, error) {
 		return false, err
 	}
 	defer f.Close() // also releases the lock
-	err = lock(f)
-	if errors.Is(err, errOwned) {
+	err = filelock.Exclusive(f)
+	if errors.Is(err, filelock.ErrLocked) {
 		return true, nil
 	}
 	return false, err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/align"
+	"github.com/magne-actors/magne-actors/internal/filelock"
 	"github.com/magne-actors/magne-actors/internal/statedir"
 )
 
@@ -225,11 +226,11 @@ func lockDir(ctx context.Context, path string) (unlock func(), err error) {
 	retry := time.NewTicker(10 * time.Millisecond)
 	defer retry.Stop()
 	for {
-		err = flock(dir)
-		if err == nil {
+		err = filelock.Exclusive(dir)
+		if err == nil || errors.Is(err, errors.ErrUnsupported) { // without locks, only the bind keeps two instances apart
 			return func() { _ = dir.Close() }, nil // closing releases the lock
 		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
+		if !errors.Is(err, filelock.ErrLocked) {
 			break
 		}
 		select {

@@ -44,6 +44,7 @@ func Project() Rules {
 			"internal/mwp":        {"internal/clip", "internal/rawjson", "task"},
 			"internal/version":    nil,
 			"internal/align":      nil,
+			"internal/filelock":   nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/version", "task"},
 			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
@@ -62,7 +63,7 @@ func Project() Rules {
 			"actors/internal/waitingjobs": {"broker", "internal/clip", "internal/delayqueue", "internal/dlq", "internal/durable", "store", "supervisor"},
 			"actors/internal/steps":       {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "store", "supervisor/process", "task"},
 			"broker/amqp":                 {"broker", "internal/align", "internal/brokerlimit", "internal/delayqueue"},
-			"broker/embedded":             {"internal/align", "internal/version"},
+			"broker/embedded":             {"internal/align", "internal/filelock", "internal/version"},
 			"supervisor":                  {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{

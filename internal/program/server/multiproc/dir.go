@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const (
@@ -61,8 +63,8 @@ func (d *Dir) hold() (err error) {
 	if d.lock, err = os.OpenFile(name+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return err
 	}
-	if err := flock(d.lock); err != nil {
-		return err
+	if err := filelock.Exclusive(d.lock); err != nil {
+		return fmt.Errorf("replicas: lock %s: %w", d.Path, err)
 	}
 	return os.Rename(name+".new", name)
 }
@@ -85,7 +87,7 @@ func removeStale(base string) {
 		if err != nil {
 			continue
 		}
-		if flock(f) == nil {
+		if filelock.Exclusive(f) == nil {
 			_ = os.RemoveAll(filepath.Dir(name)) // the next start tries again
 		}
 		_ = f.Close()

@@ -1,5 +1,3 @@
-//go:build unix
-
 package store
 
 import (
@@ -10,7 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
+
+	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const lockName = "lock"
@@ -22,9 +21,9 @@ func lockDir(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store: lock: %w", err)
 	}
-	if err := flock(f, dir, syscall.LOCK_EX); err != nil {
-		f.Close()
-		return nil, err
+	if err := filelock.Exclusive(f); err != nil {
+		defer f.Close()
+		return nil, lockError(f, dir, err)
 	}
 	pid := strconv.Itoa(os.Getpid()) + "\n"
 	if err := errors.Join(f.Truncate(0), writeString(f, pid)); err != nil && !isFull(err) {
@@ -45,28 +44,21 @@ func lockShared(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store: lock: %w", err)
 	}
-	if err := flock(f, dir, syscall.LOCK_SH); err != nil {
-		f.Close()
-		return nil, err
+	if err := filelock.Shared(f); err != nil {
+		defer f.Close()
+		return nil, lockError(f, dir, err)
 	}
 	return f, nil
 }
 
-func flock(f *os.File, dir string, how int) error {
-	for {
-		err := syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, syscall.EINTR):
-		case errors.Is(err, syscall.EWOULDBLOCK):
-			text, _ := io.ReadAll(io.LimitReader(f, 32))
-			pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-			return &LockedError{Dir: dir, PID: pid}
-		default:
-			return fmt.Errorf("store: lock %s: %w", dir, err)
-		}
+// lockError explains why the lock file f could not be locked.
+func lockError(f *os.File, dir string, err error) error {
+	if !errors.Is(err, filelock.ErrLocked) {
+		return fmt.Errorf("store: lock %s: %w", dir, err)
 	}
+	text, _ := io.ReadAll(io.LimitReader(f, 32))
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	return &LockedError{Dir: dir, PID: pid}
 }
 
 func writeString(f io.WriterAt, s string) error {
