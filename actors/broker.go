@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 )
 
@@ -161,11 +162,4 @@ func closeSoon(f func(context.Context) error) {
 	_ = f(ctx) // unsettled deliveries return to the queue even if closing fails
 }
 
-func isDone(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func isDone(c <-chan struct{}) bool { return chans.IsClosed(c) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/align"
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 // confirmChannel is an AMQP channel in confirm mode that publishes to one exchange.
@@ -95,7 +96,7 @@ func (o *confirmChannel) send(m *broker.Publication, out amqp091.Publishing, don
 	// The mutex keeps pending in the order of the channel's sequence numbers.
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.retired || isClosed(o.done) {
+	if o.retired || chans.IsClosed(o.done) {
 		return errChannelEnded
 	}
 	o.pending = append(o.pending, pending{p: m, at: time.Now(), done: done})
@@ -150,7 +151,7 @@ func (o *confirmChannel) collect() {
 func (o *confirmChannel) end() (rest []pending) {
 	o.noteLateAcks()
 	o.mu.Lock()
-	if !isClosed(o.done) {
+	if !chans.IsClosed(o.done) {
 		close(o.done)
 	}
 	rest = o.pending

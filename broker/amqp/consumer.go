@@ -11,6 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 const (
@@ -358,7 +359,7 @@ func (c *consumer) awaitStart(ctx context.Context) bool {
 		case <-time.After(maxGrace):
 		}
 	}
-	return isClosed(c.started)
+	return chans.IsClosed(c.started)
 }
 
 // callWithContext runs do on a goroutine and waits for it until ctx ends. do can block regardless of

@@ -10,6 +10,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 // A policy with the key expires deletes a queue that has been unused for that long, even if it holds
@@ -90,7 +91,7 @@ func (s *session) Keep(ctx context.Context, list func() []broker.Unconsumed) {
 			return
 		}
 		err := k.renew(ctx, list())
-		if err != nil && !k.failed && ctx.Err() == nil && !isClosed(s.done) {
+		if err != nil && !k.failed && ctx.Err() == nil && !chans.IsClosed(s.done) {
 			s.d.Logger.Warn("cannot mark the queues without a consumer as used: a policy with expires would delete them with their messages", "err", err,
 				"do", "set the policy that `magne-actors topology policy` prints")
 		}

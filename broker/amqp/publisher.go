@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/brokerlimit"
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 // publisher manages a session's connection for publishing. The first Publish opens the connection,
@@ -195,16 +196,7 @@ func newPublishConn(s *session, conn *connection) *publishConn {
 	}
 }
 
-func (l *publishConn) isDone() bool { return isClosed(l.done) }
-
-func isClosed(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
-}
+func (l *publishConn) isDone() bool { return chans.IsClosed(l.done) }
 
 var errPublishConnLost = errors.New("the connection for publishing was lost")
 

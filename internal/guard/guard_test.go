@@ -48,3 +48,13 @@ func TestCall(t *testing.T) {
 		})
 	}
 }
+
+func TestGoReportsAPanicWithItsStackAndAGoexit(t *testing.T) {
+	for want, f := range map[string]func(){"panic: boom\n": culprit, "guard_test.culprit": culprit, "runtime.Goexit": runtime.Goexit} {
+		failed := make(chan error)
+		guard.Go(f, func(err error) { failed <- err })
+		if err := <-failed; !strings.Contains(err.Error(), want) {
+			t.Errorf("got %q, want it to contain %q", err, want)
+		}
+	}
+}

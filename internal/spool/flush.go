@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
@@ -29,7 +30,7 @@ func (s *Spool) Flush(ctx context.Context, session broker.Session) {
 	adopt := time.NewTicker(adoptEvery)
 	defer adopt.Stop()
 	s.requestAdopt()
-	for ctx.Err() == nil && !isDone(session.Done()) && !isDone(s.done) {
+	for ctx.Err() == nil && !chans.IsClosed(session.Done()) && !chans.IsClosed(s.done) {
 		e, wait, changed := s.next(time.Now(), false)
 		if e != nil {
 			if s.publish(ctx, session, e) == nil {
@@ -57,15 +58,6 @@ func changedUnless(pause bool, changed <-chan struct{}) <-chan struct{} {
 		return nil
 	}
 	return changed
-}
-
-func isDone(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // Drain makes one publish attempt for each waiting message, waits for the results, and returns how

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
@@ -260,7 +261,8 @@ func (c *child) dump(sig syscall.Signal) {
 	if p == nil {
 		return
 	}
-	goSafe(func() {
+	// Goroutines: those of this file read the state of the process once, and end.
+	guard.Go(func() {
 		where := p.Wchan()
 		c.wchan.Store(&where)
 	}, func(error) {})
@@ -338,7 +340,7 @@ func (c *child) sampleTree() {
 	if p == nil {
 		return
 	}
-	goSafe(func() {
+	guard.Go(func() {
 		own, err := p.Stat()
 		all, err2 := p.TreeRSS()
 		if err != nil || err2 != nil {

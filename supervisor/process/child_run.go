@@ -6,11 +6,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"runtime/debug"
 	"slices"
 	"syscall"
 	"time"
@@ -20,13 +18,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// Each process is served by three goroutines: one waits for its exit, one reads its frames and one
-// writes frames to it. They send events to the slot's actor, and end with the process.
+// Goroutines: each process has three. One waits for its exit, one reads its frames and one writes frames
+// to it. They send events to the slot's actor, and end with the process. A panic in one of them gets the
+// process killed.
 
 var (
-	errFull   = errors.New("the worker is not reading from its pipe")
-	errLoads  = errors.New("the process that this worker will be forked from is still loading the application")
-	errGoexit = errors.New("runtime.Goexit ended the goroutine")
+	errFull  = errors.New("the worker is not reading from its pipe")
+	errLoads = errors.New("the process that this worker will be forked from is still loading the application")
 )
 
 // frameReceived carries a frame to the actor. The frame is a buffer from child.credit that will be
@@ -36,23 +34,9 @@ type frameReceived struct {
 	evFrame
 }
 
-// goSafe runs f on a new goroutine. If f panics or calls runtime.Goexit, which would be a bug in this
-// package, goSafe calls failed instead of crashing the program.
-func goSafe(f func(), failed func(error)) {
-	// Goroutines: the waiter, the reader and the writer of one process, which end with it. A panic or
-	// Goexit in them gets the process killed.
-	go guard.Call(f, func(value any) {
-		err := errGoexit
-		if value != nil {
-			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
-		}
-		failed(err)
-	})
-}
-
 // start starts the process in the background. The actor gets evSpawned or evSpawnFailed.
 func (c *child) start() {
-	goSafe(c.run, func(err error) {
+	guard.Go(c.run, func(err error) {
 		c.cancel()
 		if p := c.proc.Load(); p != nil {
 			p.Kill()
@@ -83,9 +67,9 @@ func (c *child) run() {
 	}
 	read := make(chan struct{})
 	written := make(chan struct{})
-	goSafe(func() { defer close(read); c.read(&osproc.PipeReader{File: p.Out}) }, func(err error) { c.in.notify(evClosed{c.key, err}) })
+	guard.Go(func() { defer close(read); c.read(&osproc.PipeReader{File: p.Out}) }, func(err error) { c.in.notify(evClosed{c.key, err}) })
 	log := &pipeWriter{w: timedWriter{p.In, c.opts.WriteTimeout}}
-	goSafe(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.notify(evBroken{key: c.key, err: err}) })
+	guard.Go(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.notify(evBroken{key: c.key, err: err}) })
 	<-p.Done()
 	close(c.dead)
 	// With some values of Spec.Scope a descendant may survive and hold the pipe open, so do not wait

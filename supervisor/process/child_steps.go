@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -50,7 +51,8 @@ func (c *child) request(e effRequest) {
 		case <-c.dead:
 		}
 	}
-	goSafe(func() {
+	// Goroutines: one for each request, which ends with its answer.
+	guard.Go(func() {
 		defer close(done)
 		if before != nil {
 			<-before

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 // TestRing: whatever is put in, the newest that the bounds allow are kept, in
@@ -16,11 +18,11 @@ func TestRing(t *testing.T) {
 		for range rapid.IntRange(0, 40).Draw(t, "entries") {
 			size := rapid.IntRange(0, 30).Draw(t, "size")
 			old, waiting := r.more(0), r.more(uint64(len(sizes)-1))
-			if isClosed(waiting) || isClosed(old) != (len(sizes) > 1) {
+			if chans.IsClosed(waiting) || chans.IsClosed(old) != (len(sizes) > 1) {
 				t.Fatal("there is more before it comes, or none that has come")
 			}
 			r.put(func(seq uint64) int { return int(seq) }, size, count, limit)
-			if !isClosed(waiting) {
+			if !chans.IsClosed(waiting) {
 				t.Fatal("who waited is not woken")
 			}
 			sizes = append(sizes, size)
@@ -43,13 +45,4 @@ func TestRing(t *testing.T) {
 			}
 		}
 	})
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

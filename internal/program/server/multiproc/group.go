@@ -139,12 +139,3 @@ func (g *Group) fail(err error) {
 	default: // another replica has already failed
 	}
 }
-
-func isDone(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}

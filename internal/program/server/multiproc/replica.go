@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/chans"
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
@@ -52,7 +54,7 @@ func newReplica(g *Group, number int) *replica {
 
 // run is the supervised function: it starts one process and waits for it to exit.
 func (m *replica) run(ctx context.Context) error {
-	if isDone(m.g.draining) {
+	if chans.IsClosed(m.g.draining) {
 		<-ctx.Done()
 		return nil
 	}
@@ -112,13 +114,13 @@ func (m *replica) await(ctx context.Context, p *osproc.Proc) (asked bool) {
 // workers.
 func (m *replica) stop(p *osproc.Proc) {
 	grace := m.g.o.Grace
-	if !isDone(m.g.aborted) {
+	if !chans.IsClosed(m.g.aborted) {
 		_ = p.Signal(syscall.SIGTERM) // the process may already have exited
 		if waitExit(p, grace, m.g.aborted) {
 			return
 		}
 	}
-	if isDone(m.g.aborted) {
+	if chans.IsClosed(m.g.aborted) {
 		_ = p.Signal(syscall.Signal(m.g.signal.Load()))
 		if waitExit(p, abortTimeout, nil) {
 			return
@@ -155,7 +157,7 @@ func (m *replica) ended(exit osproc.Exit) {
 // stopped logs the exit of a process that was asked to stop, and records an error if the exit was not
 // clean.
 func (m *replica) stopped(exit osproc.Exit) {
-	if exit.Code == 0 && exit.Signal == 0 || isDone(m.g.aborted) {
+	if exit.Code == 0 && exit.Signal == 0 || chans.IsClosed(m.g.aborted) {
 		m.g.log.Info("replica stopped", "copy", m.number, "pid", exit.PID, "exit", exit.String())
 		return
 	}
@@ -241,7 +243,8 @@ func (m *replica) follow(life context.Context) *sync.WaitGroup {
 	all := new(sync.WaitGroup)
 	for _, work := range []func(context.Context){m.awaitUp, m.events} {
 		all.Add(1)
-		goSafe(func() { work(life); all.Done() }, func(err error) {
+		// Goroutines: each ends with life.
+		guard.Go(func() { work(life); all.Done() }, func(err error) {
 			m.g.log.Error("cannot monitor the replica's state and events", "copy", m.number, "err", err)
 			all.Done()
 		})

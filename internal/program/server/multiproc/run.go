@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/chans"
+	"github.com/magne-actors/magne-actors/internal/guard"
 )
 
 // Run starts the replicas and blocks. It may be called only once.
@@ -17,7 +20,8 @@ func (g *Group) Run(ctx context.Context) error {
 	root, stopRoot := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopRoot()
 	ended := make(chan error, 1)
-	goSafe(func() { ended <- g.system.Run(root, "root", g.o.Root, g.children()...) },
+	// Goroutines: ends with the supervision tree.
+	guard.Go(func() { ended <- g.system.Run(root, "root", g.o.Root, g.children()...) },
 		func(err error) { ended <- err })
 	var err error
 	select {
@@ -33,7 +37,7 @@ func (g *Group) Run(ctx context.Context) error {
 	if !over {
 		early = <-ended
 	}
-	if isDone(g.aborted) {
+	if chans.IsClosed(g.aborted) {
 		return ErrAborted
 	}
 	return errors.Join(err, early, g.killed())

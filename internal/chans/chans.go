@@ -1,0 +1,11 @@
+package chans
+
+// IsClosed reports whether c has been closed. Nobody may send on c.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

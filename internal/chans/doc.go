@@ -1,0 +1,2 @@
+// Package chans has functions on channels that do not block.
+package chans
