@@ -95,7 +95,7 @@ func (b *storedBacklog) storeLeased(x *run) {
 }
 
 func (b *storedBacklog) mayStoreCurrent(x *run) bool {
-	storeWorks := b.accepts() && b.pool.records.Outage() == nil && b.router.republisher.pending == nil
+	storeWorks := b.accepts() && b.pool.records.Outage() == nil && !b.router.republisher.isStopping()
 	if !storeWorks || x.early || b.router.hasNoDelivery(x) {
 		return false
 	}
@@ -110,7 +110,7 @@ func (b *storedBacklog) takeInterrupted(x *run) bool {
 		return false
 	}
 	v := *x.verdict
-	leavesAnyway := v.action == requeueIt && !b.router.takes() // and is stored already if a later job has left
+	leavesAnyway := v.action == requeueIt && !b.router.mayStartTasks() // and is stored already if a later job has left
 	if leavesAnyway || b.pool.limits.partitionOf(x) == nil || !b.mayStoreCurrent(x) {
 		return false
 	}

@@ -197,7 +197,7 @@ func (o *deferrer) deferHeld() {
 
 func (o *deferrer) deferRun(x *run, wait time.Duration) {
 	x.leave()
-	x.verdict = &verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), after: wait, uncounted: true}
+	x.verdict = new(turnVerdict(x, wait))
 	o.limiter.router.conclude(x)
 	o.limiter.workers.count()
 }

@@ -118,3 +118,8 @@ func (p *pool) watchOwnTimeout(t *taskContext, limit time.Duration) {
 	})
 	t.stopTimer = func() { timer.Stop(); cancel() }
 }
+
+// overdue is the error of a task whose handler did not return in time.
+func overdue(limit, grace time.Duration) error {
+	return fmt.Errorf("%w (%v), and its handler has not returned %v after its context was cancelled", ErrTimeout, limit, grace)
+}

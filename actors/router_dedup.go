@@ -174,3 +174,10 @@ func (r *results) notRun(x *run) {
 		r.memory.Forget(x.key)
 	}
 }
+
+// hashMessage computes run.sum on the task's goroutine, so that the router need not.
+func (r *results) hashMessage(x *run) {
+	if x.key.ID != "" && !x.summed {
+		x.sum = redelivery.Sum(r.seed, x.message)
+	}
+}

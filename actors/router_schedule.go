@@ -91,7 +91,7 @@ func (p *pool) leadFor(v *verdict) time.Duration {
 func (r *router) maySchedule(x *run) bool {
 	v := x.verdict
 	s := &r.schedule
-	if !v.schedulable || v.after <= 0 || v.after > r.pool.scheduleWindow() || x.early || x.trial != nil || !r.takes() || r.hasNoDelivery(x) {
+	if !v.schedulable || v.after <= 0 || v.after > r.pool.scheduleWindow() || x.early || x.trial != nil || !r.mayStartTasks() || r.hasNoDelivery(x) {
 		return false
 	}
 	if markOf(x.message) != 0 { // each crash would count against it while it waits
@@ -205,7 +205,7 @@ func (r *router) wake(x *run) {
 // room for, and asks again after each settlement.
 func (r *router) restorePrefetch() {
 	from := r.schedule.short
-	if from == nil || !r.takes() {
+	if from == nil || !r.mayStartTasks() {
 		return
 	}
 	credit := r.pool.prefetchCount()

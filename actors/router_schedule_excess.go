@@ -44,7 +44,7 @@ func (r *router) excess() int {
 	p := r.pool
 	_, blocked := p.status.blocked()
 	switch {
-	case !r.takes(), r.republisher.pending != nil, p.Forward != "", hasLimits(&p.Queue):
+	case !r.mayStartTasks(), r.republisher.isStopping(), p.Forward != "", hasLimits(&p.Queue):
 		return 0
 	case !blocked.IsZero(), time.Since(r.schedule.refusedAt) < excessRefusedFor:
 		return 0
@@ -96,7 +96,8 @@ func (r *router) onQueueChecked(m *queueChecked) {
 	}
 	for _, x := range runs {
 		x.leave()
-		x.verdict = &verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), uncounted: true, excess: true}
+		x.verdict = new(turnVerdict(x, 0))
+		x.verdict.excess = true
 		r.conclude(x)
 	}
 	r.dispatch()

@@ -138,7 +138,8 @@ func (r *router) republishWith(x *run, mark trial.Mark, wait time.Duration) {
 	delete(r.ledger.keys, x.key)
 	x.key = redelivery.Key{}
 	x.member = r.pool.crashes.group.Move()
-	x.verdict = &verdict{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait, mark: mark}
+	x.verdict = &verdict{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait}
+	x.verdict.mark = mark
 }
 
 // markedCopy builds the message for a verdict with reasonSuspect. Unlike a retry, it keeps the key and the

@@ -280,7 +280,7 @@ func TestAMarkedCopyRemainsTheSameJob(t *testing.T) {
 		delayqueue.HeaderCopies: int64(2), delayqueue.HeaderDeferred: int64(2), delayqueue.HeaderLead: int64(500), job.HeaderAttempt: int32(2),
 	}} {
 		d := &broker.Delivery{Properties: broker.Properties{MessageID: "id", Headers: headers}, Redelivered: true}
-		c := markedCopy(d, p, &verdict{mark: 3})
+		c := markedCopy(d, p, &verdict{verdictDetails: verdictDetails{mark: 3}})
 		routeDelayed(c, time.Second, "work", time.Now())
 		got := &broker.Delivery{Properties: c.Properties}
 		if keyOf(got) != keyOf(d) || redelivery.Sum(seed, got) != redelivery.Sum(seed, d) {

@@ -54,9 +54,8 @@ func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
 	if err != nil {
 		return deadLetter(attempt, reasonDiscarded, fmt.Errorf("the job's message cannot be stored while it waits: %w", err)), true
 	}
-	v = verdict{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true, suspension: &suspension{
-		Suspension: store.Suspension{Waits: waits, Message: message}, rows: s.RowsOfSuspension(children),
-	}}
+	v = verdict{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true}
+	v.suspension = &suspension{Suspension: store.Suspension{Waits: waits, Message: message}, rows: s.RowsOfSuspension(children)}
 	if jobs := slices.Concat(children, members); len(jobs) > 0 {
 		v.followUps = &followUps{jobs: jobs}
 	}

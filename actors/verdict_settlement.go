@@ -87,3 +87,18 @@ func (r *router) mustRunAgain(x *run) bool {
 	reconnected := x.lease != nil && x.lease.reconnects != r.pool.status.reconnects.Load() // a lease outlasts the connection
 	return x.adopted || reconnected || r.hasNoDelivery(x)
 }
+
+// afterEarlyAck returns the verdict for the task m, which acked its message before it ended. That
+// message cannot be requeued, and must not run again unless the task has asked for it.
+func (v verdict) afterEarlyAck(m *task.Message) *verdict {
+	switch {
+	case v.action == ackIt, v.action == deadLetterIt, v.snoozes > 0:
+	case v.crashReport == "":
+		v.deadLetter(exhausted(v.kind, v.err))
+	case m.Published != nil && m.Lost == 0:
+		v.reportCrashToWorker()
+	default:
+		v.deadLetter(reasonLost)
+	}
+	return &v
+}

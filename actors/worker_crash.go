@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -55,13 +56,21 @@ func (p *pool) processCrashes(l *localRestarts, id, kind string) func(process.Cr
 	}
 }
 
-// onPanic records the panic of a task. With CrashWorker it makes the worker fail, unless another task
-// has already done that.
-func (w *worker) onPanic(v *verdict) {
+// reportPanic records the panic of a task, if there was one. With CrashWorker it makes the worker fail, unless
+// another task has already done that.
+func (w *worker) reportPanic(v *verdict) {
+	if v.stack == nil {
+		return
+	}
 	err := panicOf(v)
 	if w.pool.OnPanic == CrashWorker && w.crash(err) {
 		return
 	}
 	w.pool.outcomes.noteCrash(process.Crash{Exit: errorText(err)})
 	w.pool.restartedLocally(&w.row.restarts, supervisor.Event{ID: w.pool.workerID(w.index), Kind: treenode.Worker, Error: errorText(err), Err: err})
+}
+
+// panicOf rebuilds the error of a task's panic from a verdict that has been flattened.
+func panicOf(v *verdict) error {
+	return &supervisor.PanicError{Value: strings.TrimPrefix(v.err.Error(), "panic: "), Stack: v.stack}
 }

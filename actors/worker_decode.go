@@ -151,3 +151,13 @@ func expired(d *broker.Delivery, expires time.Time, by string, now time.Time) ve
 	}
 	return verdict{action: ackIt, attempt: attemptOf(d), reason: reasonExpired, err: err}
 }
+
+// kindNotDue is the kind of a worker's retry reply for a message that names a later time.
+const kindNotDue = "NotDue"
+
+// notDue returns the verdict for attempt n of a job that is to start after wait.
+func notDue(m *task.Message, n int, wait time.Duration) verdict {
+	v := verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+	v.schedulable = m.Published != nil
+	return v
+}

@@ -18,8 +18,11 @@ import (
 // do not join spans that arrive much later.
 const longestTrace = time.Hour
 
-// startSpan starts the span of an attempt and adds it to the task's context.
+// startSpan starts the span of an attempt and adds it to the task's context, if tracing is on.
 func (p *pool) startSpan(x *run, m *task.Message) {
+	if p.tracer == nil {
+		return
+	}
 	var span trace.Span
 	x.context.base, span = p.tracer.Process(x.context.base, m, x.message, startsNewTrace(x.message)) //nolint:fatcontext // once for each attempt
 	if since := waitingSince(x.message); !since.IsZero() {
@@ -38,8 +41,8 @@ func startsNewTrace(d *broker.Delivery) bool {
 
 // endSpan ends the span of an attempt. The span of a task that never started is dropped, because the
 // worker that takes the task over starts another.
-func endSpan(x *run, v *verdict) {
-	if x.task.Load() == nil || v.action == reassignIt {
+func (p *pool) endSpan(x *run, v *verdict) {
+	if p.tracer == nil || x.task.Load() == nil || v.action == reassignIt {
 		return
 	}
 	span := trace.SpanFromContext(x.context.base)
