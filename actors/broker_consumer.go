@@ -110,7 +110,7 @@ func (b *brokerActor) showHeld(in *intake) {
 	case heldNoWorkers, heldJoining, heldOpeningStore:
 		in.pool.transition(liveEvent{kind: liveRetired})
 	case heldNoSlots:
-		if err := in.pool.noSlots.Load(); err != nil {
+		if err := in.pool.abandoned.noSlots.Load(); err != nil {
 			in.pool.transition(liveEvent{kind: liveNoSlots, err: *err})
 		}
 	case in.pool.recorder.holds():
@@ -333,7 +333,7 @@ func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
 	}
 	in.try++
 	wait := b.after(&in.tries, &subscribe{in.pool, in.try})
-	before := in.pool.live.Load()
+	before := in.pool.health.consumer.Load()
 	now := in.pool.transition(liveEvent{kind: kind, err: err, next: time.Now().Add(wait)})
 	level := slog.LevelError
 	if before.cause == now.cause {
@@ -447,7 +447,7 @@ func (b *brokerActor) onStarving(m *starving) {
 	if in == nil || in.consumer == nil {
 		return
 	}
-	if m.pool.arrived.Load() > in.replaced.UnixNano() {
+	if m.pool.health.arrived.Load() > in.replaced.UnixNano() {
 		in.rest = 0 // the current consumer has received something, so reset the backoff
 	}
 	if time.Since(in.replaced) < in.rest {

@@ -19,7 +19,7 @@ func (l *poolList) unconsumed() []broker.Unconsumed {
 		if dead := p.Queue.Dead; dead != nil && !dead.AutoDelete {
 			groups = append(groups, broker.Unconsumed{Queues: []string{dead.Name}})
 		}
-		if p.live.Load().state != LiveConsuming && outlastsConsumers(&p.Queue) {
+		if p.health.consumer.Load().state != LiveConsuming && outlastsConsumers(&p.Queue) {
 			groups = append(groups, broker.Unconsumed{Queues: []string{p.Queue.Name}})
 		}
 	}

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -31,6 +32,17 @@ func LiveStates() []string {
 		LiveConnecting, LiveConsuming, LivePaused, LiveSuspended, LiveBlocked,
 		LiveCancelled, LiveChannelClosed, LiveFailed, LiveDraining,
 	}
+}
+
+// poolHealth has the evidence from which inspections tell whether a pool works. Any goroutine may read it.
+type poolHealth struct {
+	consumer atomic.Pointer[consumerState] // written by the broker actor
+	arrived  atomic.Int64                  // when the last delivery arrived, in Unix nanoseconds; written by the pump
+	problem  atomic.Pointer[string]        // why publishing fails, or nil; written by the router
+
+	// Written by the System's health check.
+	probed  atomic.Pointer[probe]  // latest result of polling the broker about the queue
+	unready atomic.Pointer[string] // why this pool fails the readiness check
 }
 
 // consumerState is what the broker actor knows about a consumer. Each transition creates a new value,
@@ -235,8 +247,8 @@ func eventOf(word string) supervisor.EventType {
 // calls it.
 func (p *pool) transition(e liveEvent) consumerState {
 	now := time.Now()
-	next, types := p.live.Load().step(e, now)
-	p.live.Store(&next)
+	next, types := p.health.consumer.Load().step(e, now)
+	p.health.consumer.Store(&next)
 	for _, t := range types {
 		event := supervisor.Event{Type: t, Error: next.cause}
 		if !next.next.IsZero() {
@@ -266,7 +278,7 @@ type probe struct {
 // liveness returns the detailed state of the pool's consumer.
 func (p *pool) liveness() Liveness {
 	var (
-		l       = p.live.Load()
+		l       = p.health.consumer.Load()
 		paused  bool
 		at      time.Time
 		blocked string
@@ -280,19 +292,19 @@ func (p *pool) liveness() Liveness {
 		blocked, since = p.status.blocked()
 	}
 	c := l.liveness(blocked, since, paused, at)
-	if ns := p.arrived.Load(); ns != 0 {
+	if ns := p.health.arrived.Load(); ns != 0 {
 		c.LastDelivery = time.Unix(0, ns)
 	}
-	if q := p.probed.Load(); q != nil {
+	if q := p.health.probed.Load(); q != nil {
 		c.LastProbe = q.at
 		c.Probe = q.answer
 		c.Starved = q.starved && !q.at.Before(l.since)
 	}
-	if why := p.unready.Load(); why != nil {
+	if why := p.health.unready.Load(); why != nil {
 		c.Unready = *why
 	}
-	if c.Old, c.Isolated = p.old.Load(), p.isolated.Load(); c.Old > 0 {
-		c.Oldest = time.Unix(0, p.oldest.Load())
+	if c.Old, c.Isolated = p.ages.old.Load(), p.ages.isolated.Load(); c.Old > 0 {
+		c.Oldest = time.Unix(0, p.ages.oldest.Load())
 	}
 	return c
 }
@@ -306,12 +318,12 @@ func (p *pool) inspectIntake(n *supervisor.Node, paused bool) {
 	if n.State != treenode.Up {
 		return
 	}
-	l := p.live.Load()
+	l := p.health.consumer.Load()
 	n.State = l.nodeState()
 	if l.state != LiveConsuming { // a working router shows its uptime, however often it pauses or replaces its consumer
 		n.Since = &l.since
 	}
-	if problem := p.problem.Load(); problem != nil {
+	if problem := p.health.problem.Load(); problem != nil {
 		n.LastError = *problem
 	}
 	if l.cause != "" {
@@ -345,4 +357,9 @@ func (p *pool) inspectHold(n *supervisor.Node, by string) {
 			n.FleetPause = pause.Told()
 		}
 	}
+}
+
+func (p *pool) setProblem(err error) {
+	text := err.Error()
+	p.health.problem.Store(&text)
 }

@@ -64,7 +64,7 @@ func (p *pump) wait(dead <-chan struct{}) bool {
 // forward sends d and any other buffered deliveries to the router, up to the high watermark.
 func (p *pump) forward(d *broker.Delivery) {
 	arrived := time.Since(p.from.opened)
-	p.pool.arrived.Store(p.from.opened.Add(arrived).UnixNano())
+	p.pool.health.arrived.Store(p.from.opened.Add(arrived).UnixNano())
 	runs := make([]*run, 0, min(pumpBatch, 1+len(p.from.consumer.Deliveries())))
 	for {
 		if p.late > 0 {

@@ -261,7 +261,7 @@ func (o *fleetOverrides) pauseOf(p *pool) *fleet.Pause {
 
 // holds returns why the fleet keeps a pool from consuming, or "".
 func (o *fleetOverrides) holds(p *pool) string {
-	if o.awaited.Load() && p.arrived.Load() == 0 {
+	if o.awaited.Load() && p.health.arrived.Load() == 0 {
 		return heldJoining
 	}
 	if pause := o.pauseOf(p); pause != nil {

@@ -13,7 +13,7 @@ func (pl *poolLimits) groupSlots() *credit.Slots {
 	if !pl.pool.hasGroupLimit() {
 		return nil
 	}
-	return pl.pool.sizeGroups.Slots(pl.pool.Size.Share)
+	return pl.pool.scaling.groups.Slots(pl.pool.Size.Share)
 }
 
 func (p *Pool) hasGroupLimit() bool { return p.Size != nil && p.Size.Share != "" && p.Size.Running > 0 }

@@ -25,6 +25,9 @@ type poolPolicies struct {
 	mu      sync.Mutex
 	removed bool // the pool has been removed, and must open no more throttles
 	current atomic.Pointer[policySet]
+
+	undeployed undeployedTasks
+	keyMissing atomic.Int64 // the Unix minute of the last warning about a missing unique key
 }
 
 // policySet is an immutable set of effective policies. Its maps are indexed by task name.

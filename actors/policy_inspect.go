@@ -41,7 +41,7 @@ func nearestTask(tasks []string, name string) string {
 func (p *pool) inspectPolicyWarnings(n *supervisor.Node) {
 	s := p.policies.current.Load()
 	n.Warnings = append(n.Warnings, s.warnings...)
-	n.Warnings = append(n.Warnings, p.undeployed.warnings(p)...)
+	n.Warnings = append(n.Warnings, p.policies.undeployed.warnings(p)...)
 	for _, name := range slices.Sorted(maps.Keys(s.throttles)) {
 		n.Warnings = append(n.Warnings, s.throttles[name].warnings()...)
 	}

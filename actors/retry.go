@@ -234,6 +234,8 @@ type poolDelays struct {
 	warned atomic.Bool                // the warning that the binding may be missing has been logged
 	pause  atomic.Pointer[delayPause] // nil unless the delay queues have failed
 	routes bool                       // the queue's name is usable in a routing key of the delay queues
+
+	declarer *delayqueue.Declarer // of the System
 }
 
 // usable reports whether the pool may try the delay queues now.
@@ -346,7 +348,7 @@ func (p *pool) prepare(ctx context.Context, s broker.Session, queue string, dela
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	err := p.delayQueues.Require(ctx, s, queue, delay)
+	err := p.delays.declarer.Require(ctx, s, queue, delay)
 	if err == nil || isDone(s.Done()) {
 		return err
 	}
@@ -365,7 +367,7 @@ func (b *brokerActor) bindExit(p *pool) {
 	if session == nil {
 		return // the session was lost before the subscription's result arrived
 	}
-	p.delayQueues.Forget(nextQueue(p))
+	p.delays.declarer.Forget(nextQueue(p))
 	b.own(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, applyTimeout)
 		defer cancel()

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -19,20 +20,26 @@ const heldNoSlots = "abandoned tasks occupy all slots"
 // that is only slow to return gets this time to free its slot.
 const escalateAfter = 30 * time.Second
 
+// abandonedTasks is a pool's state for this case. The router writes it.
+type abandonedTasks struct {
+	noSlots  atomic.Pointer[error] // set while abandoned tasks occupy all slots
+	escalate func(error)           // shuts the System down, and makes Run return the error
+}
+
 // checkSlots makes the pool return its jobs and stop consuming when abandoned tasks occupy all its
 // slots, and lets it continue when a slot is free again.
 func (d *dispatcher) checkSlots() {
 	p := d.pool
 	switch none := d.hasNoSlots(); {
-	case none == (p.noSlots.Load() != nil):
+	case none == (p.abandoned.noSlots.Load() != nil):
 		return
 	case none:
 		err := fmt.Errorf("%s (%d): their handlers have not returned after their timeout", heldNoSlots, int(p.size.Load())*p.Slots)
-		p.noSlots.Store(&err)
+		p.abandoned.noSlots.Store(&err)
 		p.log.Error("the pool cannot run jobs and returns them to the queue", "err", err, "do", p.abandonedRemedy())
 		time.AfterFunc(escalateAfter, func() { p.escalateNoSlots(&err) })
 	default:
-		p.noSlots.Store(nil)
+		p.abandoned.noSlots.Store(nil)
 		p.log.Info("the pool has a free slot again and continues")
 	}
 	p.send(p.broker, &intakeChanged{pool: p})
@@ -57,7 +64,7 @@ func (d *dispatcher) hasNoSlots() bool {
 
 // escalateNoSlots shuts the System down, unless the pool has had a free slot since cause was recorded.
 func (p *pool) escalateNoSlots(cause *error) {
-	if p.noSlots.Load() != cause || p.isDraining() || p.Supervise.OnExhausted == supervisor.Park {
+	if p.abandoned.noSlots.Load() != cause || p.isDraining() || p.Supervise.OnExhausted == supervisor.Park {
 		return
 	}
 	err := &supervisor.ExhaustedError{
@@ -65,7 +72,7 @@ func (p *pool) escalateNoSlots(cause *error) {
 	}
 	p.log.Error("shutting down, because only a restart of the program ends abandoned tasks", "err", *cause)
 	p.emit(supervisor.Event{Type: supervisor.EventGaveUp, Kind: treenode.Router, Error: err.Error(), Err: err})
-	p.escalate(err)
+	p.abandoned.escalate(err)
 }
 
 func (p *pool) abandonedRemedy() string {
@@ -89,7 +96,7 @@ func (p *pool) inspectAbandoned(n *supervisor.Node) {
 	}
 	n.LastError = fmt.Sprintf("abandoned tasks occupy %d of %d slots", occupied, size*p.Slots)
 	cause := fmt.Sprintf("Tasks that did not return after their timeout were abandoned, and occupy %d of the pool's %d slots.", occupied, size*p.Slots)
-	if p.noSlots.Load() != nil {
+	if p.abandoned.noSlots.Load() != nil {
 		cause += " The pool has returned its other jobs to the queue."
 	}
 	n.Warnings = append(n.Warnings, supervisor.Warning{Kind: "tasks_abandoned", Name: p.Name, Cause: cause, Remedy: p.abandonedRemedy()})

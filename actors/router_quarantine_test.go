@@ -215,7 +215,7 @@ func (c *crowd) checkRuns(good, deaths int) {
 // closer to max_lost than after the first time.
 func TestSharedCrashesDoNotUseUpMaxLost(t *testing.T) {
 	p := &pool{}
-	p.processOptions.Store(&process.Options{MaxLost: 1})
+	p.processes.options.Store(&process.Options{MaxLost: 1})
 	for _, tt := range []struct {
 		earlier, among int
 		reportsCrashes bool
@@ -288,7 +288,7 @@ func TestQuarantineAppliesOnlyToProcessesThatRunSeveralJobs(t *testing.T) {
 		{Pool{Mode: Coroutine, Slots: 2}, false},
 	} {
 		p := &pool{poolConfig: poolConfig{Pool: tt.pool.withDefaults()}}
-		p.processOptions.Store(p.Process)
+		p.processes.options.Store(p.Process)
 		if got := p.quarantines(); got != tt.want {
 			t.Errorf("%+v: %t", tt.pool, got)
 		}

@@ -67,7 +67,7 @@ func (c *republisher) undelayed(x *run, err error) {
 	e := x.end
 	_, refused := errors.AsType[*delayQueueError](err)
 	if c.pool.Queue.Declare == broker.DeclareCreate && !refused {
-		c.pool.delayQueues.Invalidate(c.pool.queueAfterDelay(x.message.Priority))
+		c.pool.delays.declarer.Invalidate(c.pool.queueAfterDelay(x.message.Priority))
 		if e.tries == 0 {
 			e.tries = 1
 			e.after = 0

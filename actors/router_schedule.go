@@ -35,6 +35,12 @@ type renewer interface {
 // jobDue tells the router that a scheduled run is due.
 type jobDue struct{ run *run }
 
+// scheduledJobs is what the rest of the instance knows about a pool's schedule.
+type scheduledJobs struct {
+	count   atomic.Int64 // written by the router
+	onAdded func()       // called for each job that begins to wait
+}
+
 // schedule holds the scheduled runs of a pool. Their deliveries count neither towards the watermark
 // nor towards the prefetch count, also after they have become due; router_schedule_excess.go gives
 // those to other instances. Only the router uses it.
@@ -71,8 +77,8 @@ func (p *pool) scheduleWindow() time.Duration {
 		return 0
 	case p.Queue.Args["x-single-active-consumer"] == true: // renewing would pass the queue to another consumer
 		return 0
-	case p.ackTimeout > 0:
-		return min(scheduleWithin, p.ackTimeout/4)
+	case p.ages.limit > 0:
+		return min(scheduleWithin, p.ages.limit/4)
 	}
 	return scheduleWithin
 }
@@ -118,7 +124,7 @@ func (r *router) scheduleRun(x *run) {
 		timer: time.AfterFunc(wait, func() { r.tell(&jobDue{fresh}) }),
 	}
 	s.count.Add(1)
-	r.pool.onScheduled()
+	r.pool.scheduled.onAdded()
 	r.pool.log.Debug("the job is scheduled", r.pool.logAttrs(fresh, "in", wait)...)
 	for _, d := range fresh.deliveries {
 		s.exclude(d, len(fresh.message.Body))

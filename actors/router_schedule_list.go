@@ -46,7 +46,7 @@ func (r *router) onScheduledRequest(m *scheduledRequest) (jobs []scheduledJob) {
 func (s *System) countScheduled() map[string]int {
 	counts := map[string]int{}
 	for _, p := range s.pools.all() {
-		if n := p.scheduled.Load(); n > 0 {
+		if n := p.scheduled.count.Load(); n > 0 {
 			counts[nextQueue(p)] += int(n)
 		}
 	}
@@ -58,7 +58,7 @@ func (s *System) askRouters(ctx context.Context, remove map[string]bool) (all []
 	ctx, cancel := context.WithTimeout(ctx, scheduledTimeout)
 	defer cancel()
 	for _, p := range s.pools.all() {
-		if p.scheduled.Load() == 0 {
+		if p.scheduled.count.Load() == 0 {
 			continue
 		}
 		reply := make(chan []scheduledJob, 1)

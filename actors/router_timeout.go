@@ -66,7 +66,7 @@ func (r *router) noteCancel(x *run, d delivery) (repeated bool) {
 func (r *router) hasTimedOut(d delivery) bool {
 	s := d.from
 	if fault := broker.FaultOf(s.consumer.Err()); fault != broker.FaultAckTimeout { // RabbitMQ 4.3 cancels the consumer instead
-		return fault == broker.FaultCancelled && r.pool.ackTimeout > 0 && d.age() >= r.pool.ackTimeout
+		return fault == broker.FaultCancelled && r.pool.ages.limit > 0 && d.age() >= r.pool.ages.limit
 	}
 	return r.isAmongOldest(d)
 }

@@ -66,23 +66,23 @@ func (b *borrower) Receive(ctx actor.Context) {
 		supervisor.Quit(ctx, m.err)
 	case *actor.Started:
 		b.tasks = make(chan *run, b.pool.Slots+b.pool.Process.Ahead)
-		if err := b.pool.shared.join(b); err != nil {
+		if err := b.pool.processes.shared.join(b); err != nil {
 			supervisor.Quit(ctx, err)
 		}
 	case *actor.Stopping:
-		b.pool.shared.leave(b)
+		b.pool.processes.shared.leave(b)
 	}
 }
 
 // submit is like that of a worker with its own process.
 func (b *borrower) submit(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
-	slot := b.pool.shared.acquire(b.row)
+	slot := b.pool.processes.shared.acquire(b.row)
 	if slot == nil { // another worker was faster, and the router has been told
 		return process.ErrNotStarted
 	}
 	slot.Submit(ctx, m, x.onBegin, func(err error) { //nolint:contextcheck // the run has its own context
-		b.pool.shared.release(slot)
+		b.pool.processes.shared.release(slot)
 		b.countCrash(err)
 		x.slotErr = &err
 		b.onAssign(x)
@@ -245,5 +245,5 @@ func (g *sharedProcesses) prepareFor(p *pool, d *declarations) (adopt func(), er
 }
 
 func (g *sharedProcesses) pools() []*pool {
-	return slices.DeleteFunc(slices.Clone(g.system.pools.all()), func(p *pool) bool { return p.shared != g })
+	return slices.DeleteFunc(slices.Clone(g.system.pools.all()), func(p *pool) bool { return p.processes.shared != g })
 }

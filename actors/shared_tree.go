@@ -32,15 +32,15 @@ func (s *System) share(p *pool, others []*pool) (isNew bool) {
 	if !p.sharesProcesses() || s.opts.Burst != nil {
 		return false
 	}
-	i := slices.IndexFunc(others, func(q *pool) bool { return q.shared != nil && sameProcesses(&p.Pool, &q.Pool) })
+	i := slices.IndexFunc(others, func(q *pool) bool { return q.processes.shared != nil && sameProcesses(&p.Pool, &q.Pool) })
 	if i >= 0 {
-		p.shared = others[i].shared
+		p.processes.shared = others[i].processes.shared
 	} else {
 		s.sharedGroups++
-		p.shared = &sharedProcesses{
+		p.processes.shared = &sharedProcesses{
 			id: fmt.Sprint("shared:", s.sharedGroups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*workerRow]*borrower{},
 		}
-		p.shared.grow(p.shared.least())
+		p.processes.shared.grow(p.processes.shared.least())
 	}
 	for _, w := range p.workers.all()[1:] {
 		w.slot = nil
@@ -62,8 +62,8 @@ func sameProcesses(a, b *Pool) bool {
 // groupsOf returns each group that the pools use once.
 func groupsOf(pools []*pool) (all []*sharedProcesses) {
 	for _, p := range pools {
-		if p.shared != nil && !slices.Contains(all, p.shared) {
-			all = append(all, p.shared)
+		if p.processes.shared != nil && !slices.Contains(all, p.processes.shared) {
+			all = append(all, p.processes.shared)
 		}
 	}
 	return all

@@ -262,7 +262,7 @@ func (p *pool) uniqueKey(x *run, m *task.Message) string {
 		value = k.valueFor(p, m)
 	}
 	if value == "" {
-		if now := time.Now().Unix(); p.keyMissing.Swap(now/60) != now/60 {
+		if now := time.Now().Unix(); p.policies.keyMissing.Swap(now/60) != now/60 {
 			p.log.Warn("a job has no value for its unique key, so it runs like any other job", "task", m.Name, "key", k, "why", k.whyMissing(m))
 		}
 		return ""

@@ -131,7 +131,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	}
 	p := newPool(o, s.log)
 	p.overrides = &s.fleet.overrides
-	p.onScheduled = s.fleet.onScheduled
+	p.scheduled.onAdded = s.fleet.onScheduled
 	p.pools = &s.pools
 	p.node = s.node
 	p.system = s.system
@@ -142,12 +142,12 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.notify = s.opts.Observe
 	p.burst = s.opts.Burst
 	p.status = &s.status
-	p.delayQueues = &s.delayQueues
-	p.sizeGroups = &s.sizeGroups
-	p.ackTimeout = s.opts.AckTimeout
+	p.delays.declarer = &s.delayQueues
+	p.scaling.groups = &s.sizeGroups
+	p.ages.limit = s.opts.AckTimeout
 	p.crashes = &s.crashes
 	p.tracer = spans.New(s.opts.TracerProvider)
-	p.escalate = s.failed.send
+	p.abandoned.escalate = s.failed.send
 	if s.records != nil {
 		s.records.connect(p)
 	}

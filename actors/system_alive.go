@@ -28,7 +28,7 @@ func (t *taskContext) Limited(limit time.Duration) { t.run.aliveFor(limit) }
 // whichever is later. It returns zero if the task has neither.
 func (p *pool) aliveUntil(x *run, m *task.Message) (until time.Time) {
 	d := time.Duration(x.alive.Load()) * aliveUnit
-	if o := p.processOptions.Load(); o != nil {
+	if o := p.processes.options.Load(); o != nil {
 		d = max(d, o.Timeout.Soft, o.Timeout.Hard)
 	}
 	if d > 0 {

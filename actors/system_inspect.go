@@ -183,7 +183,7 @@ func cancelRunning(pools []*pool, cause error, meant func(*run) bool) int {
 // pool.
 func (s *System) Judged(pool, unready string) {
 	if p, err := s.pools.find(pool); err == nil {
-		p.unready.Store(&unready)
+		p.health.unready.Store(&unready)
 	}
 }
 
@@ -195,7 +195,7 @@ func (s *System) Probed(pool string, at time.Time, answer string, starved bool) 
 	if err != nil {
 		return
 	}
-	old := p.probed.Swap(&probe{at, answer, starved})
+	old := p.health.probed.Swap(&probe{at, answer, starved})
 	if starved {
 		p.send(p.broker, &starving{p, answer})
 	}
@@ -254,7 +254,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 		n.CrashSignal = c.Signal
 	}
 	p.outcomes.interruptions.inspect(p.Name, n)
-	p.added.inspect(p.Name, n)
+	p.scaling.added.inspect(p.Name, n)
 	p.inspectIntake(n, paused)
 	n.Warnings = mergeWarnings(n.Warnings)
 }
@@ -306,7 +306,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 		case s.oneshot != nil:
 			s.oneshot.Inspect(n)
 		case s.borrows != nil:
-			n.Shares = p.shared.id
+			n.Shares = p.processes.shared.id
 			n.Detail = "uses " + n.Shares
 		}
 		n.Scaling = p.isScaling(i, n)
@@ -320,7 +320,7 @@ func (p *pool) inspectWorkers(n *supervisor.Node) {
 		w := &supervisor.Workers{Up: int(p.up.Load()), Size: int(p.size.Load())}
 		n.Workers = w
 		n.Detail = fmt.Sprintf("%d/%d", w.Up, w.Size)
-		if s := p.sizing.Load(); s != nil {
+		if s := p.scaling.size.Load(); s != nil {
 			w.Min = s.Min
 			w.Max = s.Max
 			n.Detail += fmt.Sprintf(" (%d..%d)", w.Min, w.Max)

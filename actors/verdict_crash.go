@@ -90,7 +90,7 @@ func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes 
 		v.deaths = earlier
 	}
 	most := process.DefaultMaxLost
-	if o := p.processOptions.Load(); o != nil {
+	if o := p.processes.options.Load(); o != nil {
 		most = cmp.Or(o.MaxLost, most)
 	}
 	if reportsCrashes {

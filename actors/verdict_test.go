@@ -17,7 +17,7 @@ import (
 
 func TestJudgeOfLostWorkers(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Retry: Retry{MaxAttempts: 2}, Process: &process.Options{MaxLost: 2}}}}
-	p.processOptions.Store(p.Process)
+	p.processes.options.Store(p.Process)
 	died := &process.LostError{Why: process.WhyExit}
 	late := &process.LostError{Why: process.WhyTimeout}
 	beside := &process.LostError{Why: process.WhyExit, Company: 3}
@@ -54,7 +54,7 @@ func TestJudgeOfLostWorkers(t *testing.T) {
 // With quarantine, a job becomes a dead letter only for a crash during which it ran alone.
 func TestACrashWithSeveralRunningJobsMakesNoDeadLetter(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Mode: Process, Retry: Retry{MaxAttempts: 2}, Process: &process.Options{MaxLost: 1, Concurrency: 8}}}}
-	p.processOptions.Store(p.Process)
+	p.processes.options.Store(p.Process)
 	for _, c := range []struct {
 		name    string
 		company int
@@ -119,7 +119,7 @@ func TestCrashReportFits(t *testing.T) {
 // failure. If it crashes then too, the job becomes a dead letter.
 func TestFrameworkWorkersAreToldOfCrashes(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Mode: Process, Retry: Retry{MaxAttempts: 1}, Process: &process.Options{MaxLost: 2}}}}
-	p.processOptions.Store(p.Process)
+	p.processes.options.Store(p.Process)
 	p.policies.current.Store(new(policySet))
 	for _, c := range []struct {
 		why    string

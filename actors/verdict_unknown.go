@@ -44,7 +44,7 @@ func (p *pool) awaitDeployment(x *run, v *verdict, now time.Time) {
 	v.after = delay
 	v.uncounted = true
 	v.unknownSince = since.UnixMilli()
-	p.undeployed.note(p, m.Name, now.Add(delay))
+	p.policies.undeployed.note(p, m.Name, now.Add(delay))
 }
 
 // undeployedTasks remembers the latest task that jobs of a pool wait for. Any goroutine may use it.

@@ -55,23 +55,23 @@ func (l *lastAddition) inspect(name string, n *supervisor.Node) {
 func (s *System) noteProgramStarts(slot *process.Slot) {
 	for _, p := range s.pools.all() {
 		if slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.slot == slot }) {
-			p.added.forget()
+			p.scaling.added.forget()
 		}
-		if slices.ContainsFunc(p.shared.all(), func(shared *sharedSlot) bool { return shared.Slot == slot }) {
-			p.shared.added.forget()
+		if slices.ContainsFunc(p.processes.shared.all(), func(shared *sharedSlot) bool { return shared.Slot == slot }) {
+			p.processes.shared.added.forget()
 		}
 	}
 }
 
 // isAutoscaled reports whether worker i runs only while the load requires it.
 func (p *pool) isAutoscaled(i int) bool {
-	size := p.sizing.Load()
+	size := p.scaling.size.Load()
 	return size != nil && i >= size.Min
 }
 
 // isScaling reports whether worker i, whose node is n, is being added, or is being removed by autoscaling.
 func (p *pool) isScaling(i int, n *supervisor.Node) bool {
-	from := int(p.growsFrom.Load())
+	from := int(p.scaling.growsFrom.Load())
 	isNew := from > 0 && i >= from
 	mayChange := isNew || p.isAutoscaled(i)
 	return mayChange && isStartingOrStopping(n)

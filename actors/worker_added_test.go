@@ -62,7 +62,7 @@ func (r *growingRig) expectScaling(n int) {
 
 func TestProgramThatNoLongerStartsRaisesAWarningAndStopsNoWorker(t *testing.T) {
 	r := newGrowingRig(t, func(p *Pool) { p.Size = &Size{Min: 1, Max: 5} })
-	r.system.pools.all()[0].added.note(nil) // so that it adds several at once
+	r.system.pools.all()[0].scaling.added.note(nil) // so that it adds several at once
 	r.create("broken")
 	r.sendLongJobs(5)
 	r.soon("there is a warning", func() bool { return len(supervisor.Warnings(r.system.Tree())) > 0 })

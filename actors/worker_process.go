@@ -16,6 +16,18 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+// poolProcesses is the state of a pool's worker processes. Any goroutine may use it.
+type poolProcesses struct {
+	options   atomic.Pointer[process.Options] // for the next worker process
+	companion atomic.Pointer[process.Slot]    // the sidecar process, or nil
+	shared    *sharedProcesses                // nil unless some of its workers use shared processes; set before the pool starts
+
+	// What the processes have announced.
+	concurrency atomic.Int64                // 0 unless they choose it; written by the router
+	schedules   atomic.Pointer[scheduleSet] // of the newest process
+	tasks       atomic.Pointer[[]string]    // of the newest process
+}
+
 // slotWorker is the worker actor in mode Process. It combines the slot actor, which keeps a worker
 // process running, with a worker that accepts runs from the router.
 type slotWorker struct {
@@ -38,7 +50,7 @@ func (w *slotWorker) Receive(ctx actor.Context) {
 	case *abandon:
 		return // an abandoned task ends with its process
 	case *actor.Started:
-		w.tasks = make(chan *run, w.pool.Slots+w.pool.processOptions.Load().Ahead)
+		w.tasks = make(chan *run, w.pool.Slots+w.pool.processes.options.Load().Ahead)
 		self := ctx.Self() // w.self is not set: a crash of the process is reported by the slot
 		w.row.slot.WatchCapacity(func(c process.Capacity) {
 			w.pool.toRouter(&capacityChanged{w.index, self, c.Running > 0})
@@ -76,7 +88,7 @@ func (p *pool) freshWorker(i int) *workerRow {
 	}
 	switch p.Mode {
 	case Process:
-		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
+		s.slot = process.NewSlot(p.workerID(i), *p.processes.options.Load())
 		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
 		s.slot.WatchCrashes(func(c process.Crash) {
 			if !s.optional.Load() { // otherwise the warning program_not_starting reports it
@@ -84,7 +96,7 @@ func (p *pool) freshWorker(i int) *workerRow {
 			}
 		})
 	case Oneshot:
-		s.oneshot = process.NewOneshot(*p.processOptions.Load())
+		s.oneshot = process.NewOneshot(*p.processes.options.Load())
 		s.oneshot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "worker"))
 	case Coroutine, Thread: // these modes keep no state outside the actor
 	}
@@ -152,11 +164,11 @@ func tellStopping(p *pool) {
 		}
 	}
 	if p.stop.draining.Load() { // and not if only this pool is removed
-		for _, s := range p.shared.all() {
+		for _, s := range p.processes.shared.all() {
 			s.Stopping()
 		}
 	}
-	if s := p.companion.Load(); s != nil {
+	if s := p.processes.companion.Load(); s != nil {
 		s.Stopping()
 	}
 }
@@ -210,15 +222,15 @@ func companionID(pool string) string { return "companion:" + pool + "/1" }
 // process never overlaps with the old one, whose ports it may need.
 func (c *Companion) child(p *pool) supervisor.Child {
 	with := func(f func(*process.Slot)) {
-		if s := p.companion.Load(); s != nil {
+		if s := p.processes.companion.Load(); s != nil {
 			f(s)
 		}
 	}
 	restarts := new(localRestarts)
 	one := supervisor.Child{
-		ID: companionID(p.Name), Kind: treenode.Control, Shutdown: max(companionDrain, p.processOptions.Load().ExitTimeout) + 10*time.Second,
+		ID: companionID(p.Name), Kind: treenode.Control, Shutdown: max(companionDrain, p.processes.options.Load().ExitTimeout) + 10*time.Second,
 		Producer: func() actor.Actor {
-			o := p.processOptions.Load()
+			o := p.processes.options.Load()
 			spec := o.Spec
 			spec.Main = spec.Template // so it has the threads and servers that the application started while loading
 			s := process.NewSlot(companionID(p.Name), process.Options{
@@ -226,7 +238,7 @@ func (c *Companion) child(p *pool) supervisor.Child {
 				StartTimeout: o.StartTimeout, DrainTimeout: max(companionDrain, o.ExitTimeout), ExitTimeout: o.ExitTimeout,
 			})
 			s.WatchCrashes(p.processCrashes(restarts, companionID(p.Name), "control"))
-			p.companion.Store(s)
+			p.processes.companion.Store(s)
 			c.slot.Store(s)
 			return unawaited{s.Actor()}
 		},
@@ -254,3 +266,27 @@ type unawaited struct{ actor.Actor }
 
 // Drains implements supervisor.Drainer: the actor ends when its process has exited.
 func (unawaited) Drains() {}
+
+// process returns the worker's own process or the shared one that has its jobs, or nil.
+func (w *workerRow) process() *process.Slot {
+	if p := w.borrows; p != nil {
+		return p.processes.shared.usedBy(w)
+	}
+	return w.slot
+}
+
+// capacity is for a worker that uses a process.
+func (w *workerRow) capacity() process.Capacity {
+	if p := w.borrows; p != nil {
+		return p.processes.shared.capacityFor(w)
+	}
+	return w.slot.Capacity()
+}
+
+// runs returns how many tasks the worker is running, not counting those that wait for its process.
+func (w *workerRow) runs() int64 {
+	if slot := w.process(); slot != nil {
+		return min(int64(slot.Running()), w.mailboxFill.Load()) // the process may be running the job of another pool
+	}
+	return w.running.Load()
+}

@@ -217,7 +217,7 @@ func TestARollingReplacementThatDoesNotGetReadyIsUndone(t *testing.T) {
 		r.task(fmt.Sprint(i), "double", "4")
 	}
 	r.soon("all are acked", func() bool { s := r.stats(); return s.Acked == 30 && s.Workers == 3 })
-	if o := r.system.pools.all()[0].processOptions.Load(); o.Spec.Command[0] != "python3" {
+	if o := r.system.pools.all()[0].processes.options.Load(); o.Spec.Command[0] != "python3" {
 		t.Errorf("slots that are new would run %v", o.Spec.Command)
 	}
 	next.Process.Spec.Command = append([]string{"env"}, next.Process.Spec.Command[4:]...)

@@ -4,12 +4,23 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
+
+// poolScaling is the state of a pool's autoscaling. Any goroutine may use it.
+type poolScaling struct {
+	size       atomic.Pointer[Size] // nil without autoscaling
+	configured atomic.Pointer[Size] // size without the changes of System.Scale
+	growsFrom  atomic.Int64         // the former number of workers while more are being added; otherwise 0
+	added      lastAddition
+	jobsWait   chan struct{}      // wakes the autoscaler; its capacity is 1
+	groups     *credit.SizeGroups // of all pools of the System
+}
 
 // load is the input of an autoscaling decision.
 type load struct {
@@ -112,22 +123,22 @@ type scaler struct {
 
 // run scales the pool until ctx ends.
 func (s *scaler) run(ctx context.Context) error {
-	defer s.sizeGroups.Leave(s.Name)
-	for resting := false; awaitLoadCheck(ctx, resting, s.jobsWait); {
+	defer s.scaling.groups.Leave(s.Name)
+	for resting := false; awaitLoadCheck(ctx, resting, s.scaling.jobsWait); {
 		size := int(s.size.Load())
-		s.sizer.Size = *s.sizing.Load()
+		s.sizer.Size = *s.scaling.size.Load()
 		resting = false
 		if s.parked.Load() || s.isDraining() {
-			s.sizeGroups.Leave(s.Name)
+			s.scaling.groups.Leave(s.Name)
 			continue
 		}
 		if size >= s.sizer.Max {
-			s.added.forget()
+			s.scaling.added.forget()
 		}
 		l := s.load(size)
 		next := s.sizer.next(l, time.Now())
 		if s.sizer.Share != "" {
-			next = s.sizeGroups.Settle(s.Name, credit.Claim{
+			next = s.scaling.groups.Settle(s.Name, credit.Claim{
 				Group: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
 			})
 		}
@@ -171,7 +182,7 @@ func wake(c chan<- struct{}) {
 func (s *scaler) load(size int) load {
 	runs := int(s.waiting.Load() - s.suspects.Load() - s.limits.throttle.waiting.Load())
 	each := s.workerSlots()
-	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.added.get()}
+	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.scaling.added.get()}
 	for i, w := range s.workers.all() {
 		if w.mailboxFill.Load() > 0 {
 			l.idle = max(l.idle-1, 0)
@@ -189,13 +200,13 @@ func (s *scaler) addWorkers(ctx context.Context, size, next int) {
 		return
 	}
 	if err == nil {
-		s.added.note(nil)
+		s.scaling.added.note(nil)
 		return
 	}
 	s.log.Warn("cannot change the number of workers", "to", next, "err", err)
 	if n := s.system.Inspect("pool:" + s.Name); n != nil && n.State == treenode.Up && len(n.Children) < next {
 		s.size.Store(int64(len(n.Children))) // the supervisor has removed those that did not start
-		s.added.note(err)
+		s.scaling.added.note(err)
 	}
 }
 
@@ -230,14 +241,14 @@ func (p *burstWatch) run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		if l := p.live.Load(); l.state == LiveFailed && time.Since(l.since) > burstPatience {
+		if l := p.health.consumer.Load(); l.state == LiveFailed && time.Since(l.since) > burstPatience {
 			err := fmt.Errorf("pool %s: its queue %q cannot be consumed: %s", p.Name, p.Queue.Name, l.cause)
 			p.gaveUp.Store(&err)
 			p.toRouter(&burstOver{})
 			return nil
 		}
 		delivered := p.counters.delivered.Load()
-		if ready, err := p.ready(ctx); err != nil || ready > 0 || p.live.Load().state != LiveConsuming || p.inFlight() > 0 ||
+		if ready, err := p.ready(ctx); err != nil || ready > 0 || p.health.consumer.Load().state != LiveConsuming || p.inFlight() > 0 ||
 			p.backlog.hasJobs.Load() || p.counters.delivered.Load() != delivered {
 			empty = 0
 			continue

@@ -1,0 +1,96 @@
+package actors
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// poolList holds the pools of a System. Any goroutine may read it. A change replaces the whole list.
+type poolList struct {
+	list    atomic.Pointer[[]*pool]
+	byName  atomic.Pointer[map[string]*pool]
+	readers atomic.Pointer[map[string]*Pool]
+}
+
+func (l *poolList) all() []*pool {
+	if list := l.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func (l *poolList) put(list []*pool) {
+	readers := map[string]*Pool{}
+	if old := l.readers.Load(); old != nil {
+		maps.Copy(readers, *old)
+	}
+	byName := make(map[string]*pool, len(list))
+	for _, p := range list {
+		readers[p.Queue.Name] = new(p.Pool)
+		byName[p.Name] = p
+	}
+	l.byName.Store(&byName)
+	l.readers.Store(&readers)
+	l.list.Store(&list)
+}
+
+// reader returns the last pool that has consumed a queue, or nil. Removed pools count, because a pool
+// is briefly missing from the list while it is being replaced.
+func (l *poolList) reader(queue string) *Pool { return (*l.readers.Load())[queue] }
+
+func without(list []*pool, p *pool) []*pool {
+	return slices.DeleteFunc(slices.Clone(list), func(q *pool) bool { return p == q })
+}
+
+// find finds a pool by its name, or by the id of its router or supervisor.
+func (l *poolList) find(name string) (*pool, error) {
+	bare := strings.TrimPrefix(strings.TrimPrefix(name, "router:"), "pool:")
+	if byName := l.byName.Load(); byName != nil && (*byName)[bare] != nil {
+		return (*byName)[bare], nil
+	}
+	return nil, fmt.Errorf("actors: pool %q: %w", name, supervisor.ErrNotFound)
+}
+
+// inFlight returns the number of unsettled deliveries of all pools.
+func (l *poolList) inFlight() (n int64) {
+	for _, p := range l.all() {
+		n += p.inFlight()
+	}
+	return n
+}
+
+// areEmpty reports whether every pool has found its queue empty or has given up. Burst mode needs
+// this check because pools also stop when they are restarted.
+func (l *poolList) areEmpty() bool {
+	return !slices.ContainsFunc(l.all(), func(p *pool) bool { return !isDone(p.drained) && p.gaveUp.Load() == nil })
+}
+
+// noteReady closes ready when every pool is consuming or is paused on all instances. Such a pause can
+// last for days, so it counts as ready. The broker actor calls noteReady whenever a pool enters one
+// of the two states.
+func (l *poolList) noteReady(ready chan struct{}) {
+	idle := func(p *pool) bool {
+		return p.health.consumer.Load().state != LiveConsuming && p.overrides.pauseOf(p) == nil
+	}
+	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
+		close(ready)
+	}
+}
+
+// failures returns the errors of the pools that gave up, to explain why a burst ended with messages
+// left.
+func (l *poolList) failures() error {
+	var errs []error
+	for _, p := range l.all() {
+		if err := p.gaveUp.Load(); err != nil {
+			errs = append(errs, *err)
+		}
+	}
+	return errors.Join(errs...)
+}
