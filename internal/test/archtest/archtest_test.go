@@ -33,6 +33,10 @@ func TestPlanted(t *testing.T) {
 			{Path: "example.org/nobody"},
 		},
 		NoMutex: []string{"actors"},
+		Core: Core{
+			Dir: "actors/sub", Files: []string{"pump", "explained", "missing"},
+			Features: []string{"pumps", "counting"}, Boundaries: []string{"counting"}, MaxLines: 2,
+		},
 		MaxFile: 30, MaxFunc: 8, P90Func: 4,
 	}
 	violations, err := Check(filepath.Join("testdata", "planted"), rules)

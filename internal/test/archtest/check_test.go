@@ -36,6 +36,7 @@ func Check(root string, rules Rules) ([]Violation, error) {
 		c.documentation(dir)
 	}
 	c.funcSize()
+	c.coreRule()
 	return c.found, nil
 }
 

@@ -22,6 +22,8 @@ type Rules struct {
 
 	NoMutex []string // directories with actors, where a mutex needs a comment that begins with "Mutex:"
 
+	Core Core
+
 	// Limits for files that are not tests, in lines; P90Func is what nine of ten functions
 	// of the module must keep.
 	MaxFile, MaxFunc, P90Func int
@@ -86,6 +88,20 @@ func Project() Rules {
 			{Path: "modernc.org/sqlite", Packages: []string{"internal/database"}},
 		},
 		NoMutex: []string{"actors", "supervisor"},
+		Core: Core{
+			Dir: "actors",
+			Files: []string{
+				"broker", "broker_connection", "broker_consumer", "broker_pump", "pool", "run", "router", "router_dispatch",
+				"router_ledger", "router_settle", "router_complete", "worker", "verdict",
+			},
+			Features: []string{
+				"record", "records", "recorded", "recording", "recorder", "store", "stored", "claim", "claimed", "lease", "leased",
+				"steps", "suspension", "durable",
+				"limits", "limited", "limiter", "fair", "throttle", "throttles", "deferrer", "backlog", "partition", "unique", "quotas",
+			},
+			Boundaries: []string{"recorder", "limits", "limiter", "newLimiter", "limiterMessage", "runLimits"},
+			MaxLines:   20,
+		},
 		MaxFile: 650, MaxFunc: 80, P90Func: 36,
 	}
 }

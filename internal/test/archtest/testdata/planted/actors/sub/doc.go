@@ -1,4 +1,6 @@
-// Package sub is below a directory without locks, and has a named go file.
+// Package sub is below a directory without locks. Its core has one of its two files:
+//
+//	pump.go  starts a goroutine
 package sub
 
 import "sync"
