@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -137,16 +138,7 @@ func (l *linter) intensity(at string, intensity int, period time.Duration) {
 	}
 }
 
-// short formats a duration without trailing zero units: 1h, not 1h0m0s.
-func short(d time.Duration) string {
-	s := d.Round(time.Millisecond).String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
-}
+// short formats a duration to the millisecond.
+func short(d time.Duration) string { return display.Duration(d.Round(time.Millisecond)) }
 
 func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,21 +1,12 @@
 package display
 
 import (
-	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
+	"unicode"
 	"unicode/utf8"
 )
-
-// When formats a time as RFC 3339 in UTC. It returns "-" for nil.
-func When(t *time.Time) string {
-	if t == nil {
-		return "-"
-	}
-	return t.UTC().Format(time.RFC3339)
-}
 
 // Word formats a name for a table cell with Printable. It returns "-" for an empty name.
 func Word(s string) string {
@@ -23,22 +14,6 @@ func Word(s string) string {
 		return "-"
 	}
 	return Printable(s)
-}
-
-// Count returns a number with its noun, in the plural if needed: "1 error", "2 errors".
-func Count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
-// Known formats a number. It returns "-" for nil.
-func Known(n *int) string {
-	if n == nil {
-		return "-"
-	}
-	return strconv.Itoa(*n)
 }
 
 // Printable returns name unchanged if it is safe to print. It quotes and escapes a name that is empty
@@ -75,20 +50,6 @@ func Lines(text string) string {
 	return b.String()
 }
 
-// BytesText formats a size with a binary unit, such as "1.5 GiB".
-func BytesText(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f := float64(n)
-	i := 0
-	for ; f >= 1024 && i < len(units)-1; i++ {
-		f /= 1024
-	}
-	if i == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", f, units[i])
-}
-
 // ShellWord quotes a word, if necessary, so that it can be pasted into a shell command.
 func ShellWord(word string) string {
 	if regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`).MatchString(word) {
@@ -103,4 +64,13 @@ func FileName(file string) string {
 		return "stdin"
 	}
 	return file
+}
+
+// Capital returns text with a capital first letter.
+func Capital(text string) string {
+	if text == "" {
+		return ""
+	}
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[size:]
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
@@ -181,5 +182,5 @@ func When(s task.Schedule) string {
 	if s.Cron != "" {
 		return s.Cron + " " + cmp.Or(s.Timezone, "UTC")
 	}
-	return "every " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(s.Every.String())
+	return "every " + display.Duration(s.Every)
 }

@@ -94,7 +94,7 @@ func (s *state) warnings(name string, now time.Time) (all []supervisor.Warning) 
 	}
 	waited := now.Sub(s.summary.Waiting)
 	if !s.summary.Waiting.IsZero() {
-		cause := fmt.Sprintf("The outbox has %s to publish, and the oldest has waited for %v.", display.Count(int(s.summary.Rows-s.summary.Failed), "job"), waited.Round(time.Second))
+		cause := fmt.Sprintf("The outbox has %s to publish, and the oldest has waited for %v.", display.Count(s.summary.Rows-s.summary.Failed, "job"), waited.Round(time.Second))
 		if s.broker != nil && waited >= brokerGrace {
 			add("outbox_delayed", cause+" The cause: "+oneLine(s.broker)+".", "Check the broker; `magne-actors why broker` shows its state. The jobs are published when it accepts messages again.")
 		} else if waited >= BacklogGrace {
@@ -110,7 +110,7 @@ func (s *state) warnings(name string, now time.Time) (all []supervisor.Warning) 
 
 // ExplainFailed describes the rows that have an error, and says what to do.
 func (s *Summary) ExplainFailed(name string) (cause, remedy string) {
-	return fmt.Sprintf("%s of the outbox cannot be published. The first has seq %d: %s", display.Count(int(s.Failed), "row"), s.FirstFailed, s.FirstError),
+	return fmt.Sprintf("%s of the outbox cannot be published. The first has seq %d: %s", display.Count(s.Failed, "row"), s.FirstFailed, s.FirstError),
 		fmt.Sprintf("`magne-actors outbox list %s --failed` shows the rows. Fix the cause, or correct or delete the rows in magne_outbox. They are tried again at least every %v.", name, retryAfter(time.Hour, s.Failed).Round(time.Second))
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -138,9 +139,7 @@ func (c Condition) Rank() int { return slices.Index(Conditions(), c) }
 
 // Word is the condition at the beginning of a sentence: "Falling behind".
 func (c Condition) Word() string {
-	word := strings.ReplaceAll(string(c), "_", " ")
-	first := min(1, len(word))
-	return strings.ToUpper(word[:first]) + word[first:]
+	return display.Capital(strings.ReplaceAll(string(c), "_", " "))
 }
 
 // Stage is a step on a task's path from the broker to its handler.

@@ -152,7 +152,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 		line("crash", "%s", strings.TrimRight(text, "\r\n"))
 	}
 	for _, d := range s.Deaths {
-		line("x-death", "%s in queue %s, %s, first %s", d.Reason, d.Queue, display.Count(int(d.Count), "time"), display.When(d.Time))
+		line("x-death", "%s in queue %s, %s, first %s", d.Reason, d.Queue, display.Count(d.Count, "time"), display.When(d.Time))
 	}
 	if s.Unreadable {
 		line("headers", "cannot be decoded by this client; they are intact on the broker")

@@ -185,7 +185,7 @@ func (l *outboxListing) read(ctx context.Context, url config.Secret, onlyFailed 
 }
 
 func (l *outboxListing) text() string {
-	head := fmt.Sprintf("%s: %s, %d failed\n", l.Outbox, display.Count(int(l.Total), "row"), l.Failed)
+	head := fmt.Sprintf("%s: %s, %d failed\n", l.Outbox, display.Count(l.Total, "row"), l.Failed)
 	if len(l.Rows) == 0 {
 		return head
 	}

@@ -86,7 +86,7 @@ func statusText(s *embedded.Status) string {
 	t.Row("messages", fmt.Sprintf("%d ready, %d unacked", s.Ready, s.Unacked))
 	t.Row("since the start", fmt.Sprintf("%d published, %d delivered, %d acked", s.Published, s.Delivered, s.Acked))
 	t.Row("memory", fmt.Sprintf("%s of messages, %s of them not on disk", display.BytesText(s.MemoryBytes), display.BytesText(s.TransientBytes)))
-	t.Row("log", fmt.Sprintf("%s in %s, %s", display.BytesText(s.LogBytes), display.Count(s.Segments, "segment"), display.Count(int(s.Syncs), "fsync")))
+	t.Row("log", fmt.Sprintf("%s in %s, %s", display.BytesText(s.LogBytes), display.Count(s.Segments, "segment"), display.Count(s.Syncs, "fsync")))
 	t.Row("clients", fmt.Sprintf("%s, %s, %s", display.Count(len(s.Connections), "connection"), display.Count(s.Channels, "channel"), display.Count(s.Consumers, "consumer")))
 	text := t.String()
 	if len(s.Connections) > 0 {

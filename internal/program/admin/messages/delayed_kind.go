@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
@@ -25,21 +26,14 @@ func DelayKinds() []DelayKind { return []DelayKind{KindRetry, KindDeferred, Kind
 
 // Noun names one or several messages of this kind.
 func (k DelayKind) Noun(n int) string {
-	one := "job sent for later"
-	many := "jobs sent for later"
 	switch k {
 	case KindRetry:
-		one = "retry"
-		many = "retries"
+		return display.Plural(n, "retry", "retries")
 	case KindDeferred:
-		one = "deferred job"
-		many = "deferred jobs"
-	case KindLater:
+		return display.Plural(n, "deferred job", "deferred jobs")
+	default:
+		return display.Plural(n, "job sent for later", "jobs sent for later")
 	}
-	if n == 1 {
-		return one
-	}
-	return many
 }
 
 // KindCounts counts delayed messages by kind.

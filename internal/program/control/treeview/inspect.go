@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -25,14 +26,14 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 	field("kind", clean(n.Kind))
 	field("state", paint(StateWord(n.State), control.StateHealth(n.State), o.Color))
 	field("detail", clean(n.Detail))
-	field("pid", pid(n))
+	field("pid", display.Known(n.PID))
 	field("since", moment(n.Since, now))
 	figures(n, field)
 	process(n, now, field)
 	field("busy since", moment(n.BusySince, now))
 	field("backoff until", moment(n.Until, now))
 	if n.Window != nil {
-		field("window", fmt.Sprintf("%d of %d restarts within %s", n.Window.Restarts, n.Window.Intensity, Age(n.Window.Period)))
+		field("window", fmt.Sprintf("%d of %d restarts within %s", n.Window.Restarts, n.Window.Intensity, display.Age(n.Window.Period)))
 	}
 	field("last error", clean(n.LastError))
 	for _, x := range n.Warnings {
@@ -56,7 +57,7 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 		g := grid{columns: []column{{title: "CHILD"}, {title: "KIND"}, {title: "STATE", health: true}, {title: "RESTARTS", figures: true}, {title: "LAST-ERROR"}}}
 		for _, c := range n.Children {
 			g.rows = append(g.rows, row{health: control.StateHealth(c.State), cells: []string{
-				clean(c.ID), clean(c.Kind), StateWord(c.State), figure(c.Restarts), clean(c.LastError),
+				clean(c.ID), clean(c.Kind), StateWord(c.State), display.Known(c.Restarts), clean(c.LastError),
 			}})
 		}
 		g.write(&b, o)
@@ -92,13 +93,13 @@ func figures(n *supervisor.Node, field func(name, text string)) {
 		{"high", n.High},
 		{"low", n.Low},
 	} {
-		field(f.name, figure(f.value))
+		field(f.name, display.Known(f.value))
 	}
 	for _, name := range control.Backlog(n.Backlog).Limits() {
 		field("backlog", fmt.Sprintf("%d for %s", n.Backlog[name], clean(control.LimitText(name))))
 	}
 	if n.Dead != nil {
-		field("dead letters", figure(n.Dead))
+		field("dead letters", display.Known(n.Dead))
 	}
 	if n.Paused != nil {
 		field("paused", strconv.FormatBool(*n.Paused))
@@ -115,7 +116,7 @@ func figures(n *supervisor.Node, field func(name, text string)) {
 		{"failures", n.Failures},
 		{"restarts", n.Restarts},
 	} {
-		field(f.name, figure(f.value))
+		field(f.name, display.Known(f.value))
 	}
 }
 
@@ -125,9 +126,9 @@ func quarantineFields(q *supervisor.Quarantine, now time.Time, field func(name, 
 	switch {
 	case q == nil:
 	case q.Group > 0:
-		field("quarantine", fmt.Sprintf("has been running a group of up to %d suspects for %s", q.Group, since(q.Since, now)))
+		field("quarantine", fmt.Sprintf("has been running a group of up to %d suspects for %s", q.Group, display.Since(q.Since, now)))
 	case q.Lost > 0:
-		field("quarantine", fmt.Sprintf("has been running a suspect alone for %s: %s died while running it", since(q.Since, now), count(int64(q.Lost), "worker has", "workers have")))
+		field("quarantine", fmt.Sprintf("has been running a suspect alone for %s: %s died while running it", display.Since(q.Since, now), display.CountPhrase(q.Lost, "worker has", "workers have")))
 	case q.Kept:
 		field("quarantine", "reserved for a suspect; finishing its current jobs")
 	default:
@@ -155,7 +156,7 @@ func moment(t *time.Time, now time.Time) string {
 	case t == nil:
 		return ""
 	case t.After(now):
-		return t.UTC().Format(time.RFC3339) + ", in " + Age(t.Sub(now))
+		return t.UTC().Format(time.RFC3339) + ", in " + display.Age(t.Sub(now))
 	}
-	return t.UTC().Format(time.RFC3339) + ", " + Age(now.Sub(*t)) + " ago"
+	return t.UTC().Format(time.RFC3339) + ", " + display.Age(now.Sub(*t)) + " ago"
 }

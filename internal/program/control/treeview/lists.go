@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -53,7 +54,7 @@ func Tasks(list []control.Task, now time.Time, o Options) string {
 			id = strings.TrimSpace(id + " (" + words + ")")
 		}
 		g.rows = append(g.rows, row{cells: []string{
-			clean(t.Pool), clean(t.Worker), Age(now.Sub(t.Since)), strconv.Itoa(t.Attempt), clean(t.Name), id,
+			clean(t.Pool), clean(t.Worker), display.Age(now.Sub(t.Since)), strconv.Itoa(t.Attempt), clean(t.Name), id,
 		}})
 	}
 	var b strings.Builder
@@ -69,7 +70,7 @@ func taskNotes(t control.Task) string {
 		words = append(words, "abandoned")
 	}
 	if t.Lost > 0 {
-		words = append(words, "suspect: "+count(int64(t.Lost), "worker", "workers")+" died while running it")
+		words = append(words, "suspect: "+display.Count(t.Lost, "worker")+" died while running it")
 	}
 	if t.Alone {
 		words = append(words, "runs alone")

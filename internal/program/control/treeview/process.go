@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -15,16 +16,16 @@ import (
 func process(n *supervisor.Node, now time.Time, field func(name, text string)) {
 	field("task", runs(n, now))
 	if n.RSS > 0 {
-		field("rss", Size(n.RSS))
+		field("rss", display.ShortBytes(n.RSS))
 		field("cpu", strconv.FormatFloat(n.CPU, 'f', 1, 64)+"%")
 	}
 	if !hasProcesses(n) {
 		return
 	}
-	field("jobs done", figure(n.TasksDone))
-	field("jobs failed", figure(n.TasksFailed))
+	field("jobs done", display.Known(n.TasksDone))
+	field("jobs failed", display.Known(n.TasksFailed))
 	field("processes", orNone(n.Generation, strconv.FormatInt(n.Generation, 10)))
-	field("log dropped", orNone(n.LogDropped, count(n.LogDropped, "line", "lines")))
+	field("log dropped", orNone(n.LogDropped, display.Count(n.LogDropped, "line")))
 	field("step", clean(n.Step))
 	field("last exit", clean(n.LastExit))
 }
@@ -68,7 +69,7 @@ func exitWhy(x *supervisor.ProcessExit) string {
 	add(x.Step != "", "while starting, at step %q", x.Step)
 	add(x.Wchan != "", "it hung in %s", x.Wchan)
 	add(x.Core, "there is a core dump")
-	add(x.Swept > 0, "%s", count(int64(x.Swept), "process that it left behind was killed", "processes that it left behind were killed"))
+	add(x.Swept > 0, "%s", display.CountPhrase(x.Swept, "process that it left behind was killed", "processes that it left behind were killed"))
 	return strings.Join(parts, "; ")
 }
 
@@ -76,16 +77,16 @@ func exitTask(x *supervisor.ProcessExit) string {
 	if x.Task == "" {
 		return ""
 	}
-	return fmt.Sprintf("it ran %s for %s", clean(x.Task), Age(x.For))
+	return fmt.Sprintf("it ran %s for %s", clean(x.Task), display.Age(x.For))
 }
 
 func exitUsage(x *supervisor.ProcessExit) string {
 	if x.PID == 0 { // the process never started
 		return ""
 	}
-	text := fmt.Sprintf("pid %d, cpu %s user, %s system", x.PID, Age(x.User), Age(x.System))
+	text := fmt.Sprintf("pid %d, cpu %s user, %s system", x.PID, display.Age(x.User), display.Age(x.System))
 	if x.MaxRSS > 0 {
-		text += ", at most " + Size(x.MaxRSS)
+		text += ", at most " + display.ShortBytes(x.MaxRSS)
 	}
 	return text
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -37,8 +38,8 @@ func PS(root *supervisor.Node, now time.Time, o Options) string {
 	g.widen(more)
 	for _, n := range Flat(root) {
 		r := row{health: control.StateHealth(n.State), cells: []string{
-			clean(n.ID), clean(n.Kind), StateWord(n.State), pid(n), since(n.Since, now), figure(n.Queued), figure(n.Running),
-			since(n.BusySince, now), figure(n.Restarts), clean(lastError(n)),
+			clean(n.ID), clean(n.Kind), StateWord(n.State), display.Known(n.PID), display.Since(n.Since, now), display.Known(n.Queued), display.Known(n.Running),
+			display.Since(n.BusySince, now), display.Known(n.Restarts), clean(lastError(n)),
 		}}
 		r.widen(more, n, now)
 		g.rows = append(g.rows, r)

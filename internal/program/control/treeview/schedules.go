@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
@@ -54,11 +55,11 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 	case len(s.Schedules) == 0:
 		w.addf("No instance of the fleet has a schedule.")
 	default:
-		w.addf("%s has led for %s, and fires the schedules of %s.", cmp.Or(s.Leader, "An instance that has just stopped"), since(&s.Since, now), count(int64(len(s.Instances)), "instance", "instances"))
+		w.addf("%s has led for %s, and fires the schedules of %s.", cmp.Or(s.Leader, "An instance that has just stopped"), display.Since(&s.Since, now), display.Count(len(s.Instances), "instance"))
 	}
 	for _, i := range s.Instances {
 		if !i.Silent.IsZero() {
-			w.addf("%s[%d] has not answered for %s.", i.Name, i.PID, since(&i.Silent, now))
+			w.addf("%s[%d] has not answered for %s.", i.Name, i.PID, display.Since(&i.Silent, now))
 		}
 	}
 	for _, each := range s.Schedules {

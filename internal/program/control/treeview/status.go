@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -15,7 +16,7 @@ func suspended(pools int) string {
 	if pools == 0 {
 		return ""
 	}
-	return ", " + count(int64(pools), "pool", "pools") + " paused"
+	return ", " + display.Count(pools, "pool") + " paused"
 }
 
 // deadLetters returns the suffix that says how many of the settled deliveries became dead letters.
@@ -23,7 +24,7 @@ func deadLetters(n int64) string {
 	if n == 0 {
 		return ""
 	}
-	return ", including " + count(n, "dead letter", "dead letters") + " (`magne-actors dlq list`)"
+	return ", including " + display.Count(n, "dead letter") + " (`magne-actors dlq list`)"
 }
 
 // poolSummary returns the name and condition of a pool on one line.
@@ -37,7 +38,7 @@ func Headline(h control.Health, warnings []supervisor.Warning) string {
 // headline returns the health of an instance in capitals. An instance with warnings is never shown as
 // HEALTHY.
 func headline(s *control.Status, o Options) string {
-	warnings := paint(count(int64(len(s.Warnings)), "WARNING", "WARNINGS"), control.Degraded, o.Color)
+	warnings := paint(display.CountPhrase(len(s.Warnings), "WARNING", "WARNINGS"), control.Degraded, o.Color)
 	health := paint(strings.ToUpper(s.Health.String()), s.Health, o.Color)
 	switch {
 	case len(s.Warnings) == 0:
@@ -57,10 +58,10 @@ func Warning(w supervisor.Warning) string {
 // line for each node that is not healthy.
 func Status(s *control.Status, now time.Time, o Options) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, since(s.Since, now), gap,
+	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, display.Since(s.Since, now), gap,
 		headline(s, o), suspended(pausedPools(s)))
-	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
-	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "job", "jobs"), s.InFlight, s.Settled, deadLetters(s.Dead))
+	fmt.Fprintf(&b, "%s, %s\n", display.Count(s.Nodes, "node"), display.Count(s.Restarts, "restart"))
+	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", display.Count(s.Running, "job"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
 		if p := &s.Pools[i]; p.Listed(s.Warnings) {
 			fmt.Fprintln(&b, poolSummary(p))

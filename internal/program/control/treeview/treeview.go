@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -67,7 +68,7 @@ func title(root *supervisor.Node, now time.Time, o Options) string {
 		parts = append(parts, "pid "+strconv.Itoa(*root.PID))
 	}
 	if root != nil && root.Since != nil {
-		parts = append(parts, "up "+Age(now.Sub(*root.Since)))
+		parts = append(parts, "up "+display.Age(now.Sub(*root.Since)))
 	}
 	parts = append(parts, headline(&control.Status{Health: control.TreeHealth(root), Warnings: control.Distinct(supervisor.Warnings(root))}, o))
 	return strings.Join(parts, gap) + "\n"
@@ -97,8 +98,8 @@ func (t *table) row(n *supervisor.Node, branch string) row {
 	r := row{
 		health: control.StateHealth(n.State),
 		cells: []string{
-			branch + clean(n.ID), clean(n.Kind), state(n), pid(n), since(n.Since, t.now),
-			figure(n.Restarts), figure(n.Queued), figure(n.Running), inFlight(n), figure(n.Settled),
+			branch + clean(n.ID), clean(n.Kind), state(n), display.Known(n.PID), display.Since(n.Since, t.now),
+			display.Known(n.Restarts), display.Known(n.Queued), display.Known(n.Running), inFlight(n), display.Known(n.Settled),
 			clean(lastError(n)),
 		},
 	}
@@ -125,53 +126,15 @@ func state(n *supervisor.Node) string {
 	return s
 }
 
-func pid(n *supervisor.Node) string {
-	if n.PID == nil {
-		return "-"
-	}
-	return strconv.Itoa(*n.PID)
-}
-
-// since is how long ago t was.
-func since(t *time.Time, now time.Time) string {
-	if t == nil {
-		return "-"
-	}
-	return Age(now.Sub(*t))
-}
-
-func figure(p *int64) string {
-	if p == nil {
-		return "-"
-	}
-	return strconv.FormatInt(*p, 10)
-}
-
 // inFlight shows a router's deliveries against its watermarks, and a worker's against its mailbox.
 func inFlight(n *supervisor.Node) string {
 	if n.MailboxSize != nil {
-		return "mailbox " + figure(n.MailboxFill) + "/" + figure(n.MailboxSize)
+		return "mailbox " + display.Known(n.MailboxFill) + "/" + display.Known(n.MailboxSize)
 	}
 	if n.High == nil && n.Low == nil {
-		return figure(n.InFlight)
+		return display.Known(n.InFlight)
 	}
-	return figure(n.InFlight) + " (" + figure(n.High) + "/" + figure(n.Low) + ")"
-}
-
-// Age formats a duration in at most two units: 4.2s, 52s, 41m, 3h12m, 5d3h. A negative one is 0.0s.
-func Age(d time.Duration) string {
-	d = max(d, 0)
-	switch {
-	case d < 10*time.Second:
-		return fmt.Sprintf("%.1fs", d.Truncate(100*time.Millisecond).Seconds())
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", d/time.Second)
-	case d < time.Hour:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	case d < 24*time.Hour:
-		return fmt.Sprintf("%dh%02dm", d/time.Hour, d%time.Hour/time.Minute)
-	}
-	return fmt.Sprintf("%dd%dh", d/(24*time.Hour), d%(24*time.Hour)/time.Hour)
+	return display.Known(n.InFlight) + " (" + display.Known(n.High) + "/" + display.Known(n.Low) + ")"
 }
 
 // paint colours text by health: green, yellow, red.

@@ -87,24 +87,6 @@ func shown(t *testing.T, d *datadriven.TestData, o Options) string {
 	return ""
 }
 
-func TestAge(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		-time.Second:                   "0.0s", // clocks of two machines
-		0:                              "0.0s",
-		9990 * time.Millisecond:        "9.9s",
-		59999 * time.Millisecond:       "59s",
-		time.Minute:                    "1m",
-		time.Hour - 1:                  "59m",
-		3*time.Hour + 2*time.Minute:    "3h02m",
-		24 * time.Hour:                 "1d0h",
-		100*24*time.Hour + 5*time.Hour: "100d5h",
-	} {
-		if got := Age(d); got != want {
-			t.Errorf("Age(%v) = %q, want %q", d, got, want)
-		}
-	}
-}
-
 // TestAnyText: whatever the fields hold, a node is one line, nothing that a
 // terminal would obey gets out, and the columns stay where they are.
 func TestAnyText(t *testing.T) {

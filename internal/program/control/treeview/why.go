@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -136,7 +137,7 @@ func (w *why) state(n *supervisor.Node) {
 	case treenode.Backoff:
 		next := "restarts soon"
 		if n.Until != nil {
-			next = "restarts in " + Age(n.Until.Sub(w.now))
+			next = "restarts in " + display.Age(n.Until.Sub(w.now))
 		}
 		w.addf("%s is in backoff%s: it ended with %s, and %s (restarts so far: %d).", n.ID, w.lasting(n), w.reason(n), next, value(n.Restarts))
 	case treenode.Paused:
@@ -185,7 +186,7 @@ func (w *why) working(n *supervisor.Node) {
 	case n.Address != "":
 		w.addf("%s is %s to %s%s%s.", n.ID, n.State, n.Address, w.lasting(n), w.before(n))
 	case n.Outbox != nil && n.Outbox.Readable:
-		w.addf("%s is %s%s: it has published %s, and its table has %s.", n.ID, n.State, w.lasting(n), count(n.Outbox.Published, "job", "jobs"), count(n.Outbox.Rows, "row", "rows"))
+		w.addf("%s is %s%s: it has published %s, and its table has %s.", n.ID, n.State, w.lasting(n), display.Count(n.Outbox.Published, "job"), display.Count(n.Outbox.Rows, "row"))
 	case n.Kind == treenode.Pool:
 		w.addf("%s is %s%s%s%s.", n.ID, n.State, w.lasting(n), workersUp(n), w.before(n))
 	default:
@@ -206,7 +207,7 @@ func (w *why) busy(n *supervisor.Node) string {
 		what += " " + n.Progress
 	}
 	if n.TaskSince != nil {
-		what += ", for " + since(n.TaskSince, w.now)
+		what += ", for " + display.Since(n.TaskSince, w.now)
 	}
 	return "busy with " + what
 }
@@ -275,7 +276,7 @@ func (w *why) failures(n *supervisor.Node) {
 	slices.SortStableFunc(list, func(a, b *supervisor.Node) int { return int(value(b.Failures) - value(a.Failures)) })
 	var parts []string
 	for _, c := range list[:min(len(list), maxCauses)] {
-		parts = append(parts, fmt.Sprintf("%s %s", c.ID, count(value(c.Failures), "time", "times")))
+		parts = append(parts, fmt.Sprintf("%s %s", c.ID, display.Count(value(c.Failures), "time")))
 	}
 	if len(parts) > 0 {
 		w.addf("Most failures since the start: %s.", strings.Join(parts, ", "))
@@ -303,18 +304,18 @@ func (w *why) failed(n *supervisor.Node) {
 // blocked mailbox.
 func (w *why) otherProblems(n *supervisor.Node) {
 	if a := value(n.Abandoned); a > 0 && n.State != treenode.Abandoned {
-		w.addf("%s: %s after the timeout and may still run.", n.ID, count(a, "goroutine was abandoned", "goroutines were abandoned"))
+		w.addf("%s: %s after the timeout and may still run.", n.ID, display.CountPhrase(a, "goroutine was abandoned", "goroutines were abandoned"))
 	}
 	if n.BusySince != nil && w.now.Sub(*n.BusySince) >= time.Second {
-		w.addf("The actor of %s has been handling one message for %s; its mailbox holds %d more.", n.ID, since(n.BusySince, w.now), value(n.Mailbox))
+		w.addf("The actor of %s has been handling one message for %s; its mailbox holds %d more.", n.ID, display.Since(n.BusySince, w.now), value(n.Mailbox))
 	}
 	w.quarantine(n)
 	w.processes(n)
 	if n.LogDropped > 0 {
-		w.addf("The log of %s has dropped %s: its process logs faster than the pool's logs.rate allows.", n.ID, count(n.LogDropped, "line", "lines"))
+		w.addf("The log of %s has dropped %s: its process logs faster than the pool's logs.rate allows.", n.ID, display.Count(n.LogDropped, "line"))
 	}
 	if win := n.Window; win != nil && win.Restarts > 0 && !parked(n) {
-		w.addf("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, count(win.Restarts, "time", "times"), Age(win.Period), win.Intensity)
+		w.addf("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, display.Count(win.Restarts, "time"), display.Age(win.Period), win.Intensity)
 	}
 }
 
@@ -464,7 +465,7 @@ func (w *why) lasting(n *supervisor.Node) string {
 		return ""
 	}
 	if c := n.Consumer; c != nil && c.State == n.State && !c.Since.IsZero() { // the Since of a working router is its uptime
-		return " for " + since(&c.Since, w.now)
+		return " for " + display.Since(&c.Since, w.now)
 	}
-	return " for " + since(n.Since, w.now)
+	return " for " + display.Since(n.Since, w.now)
 }

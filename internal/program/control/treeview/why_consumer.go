@@ -6,6 +6,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -19,14 +20,14 @@ func (w *why) consumer(n *supervisor.Node) {
 	}
 	if c.State == treenode.Blocked {
 		w.addf("The broker has blocked publishes for %s: %s. Jobs keep running; retries and dead letters wait for the broker and count as in flight.",
-			Age(w.now.Sub(c.Since)), c.Cause)
+			display.Age(w.now.Sub(c.Since)), c.Cause)
 	}
 	if n.LastError != "" && n.LastError != c.Cause && c.State == treenode.Consuming {
 		w.addf("It cannot publish retries or dead letters: %s. The original messages stay unsettled, and it retries automatically.", w.reason(n))
 	}
 	if c.Old > 0 {
 		w.addf("%s for more than half of the broker's ack timeout, the oldest for %s. They are isolated on their own consumer; at the timeout the broker requeues them.",
-			count(c.Old, "delivery has been unsettled", "deliveries have been unsettled"), Age(w.now.Sub(c.Oldest)))
+			display.CountPhrase(c.Old, "delivery has been unsettled", "deliveries have been unsettled"), display.Age(w.now.Sub(c.Oldest)))
 	}
 	if evidence := w.evidence(c); evidence != "" {
 		w.addf("%s", evidence)
@@ -49,8 +50,7 @@ func (w *why) evidence(c *supervisor.Consumer) string {
 	if len(parts) == 0 {
 		return ""
 	}
-	text := strings.Join(parts, "; ")
-	return strings.ToUpper(text[:1]) + text[1:] + "."
+	return display.Capital(strings.Join(parts, "; ")) + "."
 }
 
 // connecting adds the sentence for a node that is waiting for the broker or for its first worker.
@@ -81,7 +81,7 @@ func (w *why) lostConsumer(n *supervisor.Node) bool {
 	if b := w.session(n); c.State == treenode.Connecting && (b == nil || b.State != treenode.Connected) {
 		return false
 	}
-	w.addf("%s has had no consumer for %s: %s. %s", n.ID, Age(w.now.Sub(c.Since)), c.Cause, w.again(c))
+	w.addf("%s has had no consumer for %s: %s. %s", n.ID, display.Age(w.now.Sub(c.Since)), c.Cause, w.again(c))
 	return true
 }
 
@@ -91,7 +91,7 @@ func (w *why) again(c *supervisor.Consumer) string {
 	case c == nil:
 		return "It retries automatically."
 	case c.NextTry.After(w.now):
-		return "It retries in " + Age(c.NextTry.Sub(w.now)) + "."
+		return "It retries in " + display.Age(c.NextTry.Sub(w.now)) + "."
 	}
 	return "It is retrying now."
 }
@@ -102,10 +102,10 @@ func (w *why) redial(n *supervisor.Node) string {
 	if n.Kind != treenode.Broker || n.Until == nil || !n.Until.After(w.now) {
 		return ""
 	}
-	return " The next connection attempt is in " + Age(n.Until.Sub(w.now)) + "."
+	return " The next connection attempt is in " + display.Age(n.Until.Sub(w.now)) + "."
 }
 
-func ago(t, now time.Time) string { return Age(now.Sub(t)) + " ago" }
+func ago(t, now time.Time) string { return display.Age(now.Sub(t)) + " ago" }
 
 // consumption returns the CONSUMER cell: the consumer's state and the time since its last delivery.
 func consumption(n *supervisor.Node, now time.Time) string {
@@ -118,7 +118,7 @@ func consumption(n *supervisor.Node, now time.Time) string {
 		text += " starved"
 	}
 	if !c.LastDelivery.IsZero() {
-		text += ", last " + Age(now.Sub(c.LastDelivery))
+		text += ", last " + display.Age(now.Sub(c.LastDelivery))
 	}
 	return text
 }
@@ -157,7 +157,7 @@ func consumer(b *strings.Builder, c *supervisor.Consumer, now time.Time) {
 		field("old deliveries", fmt.Sprintf("%d, the oldest since %s", c.Old, at(c.Oldest)))
 	}
 	if c.Isolated > 0 {
-		field("isolated", count(c.Isolated, "consumer", "consumers"))
+		field("isolated", display.Count(c.Isolated, "consumer"))
 	}
 	_ = w.Flush() // into memory
 }

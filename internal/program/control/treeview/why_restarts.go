@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -17,7 +18,7 @@ func (w *why) restarts(n *supervisor.Node) {
 	})
 	slices.SortStableFunc(crashed, func(a, b *supervisor.Node) int { return cmp.Compare(value(b.Restarts), value(a.Restarts)) })
 	for _, c := range crashed[:min(len(crashed), maxCauses)] {
-		w.addf("%s has had %s%s.", c.ID, count(value(c.Restarts), "restart", "restarts"), w.before(c))
+		w.addf("%s has had %s%s.", c.ID, display.Count(value(c.Restarts), "restart"), w.before(c))
 	}
 }
 
@@ -27,7 +28,7 @@ func (w *why) recovery(n *supervisor.Node) string {
 	case n.Until == nil:
 		return fmt.Sprintf("`magne-actors restart %s` starts it again.", n.ID)
 	case n.Until.After(w.now):
-		return fmt.Sprintf("it tries one worker again in %s, or all of them now with `magne-actors restart %s`.", Age(n.Until.Sub(w.now)), n.ID)
+		return fmt.Sprintf("it tries one worker again in %s, or all of them now with `magne-actors restart %s`.", display.Age(n.Until.Sub(w.now)), n.ID)
 	}
 	return "it is trying one worker now, and resumes when that is up."
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -13,7 +14,7 @@ import (
 func stored(n *supervisor.Node) (lines []string) {
 	for _, name := range control.Backlog(n.Backlog).Limits() {
 		if n.Throttle == nil || n.Throttle.Name != name {
-			lines = append(lines, count(n.Backlog[name], "job waits", "jobs wait")+" for "+control.LimitText(name)+".")
+			lines = append(lines, display.CountPhrase(n.Backlog[name], "job waits", "jobs wait")+" for "+control.LimitText(name)+".")
 		}
 	}
 	return lines
@@ -27,7 +28,7 @@ func throttled(n *supervisor.Node) (lines []string) {
 	}
 	who := "No job waits"
 	if waiting := max(t.Waiting, n.Backlog[t.Name]); waiting > 0 {
-		who = count(waiting, "job waits", "jobs wait")
+		who = display.CountPhrase(waiting, "job waits", "jobs wait")
 	}
 	if t.Rate == 0 && t.Running == 0 { // the rate limits of a Celery application, which differ by task
 		return []string{who + " for a rate_limit. Each task's limit applies to this instance alone."}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -78,13 +79,6 @@ func states(nodes []*supervisor.Node) string {
 	return strings.Join(words, ", ")
 }
 
-func count(n int64, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
 func value(p *int64) int64 {
 	if p == nil {
 		return 0
@@ -102,16 +96,12 @@ func (w *why) quarantine(n *supervisor.Node) {
 	case q.Group > 0:
 		w.addf("%s runs a group of up to %d suspects (jobs whose worker died), to find the cause. It gets other jobs when they have finished.", n.ID, q.Group)
 	case q.Lost > 0:
-		times := "once"
-		if q.Lost > 1 {
-			times = count(int64(q.Lost), "time", "times")
-		}
-		w.addf("%s runs job %s alone: its worker died %s. It gets other jobs when this one has finished.", n.ID, cmp.Or(n.Task, "without id"), times)
+		w.addf("%s runs job %s alone: its worker died %s. It gets other jobs when this one has finished.", n.ID, cmp.Or(n.Task, "without id"), display.Times(q.Lost))
 	case q.Kept:
 		w.addf("%s gets no new jobs: it is reserved for a suspect (a job whose worker died), which runs alone after the current jobs finish.", n.ID)
 	default:
 		if q.Waiting > 0 {
-			w.addf("%s to run alone, because a worker died while running each of them.", count(q.Waiting, "job waits", "jobs wait"))
+			w.addf("%s to run alone, because a worker died while running each of them.", display.CountPhrase(q.Waiting, "job waits", "jobs wait"))
 		}
 		slots := slices.DeleteFunc(Flat(w.parent(n)), func(c *supervisor.Node) bool { return !isWorker(c) || c.Quarantine == nil })
 		for _, c := range slots[:min(len(slots), maxCauses)] {
@@ -132,9 +122,9 @@ func (w *why) spool(n *supervisor.Node) {
 	s := n.Spool
 	since := ""
 	if s.Oldest != nil {
-		since = ", the oldest for " + Age(w.now.Sub(*s.Oldest))
+		since = ", the oldest for " + display.Age(w.now.Sub(*s.Oldest))
 	}
-	text := count(int64(s.Messages), "message waits", "messages wait") + " in the spool on disk" + since
+	text := display.CountPhrase(s.Messages, "message waits", "messages wait") + " in the spool on disk" + since
 	if s.Retrying > 0 {
 		text += fmt.Sprintf("; the broker has refused or returned %d of them", s.Retrying)
 	}
@@ -165,5 +155,5 @@ func (w *why) ended(router *supervisor.Node) {
 	}
 	w.addf("No job is running: the jobs of its %s have finished. They wait for a retry, or for the broker to confirm their retries and dead letters. "+
 		"If this persists, check whether the dead-letter queue is full or has no leader.",
-		count(value(router.InFlight), "delivery", "deliveries"))
+		display.CountPhrase(value(router.InFlight), "delivery", "deliveries"))
 }

@@ -1,11 +1,13 @@
 package treeview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -25,10 +27,10 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 		return extra{column{title: title, figures: true}, cell}
 	}
 	all := []extra{
-		figures("MAILBOX", func(n *supervisor.Node, _ time.Time) string { return figure(n.Mailbox) }),
-		figures("HANDLED", func(n *supervisor.Node, _ time.Time) string { return figure(n.Handled) }),
-		figures("BUSY", func(n *supervisor.Node, now time.Time) string { return since(n.BusySince, now) }),
-		figures("FAILURES", func(n *supervisor.Node, _ time.Time) string { return figure(n.Failures) }),
+		figures("MAILBOX", func(n *supervisor.Node, _ time.Time) string { return display.Known(n.Mailbox) }),
+		figures("HANDLED", func(n *supervisor.Node, _ time.Time) string { return display.Known(n.Handled) }),
+		figures("BUSY", func(n *supervisor.Node, now time.Time) string { return display.Since(n.BusySince, now) }),
+		figures("FAILURES", func(n *supervisor.Node, _ time.Time) string { return display.Known(n.Failures) }),
 		{column{title: "WINDOW"}, func(n *supervisor.Node, _ time.Time) string { return window(n.Window) }},
 	}
 	if slices.ContainsFunc(Flat(root), func(n *supervisor.Node) bool { return n.Consumer != nil }) {
@@ -45,7 +47,7 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 			figures("CPU%", func(n *supervisor.Node, _ time.Time) string {
 				return orNone(n.RSS, strconv.FormatFloat(n.CPU, 'f', 1, 64))
 			}),
-			figures("RSS", func(n *supervisor.Node, _ time.Time) string { return orNone(n.RSS, Size(n.RSS)) }))
+			figures("RSS", func(n *supervisor.Node, _ time.Time) string { return orNone(n.RSS, display.ShortBytes(n.RSS)) }))
 	}
 	if !processes {
 		return all
@@ -53,7 +55,7 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 	return append(all,
 		figures("DONE/FAILED", func(n *supervisor.Node, _ time.Time) string { return doneFailed(n) }),
 		extra{column{title: "TASK"}, runs},
-		extra{column{title: "LAST-EXIT"}, func(n *supervisor.Node, _ time.Time) string { return orDash(clean(n.LastExit)) }},
+		extra{column{title: "LAST-EXIT"}, func(n *supervisor.Node, _ time.Time) string { return cmp.Or(clean(n.LastExit), "-") }},
 	)
 }
 
@@ -79,7 +81,7 @@ func window(w *supervisor.Window) string {
 	if w == nil {
 		return "-"
 	}
-	return fmt.Sprintf("%d/%d %s", w.Restarts, w.Intensity, Age(w.Period))
+	return fmt.Sprintf("%d/%d %s", w.Restarts, w.Intensity, display.Age(w.Period))
 }
 
 // runs returns the task that a process is running and for how long.
@@ -90,7 +92,7 @@ func runs(n *supervisor.Node, now time.Time) string {
 	case n.TaskSince == nil:
 		return clean(n.Task)
 	}
-	return clean(n.Task) + " " + Age(now.Sub(*n.TaskSince))
+	return clean(n.Task) + " " + display.Age(now.Sub(*n.TaskSince))
 }
 
 func doneFailed(n *supervisor.Node) string {
@@ -100,26 +102,8 @@ func doneFailed(n *supervisor.Node) string {
 	return fmt.Sprintf("%d/%d", value(n.TasksDone), value(n.TasksFailed))
 }
 
-// Size formats a number of bytes for a narrow column: 512K, 148M, 1.2G.
-func Size(bytes int64) string {
-	switch {
-	case bytes < 1<<20:
-		return strconv.FormatInt(bytes>>10, 10) + "K"
-	case bytes < 1000<<20:
-		return strconv.FormatInt(bytes>>20, 10) + "M"
-	}
-	return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) + "G"
-}
-
 func orNone(n int64, text string) string {
 	if n == 0 {
-		return "-"
-	}
-	return text
-}
-
-func orDash(text string) string {
-	if text == "" {
 		return "-"
 	}
 	return text

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -23,18 +24,18 @@ func stored(b control.Backlog) string {
 	case b.Total() == 1:
 		return " 1 job waits in the job store for " + control.LimitText(limits[0]) + "."
 	case len(limits) == 1:
-		return " " + Number(b.Total()) + " jobs wait in the job store for " + control.LimitText(limits[0]) + "."
+		return " " + display.Number(b.Total()) + " jobs wait in the job store for " + control.LimitText(limits[0]) + "."
 	}
 	var parts []string
 	rest := b.Total()
 	for _, name := range limits[:min(len(limits), namedLimits)] {
-		parts = append(parts, Number(b[name])+" for "+control.LimitText(name))
+		parts = append(parts, display.Number(b[name])+" for "+control.LimitText(name))
 		rest -= b[name]
 	}
 	if rest > 0 {
-		parts = append(parts, Number(rest)+" for other limits")
+		parts = append(parts, display.Number(rest)+" for other limits")
 	}
-	return " " + Number(b.Total()) + " jobs wait in the job store: " + strings.Join(parts, ", ") + "."
+	return " " + display.Number(b.Total()) + " jobs wait in the job store: " + strings.Join(parts, ", ") + "."
 }
 
 // storedAndReady returns how many stored jobs count when the pool is judged to hang or to fall behind. Jobs that a
@@ -82,6 +83,6 @@ func (h *history) noteUncounted(s *actors.PoolStats, a *Answer) int64 {
 }
 
 func uncounted(w *control.PoolWork) string {
-	return "Its queue is empty, but the delay queues hold " + Count(w.OtherDelayed, "message") +
+	return "Its queue is empty, but the delay queues hold " + display.Quantity(w.OtherDelayed, "message") +
 		". `magne-actors delayed list --queue " + w.Queue + "` shows whether jobs of this pool are among them."
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -198,7 +199,7 @@ func droppedJobs(p *actors.PoolStats, reasons map[string]int64) supervisor.Warni
 	w := supervisor.Warning{Kind: "jobs_dropped", Name: p.Pool, Cause: "The broker has moved jobs of the queue " + p.Queue + " to the dead-letter queue by itself:"}
 	separator := ""
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
-		w.Cause += fmt.Sprintf("%s %s because of %s", separator, Count(reasons[reason], "job"), causes[reason])
+		w.Cause += fmt.Sprintf("%s %s because of %s", separator, display.Quantity(reasons[reason], "job"), causes[reason])
 		separator = ","
 	}
 	w.Cause += "."
@@ -212,7 +213,7 @@ func droppedLetters(p *actors.PoolStats, missing, length int64) supervisor.Warni
 	return supervisor.Warning{
 		Kind: "dead_letters_dropped", Name: p.Pool,
 		Cause: fmt.Sprintf("The dead-letter queue %s stays at %s, and has lost at least %d. Unless a command has removed them, a policy with max-length or message-ttl deletes them.",
-			p.DeadQueue, Count(length, "message"), missing),
+			p.DeadQueue, display.Quantity(length, "message"), missing),
 		Remedy: "Exclude the queue from that policy. For the queues magne.v1.*, `magne-actors topology policy` prints a policy that protects them.",
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -317,7 +318,7 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 	case unconfirmed:
 		return Unconfirmed, false, because(fmt.Sprintf("is full and runs nothing: %d of its %d in flight are retries, dead letters and replies of which the broker has confirmed none for %v", s.Copies, s.InFlight, waited), lastError)
 	case v.hung > 0 && !v.stall.stalled():
-		return Hung, false, "is stuck: nothing has finished for " + Span(v.hung)
+		return Hung, false, "is stuck: nothing has finished for " + display.Span(v.hung)
 	case s.Paused:
 		return Paused, true, fmt.Sprintf("is full: %d in flight, high %d, resumes at %d", s.InFlight, s.High, s.Low)
 	case v.stall.stalled():

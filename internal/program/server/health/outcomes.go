@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
@@ -37,13 +38,13 @@ func (f *facts) failure() (text, lastError string) {
 	case f.keepsSnoozing():
 		return noSuccess(o.SnoozedInARow+o.FailedInARow, earlier(o.SnoozingSince, o.FailingSince), f.now) + " The jobs keep asking to run later.", o.LastSnooze
 	case f.oneTaskKeepsFailing():
-		return "Most attempts of the last " + Span(failingMinutes*time.Minute) + " have failed.", o.LastError
+		return "Most attempts of the last " + display.Span(failingMinutes*time.Minute) + " have failed.", o.LastError
 	}
 	return "", ""
 }
 
 func noSuccess(attempts int64, since, now time.Time) string {
-	return "None of " + Count(attempts, "attempt") + " since " + Clock(since, now) + " has succeeded."
+	return "None of " + display.Quantity(attempts, "attempt") + " since " + display.Clock(since, now) + " has succeeded."
 }
 
 // pace returns how long the pool's limits may keep it from having a success: its rate limit, and the
@@ -109,7 +110,7 @@ func (f *facts) oneTaskKeepsFailing() bool {
 // or the pool has recovered.
 func deadLetters(w *control.PoolWork, now time.Time) string {
 	if share, since := failing(w.Hour); share != "" && !recovered(w) {
-		return share + " of its jobs have failed since " + Clock(since, now) + "."
+		return share + " of its jobs have failed since " + display.Clock(since, now) + "."
 	}
 	return ""
 }

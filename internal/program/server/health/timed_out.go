@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -45,7 +46,7 @@ func (f *facts) ignoringTimeout() (cause, remedy string) {
 	}
 	cause = fmt.Sprintf("%s did not stop after a timeout or cancellation. The oldest, %s (id %s), is %s overdue. "+
 		"Such a job keeps its slot until the other jobs of its process have ended.",
-		Count(int64(t.Count), "job"), t.TaskName, t.Task, Span(f.now.Sub(t.Since)))
+		display.Quantity(t.Count, "job"), t.TaskName, t.Task, display.Span(f.now.Sub(t.Since)))
 	remedy = fmt.Sprintf("Set timeouts on the calls that block in %s, or run it in a pool with one job per process. "+
 		"`magne-actors worker kill %s` ends the job now, but also interrupts the other jobs of that worker.", t.TaskName, t.worker)
 	return cause, remedy

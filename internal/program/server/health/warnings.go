@@ -6,6 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/brokerlimit"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -132,23 +133,23 @@ func (f *facts) hanging() (cause, remedy string) {
 	case f.timedOut.Count > 0 && w.Overdue == int64(f.timedOut.Count): // these have their own warning
 		return "", ""
 	case w.Overdue > 0:
-		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", Count(w.Overdue, "job"), f.oldest.Name, f.oldest.ID, Span(f.now.Sub(f.oldest.Since)))
+		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", display.Quantity(w.Overdue, "job"), f.oldest.Name, f.oldest.ID, display.Span(f.now.Sub(f.oldest.Since)))
 	case w.StopsAt == control.AtTasks && w.Condition == control.Stuck:
 		cause = w.Sentence
 	default:
 		return "", ""
 	}
 	if w.Usual > 0 {
-		cause += " A job usually takes " + Span(w.Usual) + "."
+		cause += " A job usually takes " + display.Span(w.Usual) + "."
 	}
 	remedy = "`magne-actors tasks` lists the running jobs and `magne-actors cancel ID` ends one. If jobs may take this long, "
 	if f.library {
 		return cause, remedy + "give the Job a Timeout, or let it report progress."
 	}
 	if f.noFile {
-		return cause, remedy + "give them a time_limit, or restart with a higher MAGNE_CONTROL_STUCK_AFTER (now " + Span(f.stuckAfter) + ")."
+		return cause, remedy + "give them a time_limit, or restart with a higher MAGNE_CONTROL_STUCK_AFTER (now " + display.Span(f.stuckAfter) + ")."
 	}
-	return cause, remedy + "give the pool a timeout, let them report progress, or raise control.stuck_after (now " + Span(f.stuckAfter) + ")."
+	return cause, remedy + "give the pool a timeout, let them report progress, or raise control.stuck_after (now " + display.Span(f.stuckAfter) + ")."
 }
 
 func (f *facts) crashing() (cause, remedy string) {
@@ -160,7 +161,7 @@ func (f *facts) crashing() (cause, remedy string) {
 	if f.crashSignal == "SIGKILL" {
 		remedy += " A worker killed by SIGKILL has often run out of memory."
 	}
-	return fmt.Sprintf("Workers have crashed %s in the last %s.", Count(crashes, "time"), Span(failingMinutes*time.Minute)) + detail("Last crash", f.work.LastCrash), remedy
+	return fmt.Sprintf("Workers have crashed %s in the last %s.", display.Quantity(crashes, "time"), display.Span(failingMinutes*time.Minute)) + detail("Last crash", f.work.LastCrash), remedy
 }
 
 func (f *facts) failing() (cause, remedy string) {
@@ -194,7 +195,7 @@ func (f *facts) behind() (cause, remedy string) {
 	if w.Messages == nil {
 		return w.Sentence, remedy
 	}
-	return w.Sentence + " The queue holds " + Count(int64(*w.Messages), "job") + ".", remedy
+	return w.Sentence + " The queue holds " + display.Quantity(*w.Messages, "job") + ".", remedy
 }
 
 func (f *facts) deferred() (cause, remedy string) {

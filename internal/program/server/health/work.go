@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
@@ -73,7 +74,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case p.State == Draining:
 		return control.Stopped, control.AtQueue, "The instance is shutting down. Running jobs may finish."
 	case p.State == Suspended:
-		return control.Paused, control.AtQueue, "By an operator, since " + Clock(s.Liveness.Since, v.now) + "." + stored(w.Backlog)
+		return control.Paused, control.AtQueue, "By an operator, since " + display.Clock(s.Liveness.Since, v.now) + "." + stored(w.Backlog)
 	case v.offline && v.tlsFailed:
 		return control.Stuck, control.AtBroker, "The TLS connection to the broker fails."
 	case v.offline && atConnectionLimit(s):
@@ -85,7 +86,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case !p.Ready && s.Workers == 0 && s.Size > 0 && p.State != Failed:
 		return control.Stuck, control.AtWorkers, "None of its workers is up."
 	case p.State == Hung:
-		return control.Stuck, control.AtTasks, "Nothing has finished for " + Span(v.hung) + "."
+		return control.Stuck, control.AtTasks, "Nothing has finished for " + display.Span(v.hung) + "."
 	case p.State == Unconfirmed:
 		return control.Stuck, control.AtBroker, "It " + p.Text + "."
 	case !p.Ready:
@@ -112,9 +113,9 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 	waitsForLater := w.Retrying+w.Scheduled+w.Sleeping+w.Awaiting+w.Replacements > 0
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
-		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more jobs have arrived than it has finished."
+		return control.Behind, control.AtWorkers, "For " + display.Span(time.Duration(grown)*time.Minute) + ", more jobs have arrived than it has finished."
 	case w.Overdue > 0:
-		return control.Busy, "", Count(w.Overdue, "job") + " may be hanging."
+		return control.Busy, "", display.Quantity(w.Overdue, "job") + " may be hanging."
 	case w.Deferred > 0:
 		return control.Busy, "", deferred(w, now)
 	case w.Waiting() > 0:
@@ -134,7 +135,7 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 	case w.LastFinished.IsZero():
 		return control.Idle, "", "Nothing to do."
 	}
-	return control.Idle, "", "Nothing to do. The last job finished at " + Clock(w.LastFinished, now) + "."
+	return control.Idle, "", "Nothing to do. The last job finished at " + display.Clock(w.LastFinished, now) + "."
 }
 
 // hasRateLimits reports whether the pool's throttle stands for the rate limits of a Celery application.
@@ -149,9 +150,9 @@ func limitsTasks(w *control.PoolWork) bool {
 
 func deferred(w *control.PoolWork, now time.Time) string {
 	if limitsTasks(w) {
-		return "A rate limit has deferred " + Count(w.Deferred, "job") + ". The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
+		return "A rate limit has deferred " + display.Quantity(w.Deferred, "job") + ". The last returns to the queue at " + display.PreciseClock(w.DeferredUntil, now) + "."
 	}
-	return "Fair queuing has deferred " + Count(w.Deferred, "job") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
+	return "Fair queuing has deferred " + display.Quantity(w.Deferred, "job") + " of keys with a backlog. The last returns to the queue at " + display.PreciseClock(w.DeferredUntil, now) + "."
 }
 
 // retries returns a sentence about the waiting retries, with a leading space, or "" if there are
@@ -161,9 +162,9 @@ func retries(w *control.PoolWork, now time.Time) string {
 	case 0:
 		return ""
 	case 1:
-		return " 1 retry is due at " + precisely(w.NextRetry, now) + "."
+		return " 1 retry is due at " + display.PreciseClock(w.NextRetry, now) + "."
 	}
-	return " " + Number(w.Retrying) + " retries are waiting; the next is due at " + precisely(w.NextRetry, now) + "."
+	return " " + display.Number(w.Retrying) + " retries are waiting; the next is due at " + display.PreciseClock(w.NextRetry, now) + "."
 }
 
 // scheduled returns a sentence about the jobs that wait in the instance, with a leading space, or "".
@@ -171,7 +172,7 @@ func scheduled(w *control.PoolWork) string {
 	if w.Scheduled == 0 {
 		return ""
 	}
-	text := " This instance holds " + Count(w.Scheduled, "job") + " that will be due within 5 minutes"
+	text := " This instance holds " + display.Quantity(w.Scheduled, "job") + " that will be due within 5 minutes"
 	if w.Retrying > 0 {
 		text += ", counting retries"
 	}
@@ -183,7 +184,7 @@ func suspended(w *control.PoolWork) string {
 	if w.Sleeping+w.Awaiting == 0 {
 		return ""
 	}
-	return " Jobs with steps: " + Number(w.Sleeping) + " sleeping, " + Number(w.Awaiting) + " waiting for a signal or other jobs."
+	return " Jobs with steps: " + display.Number(w.Sleeping) + " sleeping, " + display.Number(w.Awaiting) + " waiting for a signal or other jobs."
 }
 
 // replacements returns a sentence about the waiting replacements, with a leading space, or "".
@@ -191,7 +192,7 @@ func replacements(w *control.PoolWork) string {
 	if w.Replacements == 0 {
 		return ""
 	}
-	return " Replacements that wait for an earlier job with their id: " + Number(w.Replacements) + "."
+	return " Replacements that wait for an earlier job with their id: " + display.Number(w.Replacements) + "."
 }
 
 func busy(w *control.PoolWork) string {
@@ -205,7 +206,7 @@ func busy(w *control.PoolWork) string {
 	case w.Workers == 1:
 		return "Its worker has work."
 	}
-	return "All " + Count(w.Workers, "worker") + " have work."
+	return "All " + display.Quantity(w.Workers, "worker") + " have work."
 }
 
 // estimate says when a new task would start, with a space before it. It is "" unless this
@@ -222,7 +223,7 @@ func estimate(w *control.PoolWork) string {
 	if wait < sampleEvery { // the samples are too far apart to estimate such a short wait
 		return ""
 	}
-	return " A new job starts in about " + Span(wait) + "."
+	return " A new job starts in about " + display.Span(wait) + "."
 }
 
 // growth returns for how many minutes the queue has been growing. It returns 0 if the queue holds

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/osproc"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -58,6 +58,6 @@ func (g *Group) warnings(now time.Time) []supervisor.Warning {
 	}
 	return []supervisor.Warning{{
 		Kind: "replicas_crashing", Name: "copies", Remedy: remedy,
-		Cause: fmt.Sprintf("Replicas have crashed %d times in the last %s. Last crash: %s", len(all), health.Span(crashWindow), last.text),
+		Cause: fmt.Sprintf("Replicas have crashed %d times in the last %s. Last crash: %s", len(all), display.Span(crashWindow), last.text),
 	}}
 }

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -93,7 +93,7 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 	case err != nil && n == 0:
 		return "", err
 	case err != nil:
-		return "", fmt.Errorf("%s %s of %s, and the others stay: %w", did, health.Number(int64(n)), all, err)
+		return "", fmt.Errorf("%s %s of %s, and the others stay: %w", did, display.Number(n), all, err)
 	case n < meant:
 		return partly(did, n, all, "The others were no longer there.")
 	}
@@ -103,7 +103,7 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 // partly reports that only n of the selected jobs were changed. It is an error if none was. others explains
 // the rest.
 func partly(did string, n int, all, others string) (string, error) {
-	text := fmt.Sprintf("%s %s of %s. %s", did, health.Number(int64(n)), all, others)
+	text := fmt.Sprintf("%s %s of %s. %s", did, display.Number(n), all, others)
 	if n == 0 {
 		return "", errors.New(text)
 	}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
 // Limits on the dead letters that a snapshot keeps for display. It counts all of them regardless.
@@ -231,7 +231,7 @@ func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do
 	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
 		p.dead.Store(nil) // the old snapshot lists messages that are gone
 	}
-	return outcome(did, n, which.Max, health.Count(int64(which.Max), "dead letter"), err)
+	return outcome(did, n, which.Max, display.Quantity(which.Max, "dead letter"), err)
 }
 
 func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {

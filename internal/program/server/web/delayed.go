@@ -12,10 +12,10 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
 const (
@@ -49,7 +49,7 @@ func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
 func (b *batch) LimitText() string { return control.LimitText(b.Limit) }
 
 func counted(kind messages.DelayKind, n int) string {
-	return health.Number(int64(n)) + " " + kind.Noun(n)
+	return display.Number(n) + " " + kind.Noun(n)
 }
 
 // byKind returns a summary such as "2 retries, 25 tasks sent for later".
@@ -112,7 +112,7 @@ func (b *batch) day(now time.Time) string {
 	if b.Due.IsZero() {
 		return "Due time unknown"
 	}
-	return capital(day(b.Due, now))
+	return display.Capital(day(b.Due, now))
 }
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -76,7 +76,7 @@ func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, f *frame) 
 	if !in.Silent.IsZero() {
 		m.Tone = "warn"
 		m.Health = "Silent"
-		m.Note = "The leader has had no heartbeat from it for " + brief(f.Now.Sub(in.Silent)) + "."
+		m.Note = "The leader has had no heartbeat from it for " + display.Brief(f.Now.Sub(in.Silent)) + "."
 		return m
 	}
 	if report == nil {
@@ -98,14 +98,14 @@ func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, f *frame) 
 
 func (m *member) report(h peerHealth, self bool) {
 	m.Tone = map[control.Health]string{control.Healthy: "good", control.Degraded: "warn", control.Failed: "bad"}[h.health]
-	m.Health = capital(h.health.String())
+	m.Health = display.Capital(h.health.String())
 	if n := int64(len(h.warnings)); n > 0 && h.health == control.Healthy {
 		m.Tone = "warn"
-		m.Health = health.Count(n, "warning")
+		m.Health = display.Quantity(n, "warning")
 	}
 	warnings := selectWarnings(h.warnings, func(w warning) bool { return !self || !w.onFleetView() })
 	if above := int64(len(h.warnings) - len(warnings)); above > 0 {
-		m.Note = health.Count(above, "warning") + verb(above, " is", " are") + " shown at the top of this view."
+		m.Note = display.Quantity(above, "warning") + display.Plural(above, " is", " are") + " shown at the top of this view."
 	}
 	m.Problems = h.problems[:min(len(h.problems), mostFindings)]
 	m.Warnings = warnings[:min(len(warnings), mostFindings)]
@@ -125,17 +125,17 @@ func (v *fleetView) headline(ownWarnings int) (class, head string) {
 	case v.Problem != "":
 		return "warn", "This instance has no contact with a leader"
 	case unhealthy > 0 && all > 1:
-		return "warn", fmt.Sprintf("%d of %d instances %s attention", unhealthy, all, verb(unhealthy, "needs", "need"))
+		return "warn", fmt.Sprintf("%d of %d instances %s attention", unhealthy, all, display.Plural(unhealthy, "needs", "need"))
 	case unhealthy > 0 || ownWarnings > 0:
 		return "warn", "This instance needs attention"
 	case v.FailingSchedule() != nil:
 		return "warn", "A schedule cannot send its job"
 	case tones["good"] < all:
-		return "idle", "The fleet has " + health.Count(all, "instance")
+		return "idle", "The fleet has " + display.Quantity(all, "instance")
 	case all == 2:
 		return "good", "Both instances are healthy"
 	}
-	return "good", verb(all, "The only instance is", fmt.Sprintf("All %d instances are", all)) + " healthy"
+	return "good", display.Plural(all, "The only instance is", fmt.Sprintf("All %d instances are", all)) + " healthy"
 }
 
 // FailingSchedule returns the first schedule that cannot send its job, or nil.
@@ -165,10 +165,10 @@ func (t *throttle) Allows() string {
 		parts = append(parts, units.FormatRate(t.Rate, 0))
 	}
 	if t.Burst > 1 {
-		parts = append(parts, "bursts of "+health.Number(int64(t.Burst)))
+		parts = append(parts, "bursts of "+display.Number(t.Burst))
 	}
 	if t.Running > 0 {
-		parts = append(parts, health.Number(int64(t.Running))+" running at a time")
+		parts = append(parts, display.Number(t.Running)+" running at a time")
 	}
 	if t.Per != "" {
 		parts = append(parts, "for each "+t.Per)

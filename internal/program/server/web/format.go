@@ -7,30 +7,27 @@ import (
 	"regexp"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
 // parse parses frame.html and the templates that match pattern.
 func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
-		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": display.BytesText, "shell": display.ShellWord,
-		"capital": capital, "marked": marked, "sentence": sentence, "static": staticURL, "id": visibleID, "field": encodeField,
+		"number": display.Number[int64], "count": display.Quantity[int64], "span": display.Span, "bytes": display.BytesText, "shell": display.ShellWord,
+		"capital": display.Capital, "marked": marked, "sentence": sentence, "static": staticURL, "id": visibleID, "field": encodeField,
 		// forGuests replaces the next two.
 		"showsErrors": func() bool { return true },
 		"errorText":   func(text string) string { return text },
 
 		"clip":    func(most int, text string) string { return clip.Text(text, most) },
 		"seconds": func(t time.Time) string { return withSeconds(t, now()) },
-		"clock":   func(t time.Time) string { return health.Clock(t, now()) },
+		"clock":   func(t time.Time) string { return display.Clock(t, now()) },
 		"hhmm":    func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
-		"since":   func(t time.Time) string { return brief(now().Sub(t)) },
-		"until":   func(t time.Time) string { return brief(t.Sub(now())) },
+		"since":   func(t time.Time) string { return display.Brief(now().Sub(t)) },
+		"until":   func(t time.Time) string { return display.Brief(t.Sub(now())) },
 		"period":  func(from, to time.Time) string { return period(from, to, now()) },
 	}).ParseFS(files, "templates/frame.html", "templates/"+pattern+".html"))
 }
@@ -47,21 +44,6 @@ func tone(c control.Condition) string {
 	default:
 		return string(c)
 	}
-}
-
-// brief formats a duration for a table column: 40 s, 14 min, 5 h 30 min, 3 days.
-func brief(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%d s", max(d, 0)/time.Second)
-	case d < time.Hour:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	case d < 10*time.Hour:
-		return fmt.Sprintf("%d h %d min", d/time.Hour, d%time.Hour/time.Minute)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
-	}
-	return health.Span(d)
 }
 
 // withSeconds formats a time of day with its seconds, after its day unless that is today.
@@ -105,14 +87,6 @@ func between(least, most string) string {
 	return least + " to " + most
 }
 
-func capital(text string) string {
-	if text == "" {
-		return ""
-	}
-	first, size := utf8.DecodeRuneInString(text)
-	return string(unicode.ToUpper(first)) + text[size:]
-}
-
 // marked escapes text for HTML and wraps the parts between backquotes in <code>.
 func marked(text string) template.HTML {
 	return template.HTML(backquoted.ReplaceAllString(template.HTMLEscapeString(clip.Text(text, 2000)), "<code>$1</code>")) //nolint:gosec // it is escaped first
@@ -121,18 +95,10 @@ func marked(text string) template.HTML {
 var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // sentence capitalises an error message and ends it with a full stop.
-func sentence(text string) string { return capital(strings.TrimSuffix(text, ".")) + "." }
+func sentence(text string) string { return display.Capital(strings.TrimSuffix(text, ".")) + "." }
 
 // key hashes arbitrary strings into a value that is safe as an HTML id or form value.
 func key(parts ...string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
 	return fmt.Sprintf("k%x", sum[:10])
-}
-
-// verb returns the singular form if n is 1, and the plural form otherwise.
-func verb(n int64, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
 }

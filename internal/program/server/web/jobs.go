@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -53,7 +53,7 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	q := r.URL.Query()
 	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, Queued: queued(f.Pools, strings.TrimSpace(q.Get("queue")))}
 	if f.queues != nil {
-		v.Delayed = health.Number(f.Delayed)
+		v.Delayed = display.Number(f.Delayed)
 	}
 	if !v.HasStore {
 		return v
@@ -112,7 +112,7 @@ func queued(pools []control.PoolWork, queue string) string {
 	if len(counted) == 0 {
 		return ""
 	}
-	return health.Number(n)
+	return display.Number(n)
 }
 
 // readJobs returns one page of records, and the counts by state. The counts are nil if they take too
@@ -141,7 +141,7 @@ func stateLinks(q url.Values, counts map[store.State]int) []stateLink {
 	for _, state := range store.States() {
 		q.Set("state", string(state))
 		n := counts[state]
-		link := stateLink{Name: capital(string(state)), Tone: "idle", Link: "jobs?" + q.Encode(), Current: state == current}
+		link := stateLink{Name: display.Capital(string(state)), Tone: "idle", Link: "jobs?" + q.Encode(), Current: state == current}
 		total = total + n
 		capped = capped || n >= store.MaxCount
 		if n > 0 {
@@ -158,9 +158,9 @@ func stateLinks(q url.Values, counts map[store.State]int) []stateLink {
 
 func countText(n int, orMore bool) string {
 	if orMore {
-		return health.Number(int64(n)) + "+"
+		return display.Number(n) + "+"
 	}
-	return health.Number(int64(n))
+	return display.Number(n)
 }
 
 // filterOf returns the filter that a query describes. It refuses a text search for a visitor who may

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -182,7 +182,7 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 
 // bulkOutcome reports that n of the confirmed jobs were changed. others explains the rest.
 func bulkOutcome(did string, n, confirmed int, others string, err error) (string, error) {
-	all := health.Count(int64(confirmed), "job")
+	all := display.Quantity(confirmed, "job")
 	if err == nil && n < confirmed {
 		return partly(did, n, all, others)
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
 // mostNotices limits the dead-letter notices, so that the table of pools stays visible.
@@ -104,7 +104,7 @@ func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 		}
 	}
 	n := int64(len(names))
-	head = verb(n, "One pool is ", health.Number(n)+" pools are ") + strings.ToLower(worst.Word())
+	head = display.Plural(n, "One pool is ", display.Number(n)+" pools are ") + strings.ToLower(worst.Word())
 	if n <= 3 {
 		head += ": " + strings.Join(names, ", ")
 	}
@@ -117,7 +117,7 @@ func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 // headlineOfWorking is the headline when all pools are busy, working or idle.
 func headlineOfWorking(w *control.Work, rows []poolRow) (class, head, rest string) {
 	if n := int64(len(w.Warnings)); n > 0 {
-		return "warn", verb(n, "One warning needs", health.Number(n)+" warnings need") + " attention", ""
+		return "warn", display.Plural(n, "One warning needs", display.Number(n)+" warnings need") + " attention", ""
 	}
 	head = fmt.Sprintf("All %d pools are healthy", len(rows))
 	switch len(rows) {
@@ -135,10 +135,10 @@ func headlineOfWorking(w *control.Work, rows []poolRow) (class, head, rest strin
 // others summarises the pools that the headline does not name.
 func others(unhealthy, healthy int64) (text string) {
 	if unhealthy > 0 {
-		text = verb(unhealthy, "One more needs", health.Number(unhealthy)+" more need") + " attention. "
+		text = display.Plural(unhealthy, "One more needs", display.Number(unhealthy)+" more need") + " attention. "
 	}
 	if healthy > 0 {
-		text += "The other " + verb(healthy, "one is healthy.", health.Number(healthy)+" are healthy.")
+		text += "The other " + display.Plural(healthy, "one is healthy.", display.Number(healthy)+" are healthy.")
 	}
 	return strings.TrimSpace(text)
 }

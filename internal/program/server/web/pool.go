@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
 const mostEvents = 12
@@ -65,7 +65,7 @@ func stages(f *frame, w *control.PoolWork) []stage {
 	all := []stage{
 		{at: control.AtBroker, Name: "Broker", Text: atBroker(f)},
 		{at: control.AtQueue, Name: "Queue", Text: atQueue(w)},
-		{at: control.AtWorkers, Name: "Workers", Text: fmt.Sprintf("%s of %s %s up on this instance.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
+		{at: control.AtWorkers, Name: "Workers", Text: fmt.Sprintf("%s of %s %s up on this instance.", display.Number(w.Workers), display.Number(w.Size), display.Plural(w.Workers, "is", "are"))},
 		{at: control.AtTasks, Name: "Jobs", Text: atTasks(w, f.Now)},
 	}
 	class := "good"
@@ -89,7 +89,7 @@ func atBroker(f *frame) string {
 	case f.Asked.IsZero():
 		return "Connected. It has not reported the length of the queue yet."
 	}
-	return "Connected. It reported the length of the queue " + health.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
+	return "Connected. It reported the length of the queue " + display.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
 }
 
 // atQueue uses the broker's figures only. Arrivals cannot be derived from them, because this
@@ -102,20 +102,20 @@ func atQueue(w *control.PoolWork) string {
 		return "Empty."
 	}
 	n := int64(*w.Messages)
-	text := health.Count(n, "job") + verb(n, " waits", " wait") + " in the queue that all instances share."
+	text := display.Quantity(n, "job") + display.Plural(n, " waits", " wait") + " in the queue that all instances share."
 	if last := len(w.Hour) - 2; last > 0 { // the last complete minute
 		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
 		case change > 0:
-			text += " It grew by " + health.Number(change) + " in the last minute."
+			text += " It grew by " + display.Number(change) + " in the last minute."
 		case change < 0:
-			text += " It shrank by " + health.Number(-change) + " in the last minute."
+			text += " It shrank by " + display.Number(-change) + " in the last minute."
 		}
 	}
 	return text
 }
 
 func atTasks(w *control.PoolWork, now time.Time) string {
-	text := health.Number(w.Running) + verb(w.Running, " is", " are") + " running on this instance"
+	text := display.Number(w.Running) + display.Plural(w.Running, " is", " are") + " running on this instance"
 	if w.Running == 0 {
 		text = "None is running on this instance"
 	}
@@ -123,9 +123,9 @@ func atTasks(w *control.PoolWork, now time.Time) string {
 	case w.LastFinished.IsZero():
 		return text + ", and none has finished yet."
 	case w.Condition == control.Stuck:
-		return fmt.Sprintf("%s, and none has finished since %s. They usually take %s.", text, health.Clock(w.LastFinished, now), health.Span(w.Usual))
+		return fmt.Sprintf("%s, and none has finished since %s. They usually take %s.", text, display.Clock(w.LastFinished, now), display.Span(w.Usual))
 	}
-	return text + ". They usually take " + health.Span(w.Usual) + "."
+	return text + ". They usually take " + display.Span(w.Usual) + "."
 }
 
 // eventRows returns the latest events, newest first. Similar events within a minute, such as many

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
@@ -66,7 +67,7 @@ func (r jobRecord) Word() string {
 	if r.CancelRequested && !r.State.Final() {
 		return "Cancelling"
 	}
-	return capital(string(r.State))
+	return display.Capital(string(r.State))
 }
 
 // LimitText names the limit for which the job waits in the job store, or returns "".
@@ -94,9 +95,9 @@ func (r jobRecord) Duration() string {
 	case r.Started.IsZero():
 		return ""
 	case r.State == store.Running:
-		return brief(r.Now.Sub(r.Started))
+		return display.Brief(r.Now.Sub(r.Started))
 	case r.State == store.Done, r.State == store.Failed, r.State == store.Waiting && r.Due.After(r.Updated):
-		return precise(r.Updated.Sub(r.Started))
+		return display.Precise(r.Updated.Sub(r.Started))
 	}
 	return ""
 }
@@ -114,20 +115,7 @@ func (jobRecord) Took(f store.FailedAttempt) string {
 	if f.Seconds == 0 {
 		return ""
 	}
-	return precise(time.Duration(f.Seconds * float64(time.Second)).Round(time.Millisecond))
-}
-
-// precise is like brief, but shows fractions of a second.
-func precise(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return fmt.Sprintf("%d ms", max(d, 0).Milliseconds())
-	case d < time.Minute:
-		return fmt.Sprintf("%.1f s", d.Seconds())
-	case d < time.Hour:
-		return fmt.Sprintf("%d min %d s", d/time.Minute, d%time.Minute/time.Second)
-	}
-	return brief(d)
+	return display.Precise(time.Duration(f.Seconds * float64(time.Second)).Round(time.Millisecond))
 }
 
 // argument is one argument of a job as JSON. Only a named argument has a Name.

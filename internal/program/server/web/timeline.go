@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -97,14 +97,14 @@ func stepStatus(e store.TimelineEntry, job store.State, now time.Time) (class, t
 	case !e.Due.After(now):
 		return "paused", "Due"
 	case e.Kind == store.StepSleep, e.Kind == durable.KindRetry:
-		return "paused", "Ends in " + brief(e.Due.Sub(now))
+		return "paused", "Ends in " + display.Brief(e.Due.Sub(now))
 	}
-	return "paused", "Times out in " + brief(e.Due.Sub(now))
+	return "paused", "Times out in " + display.Brief(e.Due.Sub(now))
 }
 
 // Progress says how many members of a gather have ended.
 func (s stepRow) Progress() string {
-	return fmt.Sprintf("%s of %s ended", health.Number(int64(s.Ended)), health.Count(int64(s.Members), "job"))
+	return fmt.Sprintf("%s of %s ended", display.Number(s.Ended), display.Quantity(s.Members, "job"))
 }
 
 // Summary returns the beginning of the step's value. It leaves out the null of a function that returns nothing.

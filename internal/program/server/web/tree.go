@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -132,9 +132,9 @@ func (p treeRow) Does() string {
 	case n.State == treenode.Suspended:
 		return "Paused."
 	case n.Kind == treenode.Router && n.InFlight != nil && n.High != nil:
-		return fmt.Sprintf("Takes jobs from the queue. It holds %s of at most %s.", health.Number(*n.InFlight), health.Number(*n.High))
+		return fmt.Sprintf("Takes jobs from the queue. It holds %s of at most %s.", display.Number(*n.InFlight), display.Number(*n.High))
 	case n.Kind == treenode.Pool:
-		return "Supervises " + health.Count(int64(len(n.Children)), "worker") + "."
+		return "Supervises " + display.Quantity(len(n.Children), "worker") + "."
 	}
 	return "Idle."
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 )
@@ -34,15 +35,15 @@ func columns() []column {
 	return []column{
 		{"KIND", 7, 9, false, false, func(l *Line, _ time.Time) string { return clean(l.Kind) }},
 		{"STATE", 13, 0, false, false, func(l *Line, _ time.Time) string { return stateWord(l) }},
-		{"QUEUED", 6, 5, false, true, func(l *Line, _ time.Time) string { return figure(l.Queued) }},
-		{"RUN", 5, 4, false, true, func(l *Line, _ time.Time) string { return figure(l.Running) }},
+		{"QUEUED", 6, 5, false, true, func(l *Line, _ time.Time) string { return display.Known(l.Queued) }},
+		{"RUN", 5, 4, false, true, func(l *Line, _ time.Time) string { return display.Known(l.Running) }},
 		{"IN-FLIGHT", 11, 1, false, true, func(l *Line, _ time.Time) string { return inFlight(l) }},
 		{"SETTLED/S", 9, 2, false, true, func(l *Line, _ time.Time) string { return rate(l.ended()) }},
 		{"HANDLED/S", 9, 6, false, true, func(l *Line, _ time.Time) string { return rate(l.HandledRate) }},
 		{"RESTARTS", 8, 3, false, true, func(l *Line, _ time.Time) string { return restarts(l) }},
 		{"CPU%", 6, 7, true, true, func(l *Line, _ time.Time) string { return cpu(l) }},
 		{"RSS", 5, 8, true, true, func(l *Line, _ time.Time) string { return size(l.RSS) }},
-		{"UP", 6, 10, false, true, func(l *Line, now time.Time) string { return since(l.Since, now) }},
+		{"UP", 6, 10, false, true, func(l *Line, now time.Time) string { return display.Since(l.Since, now) }},
 	}
 }
 
@@ -141,7 +142,7 @@ func remark(l *Line, now time.Time) string {
 	if l.Task == "" || l.LastError != "" && control.StateHealth(l.State) != control.Healthy {
 		return clean(l.LastError)
 	}
-	return "task " + clean(l.Task) + " " + since(l.TaskSince, now)
+	return "task " + clean(l.Task) + " " + display.Since(l.TaskSince, now)
 }
 
 // cpu formats the CPU usage of a node's process.
@@ -154,24 +155,17 @@ func cpu(l *Line) string {
 
 func inFlight(l *Line) string {
 	if l.High == nil {
-		return figure(l.InFlight)
+		return display.Known(l.InFlight)
 	}
-	return figure(l.InFlight) + "/" + figure(l.High)
+	return display.Known(l.InFlight) + "/" + display.Known(l.High)
 }
 
 // restarts formats the total number of restarts and, after a +, those since the previous snapshot.
 func restarts(l *Line) string {
 	if value(l.NewRestarts) == 0 {
-		return figure(l.Restarts)
+		return display.Known(l.Restarts)
 	}
-	return figure(l.Restarts) + " +" + strconv.FormatInt(*l.NewRestarts, 10)
-}
-
-func figure(p *int64) string {
-	if p == nil {
-		return "-"
-	}
-	return strconv.FormatInt(*p, 10)
+	return display.Known(l.Restarts) + " +" + strconv.FormatInt(*l.NewRestarts, 10)
 }
 
 // rate is a number in at most seven characters.
@@ -194,12 +188,5 @@ func size(n int64) string {
 	if n <= 0 {
 		return "-"
 	}
-	return treeview.Size(n)
-}
-
-func since(t *time.Time, now time.Time) string {
-	if t == nil {
-		return "-"
-	}
-	return treeview.Age(now.Sub(*t))
+	return display.ShortBytes(n)
 }

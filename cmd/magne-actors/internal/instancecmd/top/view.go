@@ -8,6 +8,7 @@ import (
 
 	tea "charm.land/bubbletea/v2"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 )
@@ -94,7 +95,7 @@ func (m *Model) title() string {
 	switch {
 	case m.failure != nil:
 		parts = append(parts, m.health("UNREACHABLE", control.Failed),
-			fmt.Sprintf("since %s (%s)", m.failing.UTC().Format(time.TimeOnly+"Z"), treeview.Age(m.now.Sub(m.failing))))
+			fmt.Sprintf("since %s (%s)", m.failing.UTC().Format(time.TimeOnly+"Z"), display.Age(m.now.Sub(m.failing))))
 	case root == nil:
 		parts = append(parts, "asking the instance ...")
 	default:
@@ -106,7 +107,7 @@ func (m *Model) title() string {
 		if root.PID != nil {
 			parts = append(parts, "pid "+strconv.Itoa(*root.PID))
 		}
-		parts = append(parts, "up "+since(root.Since, m.now))
+		parts = append(parts, "up "+display.Since(root.Since, m.now))
 	}
 	return strings.Join(append(parts, "every "+m.o.Interval.String()), gap)
 }
