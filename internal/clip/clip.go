@@ -1,6 +1,9 @@
 package clip
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // Text returns s if it has at most n bytes. Otherwise it returns the valid UTF-8 in the first n
 // bytes, followed by "...".
@@ -13,3 +16,11 @@ func Text(s string, n int) string {
 
 // Prefix returns the valid UTF-8 in the first n bytes of s.
 func Prefix(s string, n int) string { return strings.ToValidUTF8(s[:min(len(s), n)], "") }
+
+// List joins the first n names, and counts the others: "a, b and 3 more".
+func List(names []string, n int) string {
+	if len(names) <= n {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:n], ", "), len(names)-n)
+}

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/clip"
 )
 
 // maxMet is how many definitions of one name are remembered when no member has them.
@@ -149,14 +150,10 @@ func (d *definition) conflict(all []proposal) Conflict {
 
 // listInstances names the first three instances and counts the rest.
 func listInstances(all []Identity) string {
-	const most = 3
 	slices.SortFunc(all, Identity.compare)
 	var names []string
-	for _, i := range all[:min(len(all), most)] {
+	for _, i := range all {
 		names = append(names, fmt.Sprintf("%s[%d]", i.Name, i.PID))
 	}
-	if len(all) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(all)-most)
-	}
-	return strings.Join(names, ", ")
+	return clip.List(names, 3)
 }

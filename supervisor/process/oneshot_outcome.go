@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -88,9 +89,7 @@ func lastLines(tail []osproc.Line, n, bytes int) string {
 		if tail[i].Stream != osproc.Stderr || text == "" {
 			continue
 		}
-		if len(text) > bytes {
-			text = strings.ToValidUTF8(text[:bytes], "") + "..."
-		}
+		text = clip.Text(text, bytes)
 		bytes -= len(text)
 		last = append([]string{text}, last...)
 	}

@@ -1,10 +1,9 @@
 package process
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -35,16 +34,7 @@ func isUnknownTask(c *call, reply *mwp.Frame, defined []string) bool {
 func unknownTask(c *call, reply *mwp.Frame, defined []string) error {
 	err := &TaskError{Kind: reply.Kind, Message: reply.Message, Traceback: string(reply.Body)}
 	if len(defined) > 0 && !c.raw { // the frameworks give their own advice
-		err.Message += " (the worker defines " + listTasks(defined) + ")"
+		err.Message += " (the worker defines " + clip.List(defined, 10) + ")"
 	}
 	return task.Discard(unknownTaskError{err})
-}
-
-// listTasks names the first tasks and counts the others.
-func listTasks(names []string) string {
-	const most = 10
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }

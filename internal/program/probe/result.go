@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -88,7 +89,7 @@ func (r *Result) DelayWarnings() (all []supervisor.Warning) {
 	if len(r.Missing) > 0 {
 		all = append(all, supervisor.Warning{
 			Kind: DelaysMissing, Name: "broker",
-			Cause: fmt.Sprintf("The set of delay queues is incomplete, so some delayed jobs and retries cannot be delivered. Missing or not bound: %s.", some(r.Missing)),
+			Cause: fmt.Sprintf("The set of delay queues is incomplete, so some delayed jobs and retries cannot be delivered. Missing or not bound: %s.", clip.List(r.Missing, 3)),
 			Remedy: fmt.Sprintf("Run %s as a user who may configure magne.v1.*. The delay queues need room for %d queues under the max-queues limit of the virtual host.",
 				r.applyCommand(), len(delayqueue.QueuesOf(r.Levels))+1),
 		})
@@ -112,15 +113,6 @@ func (r *Result) DelayWarnings() (all []supervisor.Warning) {
 	return append(all, supervisor.Warning{
 		Kind: DelaysLate, Name: "broker", Remedy: strings.TrimSpace(remedy),
 		Cause: fmt.Sprintf("Delayed jobs and retries are not delivered when they are due. Test messages have not come back from %s: %s.",
-			display.Count(len(r.Late), "delay queue"), some(r.Late)),
+			display.Count(len(r.Late), "delay queue"), clip.List(r.Late, 3)),
 	})
-}
-
-// some lists the first names, and counts the rest.
-func some(names []string) string {
-	const most = 3
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }

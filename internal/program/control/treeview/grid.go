@@ -47,7 +47,7 @@ func (g *grid) write(b *strings.Builder, o Options) {
 			widths[i] = g.columns[i].usual
 		}
 		for _, r := range rows {
-			widths[i] = max(widths[i], width(r.cells[i]))
+			widths[i] = max(widths[i], Width(r.cells[i]))
 		}
 		before += widths[i] + len(gap)
 	}
@@ -56,7 +56,7 @@ func (g *grid) write(b *strings.Builder, o Options) {
 			continue
 		}
 		if o.Width > 0 {
-			r.cells[last] = truncate(r.cells[last], max(o.Width-before, minLast))
+			r.cells[last] = Truncate(r.cells[last], max(o.Width-before, minLast))
 		}
 		b.WriteString(g.line(r, widths, o.Color && i > 0))
 		b.WriteByte('\n')
@@ -67,9 +67,9 @@ func (g *grid) write(b *strings.Builder, o Options) {
 func (g *grid) line(r row, widths []int, color bool) string {
 	var b strings.Builder
 	for i, cell := range r.cells {
-		pad := strings.Repeat(" ", max(widths[i]-width(cell), 0))
+		pad := strings.Repeat(" ", max(widths[i]-Width(cell), 0))
 		if g.columns[i].health {
-			cell = paint(cell, r.health, color)
+			cell = Paint(cell, r.health, color)
 		}
 		if g.columns[i].figures {
 			b.WriteString(pad + cell + gap)

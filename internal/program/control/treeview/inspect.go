@@ -24,7 +24,7 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 	}
 	field("id", clean(n.ID))
 	field("kind", clean(n.Kind))
-	field("state", paint(StateWord(n.State), control.StateHealth(n.State), o.Color))
+	field("state", Paint(StateWord(n.State), control.StateHealth(n.State), o.Color))
 	field("detail", clean(n.Detail))
 	field("pid", display.Known(n.PID))
 	field("since", moment(n.Since, now))

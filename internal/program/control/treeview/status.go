@@ -38,8 +38,8 @@ func Headline(h control.Health, warnings []supervisor.Warning) string {
 // headline returns the health of an instance in capitals. An instance with warnings is never shown as
 // HEALTHY.
 func headline(s *control.Status, o Options) string {
-	warnings := paint(display.CountPhrase(len(s.Warnings), "WARNING", "WARNINGS"), control.Degraded, o.Color)
-	health := paint(strings.ToUpper(s.Health.String()), s.Health, o.Color)
+	warnings := Paint(display.CountPhrase(len(s.Warnings), "WARNING", "WARNINGS"), control.Degraded, o.Color)
+	health := Paint(strings.ToUpper(s.Health.String()), s.Health, o.Color)
 	switch {
 	case len(s.Warnings) == 0:
 		return health

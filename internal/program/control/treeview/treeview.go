@@ -137,8 +137,8 @@ func inFlight(n *supervisor.Node) string {
 	return display.Known(n.InFlight) + " (" + display.Known(n.High) + "/" + display.Known(n.Low) + ")"
 }
 
-// paint colours text by health: green, yellow, red.
-func paint(text string, h control.Health, color bool) string {
+// Paint colours text by health, if color is set: green, yellow, red.
+func Paint(text string, h control.Health, color bool) string {
 	if !color {
 		return text
 	}

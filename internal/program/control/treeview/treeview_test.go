@@ -105,7 +105,7 @@ func TestAnyText(t *testing.T) {
 				t.Fatalf("line %q has something to clean: %q", line, cleaned)
 			}
 		}
-		column := func(line string) int { return width(line[:strings.LastIndex(line, "LAST")]) }
+		column := func(line string) int { return Width(line[:strings.LastIndex(line, "LAST")]) }
 		for _, line := range lines[2:] {
 			if column(line) != column(lines[1]) {
 				t.Fatalf("LAST-ERROR is not aligned:\n%s", out)
@@ -117,11 +117,11 @@ func TestAnyText(t *testing.T) {
 func TestTruncate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, limit := rapid.String().Draw(t, "s"), rapid.IntRange(1, 20).Draw(t, "limit")
-		got := truncate(s, limit)
-		if width(got) > limit {
-			t.Fatalf("%q has %d cells, want at most %d", got, width(got), limit)
+		got := Truncate(s, limit)
+		if Width(got) > limit {
+			t.Fatalf("%q has %d cells, want at most %d", got, Width(got), limit)
 		}
-		if width(s) <= limit && got != s {
+		if Width(s) <= limit && got != s {
 			t.Fatalf("%q fits and became %q", s, got)
 		}
 	})

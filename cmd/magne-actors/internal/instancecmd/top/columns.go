@@ -117,8 +117,8 @@ func (g *grid) line(l *Line, id string, now time.Time, color bool) string {
 	b.WriteString(pad(id, g.id, false))
 	for _, c := range g.columns {
 		cell := pad(c.cell(l, now), c.width, c.figures)
-		if c.title == "STATE" && color {
-			cell = paint(cell, control.StateHealth(l.State))
+		if c.title == "STATE" {
+			cell = treeview.Paint(cell, control.StateHealth(l.State), color)
 		}
 		b.WriteString(gap + cell)
 	}

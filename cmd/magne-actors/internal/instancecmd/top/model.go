@@ -7,6 +7,8 @@ import (
 	"time"
 
 	tea "charm.land/bubbletea/v2"
+
+	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 )
 
 // Model is the state of the screen: a tea.Model. Only one goroutine may use it.
@@ -126,7 +128,7 @@ func (m *Model) arrange() {
 	}
 	m.idWidth = 0
 	for _, r := range m.rows {
-		m.idWidth = max(m.idWidth, displayWidth(m.label(r)))
+		m.idWidth = max(m.idWidth, treeview.Width(m.label(r)))
 	}
 	m.move(m.find())
 }

@@ -66,7 +66,7 @@ func (m *Model) lines() []string {
 		lines = append(lines, m.foot())
 	}
 	for i, line := range lines {
-		lines[i] = cut(line, m.width)
+		lines[i] = treeview.Truncate(line, m.width)
 	}
 	return lines
 }
@@ -116,7 +116,7 @@ func (m *Model) health(word string, h control.Health) string {
 	if !m.o.Color {
 		return bold + word + plain
 	}
-	return bold + paint(word, h)
+	return bold + treeview.Paint(word, h, true)
 }
 
 // totals returns the line with the instance's totals, or the error if it is unreachable.
@@ -194,7 +194,7 @@ func (m *Model) pane(n int) []string {
 	if d.offset > 0 {
 		title += fmt.Sprintf("from line %d ", d.offset+1)
 	}
-	title += strings.Repeat("-", max(m.width-displayWidth(title), 0))
+	title += strings.Repeat("-", max(m.width-treeview.Width(title), 0))
 	return filled(append([]string{bold + title + plain}, lines...), n)
 }
 
@@ -233,5 +233,5 @@ func (m *Model) changesHint() string {
 func (m *Model) question() string {
 	label := clean(m.prompt.label) + " "
 	text := clean(m.prompt.text)
-	return bold + label + plain + end(text, m.width-displayWidth(label)-1) + reverse + " " + plain
+	return bold + label + plain + end(text, m.width-treeview.Width(label)-1) + reverse + " " + plain
 }
