@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
@@ -269,11 +268,6 @@ func (p *pool) uniqueKey(x *run, m *task.Message) string {
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", p.Queue.Name, m.Name, value))
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
-}
-
-func appendJSON(dst []byte, v any) []byte {
-	text, _ := json.Marshal(v) // v is a string or was decoded from JSON
-	return append(dst, text...)
 }
 
 // Progress implements task.Progress.

@@ -140,7 +140,7 @@ func (c countingSession) QueueCounts(context.Context, string) (ready, consumers 
 }
 
 func (f *fake) Session() broker.Session { return countingSession{fake: f} }
-func (f *fake) Resumes() bool { return read(f, func(s *state) bool { return !s.draining }) }
+func (f *fake) Resumes() bool           { return read(f, func(s *state) bool { return !s.draining }) }
 
 func (f *fake) StoreUsable() bool { return read(f, func(s *state) bool { return !s.unusable }) }
 
