@@ -98,7 +98,14 @@ require (
 	google.golang.org/protobuf v1.36.12
 )
 
-require github.com/pandatix/go-abnf v0.5.5 // indirect
+require (
+	github.com/charmbracelet/x/ansi v0.12.1 // indirect
+	github.com/clipperhouse/displaywidth v0.11.0 // indirect
+	github.com/clipperhouse/uax29/v2 v2.7.0 // indirect
+	github.com/lucasb-eyer/go-colorful v1.4.1 // indirect
+	github.com/mattn/go-runewidth v0.0.30 // indirect
+	github.com/pandatix/go-abnf v0.5.5 // indirect
+)
 
 replace github.com/magne-actors/magne-actors => ../
 
