@@ -96,7 +96,7 @@ func (b *storedBacklog) storeLeased(x *run) {
 
 func (b *storedBacklog) mayStoreCurrent(x *run) bool {
 	storeWorks := b.accepts() && b.pool.records.Outage() == nil && !b.router.republisher.isStopping()
-	if !storeWorks || x.early || b.router.hasNoDelivery(x) {
+	if !storeWorks || x.ackedEarly || b.router.hasNoDelivery(x) {
 		return false
 	}
 	_, err := dlq.Encode(&broker.Delivery{Properties: x.message.Properties})

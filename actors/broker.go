@@ -30,7 +30,7 @@ type brokerActor struct {
 	sends      *sendqueue.Queue
 	pools      *poolList
 	intakes    map[*pool]*intake
-	retired    map[broker.Consumer]*closingConsumer
+	retired    map[broker.Consumer]*retiredConsumer
 	ready      func() // called when a pool starts consuming or is paused
 
 	unprepared atomic.Pointer[failedPrepare] // the latest failure; written by the goroutine that publishes
@@ -97,7 +97,7 @@ func (b *brokerActor) onStarted(self *actor.PID) {
 	b.self = self
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.intakes = map[*pool]*intake{}
-	b.retired = map[broker.Consumer]*closingConsumer{}
+	b.retired = map[broker.Consumer]*retiredConsumer{}
 	b.dials.Backoff = b.reconnect
 	b.offline = b.tellOffline
 	b.sends = sendqueue.New(sendqueue.Options{Once: true, Spool: b.spool, SpoolAfter: spoolAfter, ErrClosed: broker.ErrClosed})

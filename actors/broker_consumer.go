@@ -11,6 +11,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
+// This file starts and ends the consumer of each pool. A consumer is retired when its pool is paused or parked,
+// or needs another prefetch count:
+//
+//  1. retire cancels it, so that the broker sends no more.
+//  2. Its pump passes the buffered deliveries to the router, and ends.
+//  3. onRetired has the router requeue the runs that must not start, and subscribes again if the pool may consume.
+//  4. onConsumerIdle closes it when the router has settled its last delivery.
+//
+// reportState only tells inspections about each change.
+
 // intake is the broker actor's state for consuming one pool's queue.
 type intake struct {
 	pool       *pool
@@ -19,9 +29,9 @@ type intake struct {
 	tries      restart.Series
 	pending    subscribeAttempt // the subscription that waits for the broker's answer, if any
 	consumer   broker.Consumer
-	finish     chan struct{} // closed to stop the pump
+	stopPump   chan struct{} // closed to stop the pump
 	from       *subscription // shared by the deliveries of consumer
-	credit     int           // prefetch count of consumer
+	prefetch   int           // prefetch count of consumer
 	declared   int           // epoch of the session on which the queue was last declared
 	redeclared time.Time     // when the queue was last declared because a message was unroutable
 	replaced   time.Time     // when the consumer was last replaced because it received nothing
@@ -30,8 +40,8 @@ type intake struct {
 
 // subscribeAttempt holds everything that a subscription depends on.
 type subscribeAttempt struct {
-	try, epoch, credit int
-	generation         *generation
+	try, epoch, prefetch int
+	generation           *generation
 }
 
 // nextAttempt returns what a subscription would depend on if it started now.
@@ -39,9 +49,9 @@ func (b *brokerActor) nextAttempt(in *intake) subscribeAttempt {
 	return subscribeAttempt{in.try, b.epoch, in.pool.prefetchCount(), in.pool.generation.Load()}
 }
 
-// closingConsumer is a consumer that was cancelled and is closed when its last delivery is
+// retiredConsumer is a consumer that was cancelled and is closed when its last delivery is
 // settled.
-type closingConsumer struct {
+type retiredConsumer struct {
 	pool  *pool
 	from  *subscription
 	ended bool            // its pump has ended; the next consumer waits for that
@@ -70,7 +80,7 @@ func (b *brokerActor) onRouterDown(m *routerDown) {
 	}
 	in.up = false
 	in.try++
-	m.pool.transition(liveEvent{kind: liveRetired})
+	m.pool.reportState(liveEvent{kind: liveRetired})
 	b.closeConsumers(in)
 }
 
@@ -85,7 +95,7 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 		return
 	}
 	held := m.pool.heldBy() != ""
-	mustRetire := held || in.credit != m.pool.prefetchCount()
+	mustRetire := held || in.prefetch != m.pool.prefetchCount()
 	if in.consumer != nil && mustRetire {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
 		b.reconcile(in)
@@ -108,15 +118,15 @@ func (b *brokerActor) showHeld(in *intake) {
 	switch by := in.pool.heldBy(); by {
 	case "":
 	case heldNoWorkers, heldJoining, heldOpeningStore:
-		in.pool.transition(liveEvent{kind: liveRetired})
+		in.pool.reportState(liveEvent{kind: liveRetired})
 	case heldNoSlots:
 		if err := in.pool.abandoned.noSlots.Load(); err != nil {
-			in.pool.transition(liveEvent{kind: liveNoSlots, err: *err})
+			in.pool.reportState(liveEvent{kind: liveNoSlots, err: *err})
 		}
 	case in.pool.recorder.holds():
-		in.pool.transition(liveEvent{kind: liveStoreFailed, err: errors.New(by)})
+		in.pool.reportState(liveEvent{kind: liveStoreFailed, err: errors.New(by)})
 	default:
-		in.pool.transition(liveEvent{kind: liveHeld})
+		in.pool.reportState(liveEvent{kind: liveHeld})
 		b.ready()
 	}
 }
@@ -124,8 +134,8 @@ func (b *brokerActor) showHeld(in *intake) {
 // retire cancels the intake's consumer because of e. The consumer stays open so that its running
 // tasks can be acked.
 func (b *brokerActor) retire(in *intake, e liveEvent, done chan<- struct{}) {
-	in.pool.transition(e)
-	b.retired[in.consumer] = &closingConsumer{pool: in.pool, from: in.from, done: done}
+	in.pool.reportState(e)
+	b.retired[in.consumer] = &retiredConsumer{pool: in.pool, from: in.from, done: done}
 	b.cancelConsumer(in)
 	in.consumer = nil
 	in.try++
@@ -151,7 +161,7 @@ func (b *brokerActor) onDrainPool(p *pool) {
 // drain stops an intake for good. Its pump requeues the buffered deliveries.
 func (b *brokerActor) drain(in *intake) {
 	in.try++
-	in.pool.transition(liveEvent{kind: liveDrained})
+	in.pool.reportState(liveEvent{kind: liveDrained})
 	in.pool.toRouter(&drain{})
 	if in.consumer == nil {
 		in.pool.toRouter(&intakeClosed{})
@@ -162,7 +172,7 @@ func (b *brokerActor) drain(in *intake) {
 
 // cancelConsumer stops the pump and sends basic.cancel to the broker.
 func (b *brokerActor) cancelConsumer(in *intake) {
-	close(in.finish)
+	close(in.stopPump)
 	consumer := in.consumer
 	log := in.pool.log
 	b.own(func() {
@@ -190,15 +200,15 @@ func (b *brokerActor) closeConsumers(in *intake) {
 	}
 	for c, r := range b.retired {
 		if r.pool == in.pool {
-			r.finish()
+			r.releaseCaller()
 			delete(b.retired, c)
 			shut(c)
 		}
 	}
 }
 
-// finish releases the caller that waits for the consumer to end.
-func (r *closingConsumer) finish() {
+// releaseCaller releases the caller that waits for the consumer to end.
+func (r *retiredConsumer) releaseCaller() {
 	if r.done != nil {
 		close(r.done)
 		r.done = nil
@@ -232,11 +242,12 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 		b.declare(in)
 		return
 	}
-	m.pool.transition(liveEvent{kind: liveTrying})
+	m.pool.reportState(liveEvent{kind: liveTrying})
 	in.pending = b.nextAttempt(in)
 	generation := in.pending.generation
-	credit := in.pending.credit
-	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done, Ordered: m.pool.keepsOrder()}
+	prefetch := in.pending.prefetch
+	source := broker.Source{Queue: m.pool.Queue, Credit: prefetch, Ordered: m.pool.keepsOrder()}
+	source.Settled = generation.watermark.Done // each settlement lowers the count of deliveries in flight
 	source.MaxBody = m.pool.MaxBody
 	source.NoAckTimeout = !b.ackTimeout.on()
 	source.Republish = &broker.Republish{Limit: m.pool.deliveryLimit(), Failed: func(n int, err error) {
@@ -248,7 +259,7 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 		ctx, cancel := context.WithTimeout(b.ctx, subscribeTimeout)
 		defer cancel()
 		c, err := session.Consume(ctx, source)
-		b.tell(&subscribed{m.pool, m.try, generation, credit, c, err})
+		b.tell(&subscribed{m.pool, m.try, generation, prefetch, c, err})
 	})
 }
 
@@ -296,16 +307,16 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 		return
 	}
 	in.consumer = m.consumer
-	in.finish = make(chan struct{})
-	in.credit = m.credit
+	in.stopPump = make(chan struct{})
+	in.prefetch = m.prefetch
 	in.declared = b.epoch
 	in.from = &subscription{consumer: m.consumer, generation: m.generation, opened: time.Now()}
 	in.tries.Up(time.Now())
-	in.pool.transition(liveEvent{kind: liveSubscribed, tag: m.consumer.Tag()})
+	in.pool.reportState(liveEvent{kind: liveSubscribed, tag: m.consumer.Tag()})
 	b.ready()
-	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", min(m.pool.watermarks.Load().low, m.credit-1), "tag", m.consumer.Tag())
-	b.bindExit(in.pool)
-	p := &pump{pool: in.pool, from: in.from, finish: in.finish}
+	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.prefetch, "low", min(m.pool.watermarks.Load().low, m.prefetch-1), "tag", m.consumer.Tag())
+	b.bindDelayExchange(in.pool)
+	p := &pump{pool: in.pool, from: in.from, stop: in.stopPump}
 	b.own(func() {
 		p.run()
 		b.tell(&consumerEnded{m.pool, m.consumer, m.consumer.Err()})
@@ -334,7 +345,7 @@ func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
 	in.try++
 	wait := b.after(&in.tries, &subscribe{in.pool, in.try})
 	before := in.pool.health.consumer.Load()
-	now := in.pool.transition(liveEvent{kind: kind, err: err, next: time.Now().Add(wait)})
+	now := in.pool.reportState(liveEvent{kind: kind, err: err, next: time.Now().Add(wait)})
 	level := slog.LevelError
 	if before.cause == now.cause {
 		level = slog.LevelDebug // the same error has been logged already
@@ -345,7 +356,7 @@ func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
 // offlineIntake records that an intake is waiting for a session, and why.
 func (b *brokerActor) offlineIntake(in *intake, err error) {
 	if in.pool.heldBy() == "" {
-		in.pool.transition(liveEvent{kind: liveOffline, err: err})
+		in.pool.reportState(liveEvent{kind: liveOffline, err: err})
 	}
 }
 
@@ -375,7 +386,7 @@ func (b *brokerActor) onConsumerEnded(m *consumerEnded) {
 }
 
 // onRetired is called when the pump of a cancelled consumer has sent its last arrivals.
-func (b *brokerActor) onRetired(r *closingConsumer, c broker.Consumer) {
+func (b *brokerActor) onRetired(r *retiredConsumer, c broker.Consumer) {
 	r.ended = true
 	if isDone(c.Done()) { // the pump has told the router of the loss
 		delete(b.retired, c)
@@ -392,7 +403,7 @@ func (b *brokerActor) onRetired(r *closingConsumer, c broker.Consumer) {
 // watch notifies the router when a cancelled consumer dies, because its pump no longer can. That
 // includes the broker actor closing the consumer when it stops: a pending publish request then gets
 // no response, and its run would otherwise wait for ever.
-func (r *closingConsumer) watch() {
+func (r *retiredConsumer) watch() {
 	<-r.from.consumer.Done()
 	r.pool.toRouter(&consumerLost{r.from})
 }

@@ -243,9 +243,9 @@ func eventOf(word string) supervisor.EventType {
 	return EventNotConsuming
 }
 
-// transition applies e to the consumer's state and emits the resulting events. Only the broker actor
+// reportState applies e to the consumer's state and emits the resulting events. Only the broker actor
 // calls it.
-func (p *pool) transition(e liveEvent) consumerState {
+func (p *pool) reportState(e liveEvent) consumerState {
 	now := time.Now()
 	next, types := p.health.consumer.Load().step(e, now)
 	p.health.consumer.Store(&next)

@@ -77,10 +77,13 @@ func blockedFor(s broker.Session, now time.Time) bool {
 	return !since.IsZero() && now.Sub(since) >= spoolAfter
 }
 
-// resolve tells the spool, if it holds the message of m, whether the original delivery was acked. If
+// isSpooled reports whether the spool has the message, and not the broker.
+func (m *published) isSpooled() bool { return m.release != nil }
+
+// resolveSpool tells the spool, if it holds the message of m, whether the original delivery was acked. If
 // it was not, the spool discards the message, because the broker redelivers the original.
-func (m *published) resolve(acked bool) {
-	if m.release != nil {
+func (m *published) resolveSpool(acked bool) {
+	if m.isSpooled() {
 		m.release(acked)
 	}
 }

@@ -17,9 +17,9 @@ const cancelDue = 100 * time.Millisecond
 // pump moves the deliveries of one consumer to the router. It is the only code that raises the
 // in-flight count, and the only code that blocks at the high watermark.
 type pump struct {
-	pool   *pool
-	from   *subscription
-	finish <-chan struct{} // closed when the consumer is being cancelled
+	pool *pool
+	from *subscription
+	stop <-chan struct{} // closed when the consumer is being cancelled
 
 	late  int           // deliveries that were buffered during the last pause and are not forwarded yet
 	began time.Duration // when that pause began, measured from from.opened
@@ -29,7 +29,7 @@ type pump struct {
 // router or requeued, and the router has been notified if the consumer died.
 func (p *pump) run() {
 	dead := p.from.consumer.Done()
-	for p.wait(dead) && !isDone(p.finish) {
+	for p.wait(dead) && !isDone(p.stop) {
 		select {
 		case d, ok := <-p.from.consumer.Deliveries():
 			if !ok {
@@ -38,24 +38,25 @@ func (p *pump) run() {
 			}
 			p.forward(d)
 			p.awaitCancel()
-		case <-p.finish:
+		case <-p.stop:
 		}
 	}
 	if !isDone(dead) {
-		p.requeueBuffered()
+		p.passOnBuffered()
 	}
 	p.end()
 }
 
-// wait blocks while the watermark pauses the pool. Deliveries that the consumer buffers meanwhile are
-// treated as having arrived when the pause began.
+// wait blocks from when the count of deliveries in flight reaches the high watermark until it has fallen to the
+// low one. It returns false if the pump must stop. Deliveries that the consumer buffers meanwhile are treated as
+// having arrived when the pause began.
 func (p *pump) wait(dead <-chan struct{}) bool {
 	watermark := p.from.generation.watermark
 	if !watermark.Paused() {
-		return watermark.Wait(p.finish, dead)
+		return watermark.Wait(p.stop, dead)
 	}
 	began := time.Since(p.from.opened)
-	ok := watermark.Wait(p.finish, dead)
+	ok := watermark.Wait(p.stop, dead)
 	p.late = len(p.from.consumer.Deliveries())
 	p.began = began
 	return ok
@@ -73,7 +74,8 @@ func (p *pump) forward(d *broker.Delivery) {
 		} else {
 			runs = append(runs, newRun(d, p.from, arrived))
 		}
-		if p.from.generation.watermark.Add() || len(runs) == pumpBatch {
+		paused := p.from.generation.watermark.Add()
+		if paused || len(runs) == pumpBatch {
 			break
 		}
 		select {
@@ -102,23 +104,23 @@ func (p *pump) awaitCancel() {
 		return
 	}
 	select {
-	case <-p.finish:
+	case <-p.stop:
 	case <-p.from.consumer.Done():
 	case <-time.After(cancelDue):
 	}
 }
 
-// requeueBuffered requeues the deliveries that are still buffered in a cancelled consumer. If the
-// pool has room for them it forwards them instead: the consumer may have been cancelled only to
-// change the prefetch count.
+// passOnBuffered sends the router the deliveries that are still buffered in a cancelled consumer, to be
+// requeued. If the pool has room for them it forwards them as usual instead: the consumer may have been
+// cancelled only to change the prefetch count.
 //
-// It requeues nothing until the broker has stopped delivering. Otherwise a message would come
+// Nothing is requeued until the broker has stopped delivering. Otherwise a message would come
 // straight back again and again, until a quorum queue dead-lettered it at its delivery limit.
-func (p *pump) requeueBuffered() {
+func (p *pump) passOnBuffered() {
 	watermark := p.from.generation.watermark
 	var tags []uint64
 	for d := range p.from.consumer.Deliveries() {
-		fits := !watermark.Paused() || p.pool.limits.ordersJobs() // the next consumer would get later jobs first
+		fits := !watermark.Paused() || p.pool.limits.ordersJobs() // otherwise the next consumer would get later jobs first
 		if p.wanted() && fits {
 			p.forward(d)
 		} else {
@@ -136,7 +138,7 @@ func (p *pump) requeueBuffered() {
 func (p *pump) end() {
 	select {
 	case <-p.from.consumer.Done():
-	case <-p.finish:
+	case <-p.stop:
 	}
 	if isDone(p.from.consumer.Done()) {
 		p.pool.toRouter(&consumerLost{p.from})

@@ -40,7 +40,7 @@ func TestAPauseDoesNotUseUpDeliveries(t *testing.T) {
 				o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return lateCancels{s} }}
 			})
 			time.AfterFunc(time.Millisecond, func() { r.put(1, "t") })
-			r.system.pools.all()[0].suspended.Store(true)
+			r.system.pools.all()[0].pausedByOperator.Store(true)
 			wait(unheard) // by the broker actor
 			r.expect(r.system.Pause(t.Context(), "work"))
 			r.until("it is back in its queue", func() bool { return r.broker.Len("work") == 1 })

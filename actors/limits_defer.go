@@ -37,7 +37,7 @@ type deferrer struct {
 // runs.
 func (o *deferrer) deferExcess() {
 	count := &o.limiter.ledger.count
-	for count[waiting]+count[assigned]+count[onHold] > o.pool.watermarks.Load().low {
+	for count[waiting]+count[assigned]+count[awaitingRetry] > o.pool.watermarks.Load().low {
 		now := time.Now()
 		if now.Before(o.pausedUntil) {
 			o.limiter.workers.alarm.within(o.pausedUntil.Sub(now))

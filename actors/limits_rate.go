@@ -148,7 +148,7 @@ func (lm *limiter) releaseHeld() {
 		for l.n > 0 {
 			x := l.tail
 			x.leave()
-			lm.workers.queueFor(x).pushFront(x)
+			lm.workers.queueFor(x).insertInOrder(x)
 		}
 		return true
 	})

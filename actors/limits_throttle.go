@@ -133,9 +133,9 @@ func (lm *limiter) request(t *poolThrottle, key string, q *waitQueue) bool {
 func (lm *limiter) begun() int {
 	count := &lm.ledger.count
 	if lm.refreshing = lm.refreshing && count[publishing] > 0; lm.refreshing {
-		return count[assigned] + count[onHold]
+		return count[assigned] + count[awaitingRetry]
 	}
-	return count[assigned] + count[onHold] + count[publishing]
+	return count[assigned] + count[awaitingRetry] + count[publishing]
 }
 
 // poolThrottle is the state of a pool's throttle and key that its actors share.

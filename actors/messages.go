@@ -128,7 +128,7 @@ type (
 		pool       *pool
 		try        int
 		generation *generation // of the router that the consumer delivers to
-		credit     int
+		prefetch   int
 		consumer   broker.Consumer
 		err        error
 	}

@@ -355,10 +355,10 @@ func (p *pool) prepare(ctx context.Context, s broker.Session, queue string, dela
 	return &delayQueueError{err}
 }
 
-// bindExit binds the pool's queue to the exchange through which delayed messages return. The queue
+// bindDelayExchange binds the pool's queue to the exchange through which delayed messages return. The queue
 // may be new, or created by someone who did not add that binding. A missing exchange is not an error,
 // because the first delayed retry declares it.
-func (b *brokerActor) bindExit(p *pool) {
+func (b *brokerActor) bindDelayExchange(p *pool) {
 	onlyInMemory := p.Retry.Delay == DelayMemory && !p.Retry.needsBroker()
 	if !p.delays.routes || onlyInMemory {
 		return

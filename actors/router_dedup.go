@@ -14,9 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// results stores the outcomes of a pool's runs, so that a redelivered message need not run again.
+// redeliveryCache keeps the outcomes of a pool's runs in memory, so that a redelivered message need not run again.
 // Only the router uses it, and a restarted router inherits it.
-type results struct {
+type redeliveryCache struct {
 	memory      *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
 	timeouts    map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
 	cancelledAt map[uint64]time.Duration                   // the age of a message when the broker last cancelled its consumer, by the same hash
@@ -25,8 +25,8 @@ type results struct {
 	seed        maphash.Seed                               // seed for hashing message contents
 }
 
-func newResults(high int) *results {
-	return &results{
+func newRedeliveryCache(high int) *redeliveryCache {
+	return &redeliveryCache{
 		memory:   redelivery.NewMemory[*ending, *subscription](redelivery.RecentFor(high), nil),
 		timeouts: map[uint64]int{}, cancelledAt: map[uint64]time.Duration{},
 		marks: map[uint64]trial.Mark{},
@@ -39,7 +39,7 @@ func newResults(high int) *results {
 type unique interface{ Unique() }
 
 // keyOf returns the deduplication key of a run whose message uses codec c.
-func (r *results) keyOf(c task.Codec, x *run) redelivery.Key {
+func (r *redeliveryCache) keyOf(c task.Codec, x *run) redelivery.Key {
 	k := keyOf(x.message)
 	if _, ok := c.(unique); ok && k.ID == "" {
 		x.sum = redelivery.Sum(r.seed, x.message)
@@ -65,7 +65,7 @@ func keyOf(d *broker.Delivery) redelivery.Key {
 }
 
 // arrived records that s is delivering messages.
-func (r *results) arrived(s *subscription) {
+func (r *redeliveryCache) arrived(s *subscription) {
 	if r.latest != s {
 		r.latest = s
 		r.memory.Arrived(s, time.Now())
@@ -74,7 +74,7 @@ func (r *results) arrived(s *subscription) {
 
 // equal reports whether two runs have the same content. The content can differ despite equal keys if
 // a publisher reuses an id.
-func (r *results) equal(x, y *run) bool {
+func (r *redeliveryCache) equal(x, y *run) bool {
 	return redelivery.Sum(r.seed, withoutSendTime(x.message)) == redelivery.Sum(r.seed, withoutSendTime(y.message))
 }
 
@@ -97,7 +97,7 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 
 // sum returns the hash of the content of x. If the task has finished, the worker has already computed
 // it.
-func (r *results) sum(x *run) uint64 {
+func (r *redeliveryCache) sum(x *run) uint64 {
 	if x.summed {
 		return x.sum
 	}
@@ -108,7 +108,7 @@ func (r *results) sum(x *run) uint64 {
 }
 
 // recall returns what remains to be done for x, if its message has already run.
-func (r *results) recall(x *run) (*ending, bool) {
+func (r *redeliveryCache) recall(x *run) (*ending, bool) {
 	returned := mayHaveReturned(x.message)
 	if returned {
 		r.findLost()
@@ -121,7 +121,7 @@ func (r *results) recall(x *run) (*ending, bool) {
 
 // findLost looks for dead consumers. It is needed because the router may not have been notified yet
 // about a cancelled consumer.
-func (r *results) findLost() {
+func (r *redeliveryCache) findLost() {
 	for _, s := range r.memory.Consumers() {
 		if isDone(s.consumer.Done()) {
 			r.lost(s)
@@ -131,7 +131,7 @@ func (r *results) findLost() {
 
 // lost records that the consumer of s has ended. If it failed, its last acks may not have reached the
 // broker.
-func (r *results) lost(s *subscription) {
+func (r *redeliveryCache) lost(s *subscription) {
 	if s.consumer.Err() == nil { // we closed it cleanly, after its acks
 		r.memory.Closed(s)
 	} else {
@@ -140,11 +140,11 @@ func (r *results) lost(s *subscription) {
 }
 
 // acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
-func (r *results) acked(x *run, s *subscription) {
+func (r *redeliveryCache) acked(x *run, s *subscription) {
 	if x.key.ID == "" {
 		return
 	}
-	mustRunIfRedelivered := !x.early && x.verdict.unconfirmed && x.verdict.acksAtOnce()
+	mustRunIfRedelivered := !x.ackedEarly && x.verdict.unconfirmed && x.verdict.acksAtOnce()
 	if mustRunIfRedelivered {
 		return
 	}
@@ -158,7 +158,7 @@ func (r *results) acked(x *run, s *subscription) {
 }
 
 // unsettled remembers the result of a run whose settlement was never sent.
-func (r *results) unsettled(x *run) {
+func (r *redeliveryCache) unsettled(x *run) {
 	if x.key.ID == "" || !x.verdict.isResult() {
 		return
 	}
@@ -169,14 +169,14 @@ func (r *results) unsettled(x *run) {
 }
 
 // notRun records that the delivery of x was lost before its task ran.
-func (r *results) notRun(x *run) {
+func (r *redeliveryCache) notRun(x *run) {
 	if x.key.ID != "" {
 		r.memory.Forget(x.key)
 	}
 }
 
 // hashMessage computes run.sum on the task's goroutine, so that the router need not.
-func (r *results) hashMessage(x *run) {
+func (r *redeliveryCache) hashMessage(x *run) {
 	if x.key.ID != "" && !x.summed {
 		x.sum = redelivery.Sum(r.seed, x.message)
 	}

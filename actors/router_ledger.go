@@ -137,9 +137,9 @@ func (l *waitQueue) push(x *run) {
 	l.n++
 }
 
-// pushFront inserts a run that a worker has returned, ahead of all runs that arrived after it. It has
+// insertInOrder inserts a run that a worker has returned, ahead of all runs that arrived after it. It has
 // to search, because workers return runs in any order.
-func (l *waitQueue) pushFront(x *run) {
+func (l *waitQueue) insertInOrder(x *run) {
 	next := l.head
 	for next != nil && next.precedes(x) {
 		next = next.next
@@ -147,7 +147,8 @@ func (l *waitQueue) pushFront(x *run) {
 	l.insertBefore(x, next)
 }
 
-// precedes compares the arrivals of two runs. A stored job keeps the time of its first arrival.
+// precedes compares the arrivals of two runs. run.arrived is 0 in a pool without records, so their numbers decide.
+// A job from the store keeps the time of its first arrival.
 func (x *run) precedes(y *run) bool {
 	return cmp.Or(cmp.Compare(x.arrived, y.arrived), cmp.Compare(x.number, y.number)) < 0
 }

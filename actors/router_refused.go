@@ -19,13 +19,13 @@ const undeliveredFor = 5 * time.Minute
 func (r *router) onRefused(m *published) {
 	x := m.run
 	e := m.run.end
-	undelivered := !x.early && len(x.deliveries) == 0
+	undelivered := !x.ackedEarly && len(x.deliveries) == 0
 	outOfTime := r.draining || time.Since(e.began) > undeliveredFor
 	stopsTrying := undelivered && outOfTime
 	delayRefused := e.delayed && cannotDelay(m.err)
 	switch {
 	case r.cancelled != nil, stopsTrying:
-		m.resolve(x.early)
+		m.resolveSpool(x.ackedEarly)
 		r.giveUp(x)
 		return
 	case x.verdict.reason == reasonSuspect && !delayRefused:
@@ -37,7 +37,7 @@ func (r *router) onRefused(m *published) {
 		r.onExcessRefused(x, m.err)
 		return
 	case e.outgoing == nil:
-		m.resolve(true) // keep the jobs that are in the spool, which are not published again
+		m.resolveSpool(true) // keep the jobs that are in the spool, which are not published again
 		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil && x.verdict.action == deadLetterIt {
 			r.pool.log.Error(hookNotSent, r.pool.logAttrs(x, "err", invalid)...)
 			r.tellEnding(x, completion.Confirmed)
@@ -47,7 +47,7 @@ func (r *router) onRefused(m *published) {
 			r.perform(x, r.plan(x, !undelivered))
 			return
 		}
-	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.early && x.isOnBroker():
+	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.ackedEarly && x.isOnBroker():
 		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		rejected := *x.verdict
 		rejected.deadLetter(rejected.reason)

@@ -47,9 +47,9 @@ func (t *taskContext) checkResult(limit int) {
 	}
 }
 
-// isCall reports whether a caller waits for a reply to x. Celery messages are excluded: they always
+// wantsReply reports whether a caller waits for a reply to x. Celery messages are excluded: they always
 // name a reply queue, and only a Celery worker knows what to send there.
-func (x *run) isCall() bool {
+func (x *run) wantsReply() bool {
 	return x.message.ReplyTo != "" && x.generation.pool.Codec.Name() != "celery"
 }
 

@@ -23,7 +23,7 @@ func (c *republisher) placeRetry(x *run) place {
 	s := situation{
 		wait: v.after, hold: policy.Hold, delay: policy.Delay, draining: c.draining,
 		// With a high watermark below ten, even one held retry would block too many other jobs.
-		held: c.ledger.count[onHold], room: c.holdable(x),
+		held: c.ledger.count[awaitingRetry], room: c.holdable(x),
 		// Burst mode ends when the queue is empty, and would miss messages in the delay queues.
 		usable: c.pool.burst == nil && c.pool.delays.usable(now),
 	}
@@ -53,7 +53,7 @@ func (c *republisher) placeRetry(x *run) place {
 // that was acked early is safe only on the broker. A job that fair queuing defers would free no room
 // by waiting here, and a crash would count against a suspect.
 func (c *republisher) holdable(x *run) int {
-	if x.early || x.verdict.reason == reasonTurn || x.verdict.reason == reasonSuspect {
+	if x.ackedEarly || x.verdict.reason == reasonTurn || x.verdict.reason == reasonSuspect {
 		return 0
 	}
 	return c.pool.watermarks.Load().high / 10

@@ -97,7 +97,7 @@ func (p *pool) leadFor(v *verdict) time.Duration {
 func (r *router) maySchedule(x *run) bool {
 	v := x.verdict
 	s := &r.schedule
-	if !v.schedulable || v.after <= 0 || v.after > r.pool.scheduleWindow() || x.early || x.trial != nil || !r.mayStartTasks() || r.hasNoDelivery(x) {
+	if !v.schedulable || v.after <= 0 || v.after > r.pool.scheduleWindow() || x.ackedEarly || x.trial != nil || !r.mayStartTasks() || r.hasNoDelivery(x) {
 		return false
 	}
 	if markOf(x.message) != 0 { // each crash would count against it while it waits
@@ -114,7 +114,7 @@ func (r *router) maySchedule(x *run) bool {
 func (r *router) scheduleRun(x *run) {
 	s := &r.schedule
 	wait := x.verdict.after
-	r.pool.recorder.release(x)
+	r.pool.recorder.releaseClaim(x)
 	fresh := x.renewed(r.pool.generation.Load())
 	r.ledger.replace(x, fresh)
 	r.ledger.move(fresh, scheduled)
@@ -201,7 +201,7 @@ func (r *router) onScheduleMessage(message any) {
 func (r *router) wake(x *run) {
 	if r.schedule.stopTimer(x) {
 		r.ledger.move(x, waiting)
-		r.workers.queueFor(x).pushFront(x)
+		r.workers.queueFor(x).insertInOrder(x)
 	}
 }
 

@@ -73,7 +73,7 @@ func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) trial.Delive
 	return trial.Delivery{
 		Mark: markOf(x.message), Returns: returnsOf(x.message), Limit: p.deliveryLimit(), Crashes: int(h.Crashes),
 		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[scheduled],
-		ReturnedHere: justReturned, MarkedHere: p.results.marks[key], HasCrashLog: p.crashes.log.Lasting(),
+		ReturnedHere: justReturned, MarkedHere: p.redeliveries.marks[key], HasCrashLog: p.crashes.log.Lasting(),
 	}
 }
 
@@ -95,7 +95,7 @@ func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
 			wait = time.Second + rand.N(time.Second)
 		}
 		r.republishWith(x, mark, wait)
-		p.results.noteMark(p.crashKey(x.message), mark)
+		p.redeliveries.noteMark(p.crashKey(x.message), mark)
 		if mark == trial.Watched {
 			p.log.Info("a job keeps returning to its queue: it moves to the end of the queue, with a header that tells crashes from graceful shutdowns",
 				p.logAttrs(x, "returns", evidence.Returns)...)
@@ -108,7 +108,7 @@ func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
 }
 
 // noteMark remembers that this process has given the job a new mark.
-func (r *results) noteMark(key uint64, mark trial.Mark) {
+func (r *redeliveryCache) noteMark(key uint64, mark trial.Mark) {
 	if len(r.marks) >= maxMarks {
 		clear(r.marks)
 	}

@@ -37,11 +37,11 @@ func (r *router) noteTimeout(x *run, d delivery) {
 	x.timedOut = true
 	r.pool.log.Warn("a job has outlasted the broker's consumer_timeout, so another instance may run it too: raise that timeout and broker.ack_timeout",
 		r.pool.logAttrs(x, "age", d.age())...)
-	timeouts := r.pool.results.timeouts
+	timeouts := r.pool.redeliveries.timeouts
 	if len(timeouts) >= maxTimedOut {
 		clear(timeouts)
 	}
-	timeouts[r.pool.results.sum(x)] += count
+	timeouts[r.pool.redeliveries.sum(x)] += count
 }
 
 // noteCancel reports whether the broker has cancelled the consumer of x twice at about the same age of its
@@ -51,11 +51,11 @@ func (r *router) noteCancel(x *run, d delivery) (repeated bool) {
 	if broker.FaultOf(d.from.consumer.Err()) != broker.FaultCancelled || age < time.Second || !r.isAmongOldest(d) {
 		return false
 	}
-	ages := r.pool.results.cancelledAt
+	ages := r.pool.redeliveries.cancelledAt
 	if len(ages) >= maxTimedOut {
 		clear(ages)
 	}
-	sum := r.pool.results.sum(x)
+	sum := r.pool.redeliveries.sum(x)
 	earlier := ages[sum]
 	ages[sum] = age
 	return x.message.Redelivered && (age-earlier).Abs() <= age/10
@@ -86,7 +86,7 @@ func (r *router) isAmongOldest(d delivery) bool {
 }
 
 // keepsTimingOut reports whether x has outlasted the consumer timeout too often to be run again.
-func (r *results) keepsTimingOut(x *run) bool {
+func (r *redeliveryCache) keepsTimingOut(x *run) bool {
 	if len(r.timeouts) == 0 {
 		return false
 	}

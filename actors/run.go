@@ -38,7 +38,7 @@ type subscription struct {
 
 	// Owned by the router.
 	open     int           // deliveries that are neither settled nor lost
-	excluded int           // those of them that do not count towards the watermark; see schedule
+	excluded int           // those of them that do not count towards the watermark, because of the stage scheduled
 	oldest   time.Duration // once the consumer has timed out: the age of its oldest delivery
 	retired  bool          // the consumer is to be closed when open is 0
 }
@@ -51,16 +51,16 @@ type generation struct {
 	ctx       context.Context
 }
 
-// The states of a run. The goroutine that moves a run out of stateQueued decides whether the task
-// runs. The one that moves it out of stateRunning decides the outcome.
+// The states of a run settle the races between the router and the task's goroutine. Whichever moves a run out of
+// stateQueued decides whether the task runs, and whichever moves it out of stateRunning decides the outcome.
 const (
-	stateQueued    uint32 = iota // no worker has begun it
-	stateRunning                 // its handler runs
-	stateEnding                  // its handler has returned; verdict is being set
-	stateDone                    // verdict is set
-	stateRevoked                 // taken back before it ran
-	stateAbandoned               // still running, but no longer waited for
-	stateOver                    // it has ended after it was abandoned
+	stateQueued      uint32 = iota // in this process, and no worker has begun it
+	stateRunning                   // its handler runs
+	stateHandingOver               // its handler has returned; verdict is being set
+	stateDone                      // verdict is set
+	stateRevoked                   // taken back before it ran
+	stateAbandoned                 // still running, but no longer waited for
+	stateOver                      // it has ended after it was abandoned
 )
 
 // run is one execution of the task of one message. Its result settles the delivery that it was
@@ -83,7 +83,7 @@ type runProgress struct {
 	task   atomic.Pointer[task.Message] // nil until the message is decoded
 	began  time.Time
 	record atomic.Pointer[record] // nil unless the job is being claimed in the store, or has been
-	waits  atomic.Bool            // the task waits for its worker process. The slot resets began, then clears this
+	waits  atomic.Bool            // the task waits for its worker process. When that starts it, began is reset and this is cleared
 	logged *crashlog.Entry        // the task's entry in the crash log while it runs; only its goroutines use it
 
 	overdue atomic.Bool   // the task has outlived its own timeout; see watchOwnTimeout
@@ -92,55 +92,62 @@ type runProgress struct {
 
 // runResult is written by the task's goroutine. It belongs to the router once the state is stateDone.
 type runResult struct {
-	context taskContext
-	slotErr *error   // the result of a task in mode Process; nil until the slot has returned it
-	verdict *verdict // noVerdict until the run has one; see setVerdict
-	ended   time.Time
-	sum     uint64 // hash of the message's content, if the run has a key
+	context    taskContext
+	processErr *error   // the result of a task in mode Process; nil until the process has returned it
+	verdict    *verdict // noVerdict until the run has one; see setVerdict
+	ended      time.Time
+	sum        uint64 // hash of the message's content, if the run has a key
 }
 
 // runAssignment is written by the router before the task starts.
 type runAssignment struct {
-	number      int64          // sequence number, in order of arrival
-	key         redelivery.Key // identifies redeliveries of the message; zero if nothing does
-	deaths      int            // worker processes that have died while running the task
-	groupSize   int            // the most suspects that may run in one process with it, including itself; 0 if it is no suspect
-	worker      int            // index of the assigned worker
-	summed      bool           // sum has been computed already
-	quarantined bool           // it runs on a worker that is reserved for suspects
-	trial       *trial.Trial   // not nil if it was running when the instance crashed, and may be the cause
-	member      *trial.Member  // not nil if it is a suspect of such a crash, or was redelivered
+	number int64          // sequence number, in order of arrival
+	key    redelivery.Key // identifies redeliveries of the message; zero if nothing does
+	worker int            // index of the assigned worker
+	summed bool           // sum has been computed already
+
+	// A suspect is a job that was running during a crash, and may be its cause. Suspects run apart from other
+	// jobs until the poison message among them is found. These fields are zero for any other job.
+
+	// After the crash of a worker process; see router_quarantine.go.
+	deaths      int  // worker processes that have died while running the task
+	groupSize   int  // the most suspects that may run in one process with it, including itself
+	quarantined bool // it runs on a worker that is reserved for suspects
+
+	// After a crash of the whole instance; see router_poison.go.
+	trial  *trial.Trial  // not nil if it was running in several crashes
+	member *trial.Member // not nil if it is a suspect, or was redelivered
 }
 
 // runTracking is used only by the router.
 type runTracking struct {
-	index      int // position in the ledger
-	deliveries []delivery
-	first      [1]delivery // backing array for deliveries, which usually has one element
-	end        *ending     // nil until the run has a verdict that takes more than an ack
-	stage      stage
-	timedOut   bool       // the broker has taken a delivery back at its consumer timeout
-	early      bool       // the deliveries were acked before the task ended; see task.Settle
-	owed       bool       // that early ack failed, so the message will be redelivered
-	adopted    bool       // its delivery was lost, and a redelivery has joined it
-	orphan     bool       // counted in routerStats.orphans
-	warned     bool       // the warning about the ack timeout has been logged
-	until      time.Time  // when the task is abandoned; zero means never
-	queue      *waitQueue // the queue that the run waits in, or nil
-	prev, next *run       // neighbours in that queue
+	index           int // position in the ledger
+	deliveries      []delivery
+	first           [1]delivery // backing array for deliveries, which usually has one element
+	end             *ending     // nil until the run has a verdict that takes more than an ack
+	stage           stage
+	timedOut        bool       // the broker has taken a delivery back at its consumer timeout
+	ackedEarly      bool       // the deliveries were acked before the task ended; see task.Settle
+	earlyAckPending bool       // that ack has not been sent; if it cannot be, the message is redelivered
+	adopted         bool       // its delivery was lost, and a redelivery has joined it
+	orphan          bool       // counted in routerStats.orphans
+	warned          bool       // the warning about the ack timeout has been logged
+	until           time.Time  // when the task is abandoned; zero means never
+	queue           *waitQueue // the queue that the run waits in, or nil
+	prev, next      *run       // neighbours in that queue
 }
 
-// stage is the router's view of a run's progress.
+// stage says where the router keeps a run. A run goes through its states while its stage is assigned.
 type stage uint8
 
 const (
-	unknown    stage = iota // not in the ledger
-	waiting                 // waiting for a worker
-	assigned                // in a worker's mailbox, queued or running
-	scheduled               // waiting in the router until it is due
-	onHold                  // waiting in the router for its next attempt
-	recording               // its outcome is being written to the job store
-	publishing              // its retry, dead letter, child jobs or reply are being published
+	unknown       stage = iota // not in the ledger
+	waiting                    // waiting for a worker
+	assigned                   // in a worker's mailbox, queued or running
+	scheduled                  // a job of Celery or Dramatiq that was delivered before its due time, and waits for that
+	awaitingRetry              // waiting in the router for its next attempt
+	recording                  // its outcome is being written to the job store
+	publishing                 // its retry, dead letter, child jobs or reply are being published
 )
 
 // Runs share these verdicts. With them, a task that succeeds allocates

@@ -84,7 +84,7 @@ func (b *borrower) submit(ctx context.Context, m *task.Message) error {
 	slot.Submit(ctx, m, x.onBegin, func(err error) { //nolint:contextcheck // the run has its own context
 		b.pool.processes.shared.release(slot)
 		b.countCrash(err)
-		x.slotErr = &err
+		x.processErr = &err
 		b.onAssign(x)
 	})
 	return errSubmitted

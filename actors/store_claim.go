@@ -138,7 +138,7 @@ func (cr *claimRecorder) claimJob(x *run, m *task.Message, j *store.Job, v *verd
 	}
 	cr.reportUnclaimedMember(x, j, v)
 	x.record.Store(r)
-	return v.action == 0
+	return !v.isSet()
 }
 
 // checkExpired replaces the verdict on an expired message if the store says that it must wait, or that a
@@ -191,7 +191,7 @@ func busyDelay(copies int32, random float64) time.Duration {
 func (cr *claimRecorder) replyFromRecord(x *run, j *store.Job, v *verdict) {
 	v.action = ackIt
 	v.reason = reasonDuplicate
-	if !x.isCall() {
+	if !x.wantsReply() {
 		return
 	}
 	r, err := cr.store.GetIn(x.generation.ctx, j.ID, j.Queue)
@@ -227,7 +227,7 @@ func (cr *claimRecorder) storeJob(x *run, m *task.Message) store.Job {
 	if job.ChainOf(j.ID, described.Parent) != j.ID {
 		j.Previous = described.Parent
 	}
-	if !x.isCall() && len(m.Then) == 0 { // otherwise somebody needs the result of this very job
+	if !x.wantsReply() && len(m.Then) == 0 { // otherwise somebody needs the result of this very job
 		j.Sent = d.Timestamp
 	}
 	return j

@@ -116,7 +116,7 @@ func (rr *requestRecorder) holds() string {
 // refused replaces the verdict on a request that cannot be read, for example because a signal is too
 // large. Its caller gets the reason, and does not take the store for unavailable.
 func (*requestRecorder) refused(x *run, v verdict) verdict {
-	if v.action != deadLetterIt || !x.isCall() {
+	if v.action != deadLetterIt || !x.wantsReply() {
 		return v
 	}
 	x.context.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: "the request is refused: " + errorText(v.err)}})

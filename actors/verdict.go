@@ -21,7 +21,7 @@ const (
 	requeueIt
 	retryIt      // after a delay, publish a retry with the next attempt number, then ack
 	deadLetterIt // publish a dead letter, then ack
-	reassignIt   // the task did not start, so assign it to another worker
+	reassignIt   // assign it to a worker again without using an attempt: the task did not start, or was interrupted by a restart
 )
 
 // verdict is the outcome of one attempt, and says what the router does with the delivery. It does not
@@ -33,7 +33,7 @@ type verdict struct {
 	after     time.Duration // for retryIt: the delay before the retry
 	uncounted bool          // for retryIt: the attempt does not count
 	snoozes   int           // runs that ended by task.Retry, this one included; 0 if this one did not
-	rejection rejection     // for deadLetterIt
+	rejection rejection     // for deadLetterIt: reject the message instead of acking it, if the task asks for that or it is too large to copy
 	followUps *followUps    // for ackIt: jobs to publish before the ack, or nil
 	noReply   bool          // a later job of the chain replies to the caller
 
@@ -57,6 +57,9 @@ type verdict struct {
 	verdictDetails
 }
 
+// isSet is false for the zero verdict, which means that nothing has been decided and the task may run.
+func (v *verdict) isSet() bool { return v.action != 0 }
+
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }
 
 // nextAttempt returns the number of the attempt that follows retryIt.
@@ -67,7 +70,7 @@ func (v *verdict) nextAttempt() int {
 	return v.attempt + 1
 }
 
-// isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
+// isResult reports whether the verdict is worth remembering for a redelivery, which it is not if the job
 // is only requeued or reassigned, or if a message that its task has published may be lost.
 func (v *verdict) isResult() bool {
 	if v.unconfirmed {

@@ -28,7 +28,7 @@ func unknownDelay(waited, limit time.Duration) time.Duration {
 // awaitDeployment replaces the verdict v, which makes x a dead letter because its task is unknown.
 func (p *pool) awaitDeployment(x *run, v *verdict, now time.Time) {
 	m := x.task.Load()
-	if p.UnknownTaskWait <= 0 || m == nil || x.isCall() {
+	if p.UnknownTaskWait <= 0 || m == nil || x.wantsReply() {
 		return
 	}
 	since := now

@@ -22,7 +22,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	d := x.message
 	n := attemptOf(x.message)
 	*v = unread(p, d, n)
-	if v.action != 0 {
+	if v.isSet() {
 		return nil
 	}
 	m, err := p.Codec.Decode(rawOf(p, d))
@@ -45,7 +45,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 		m.Expires = time.Time{}
 	} else {
 		*v = expired(d, m.Expires, p.Codec.Name(), time.Now())
-		if v.action != 0 {
+		if v.isSet() {
 			return nil
 		}
 	}

@@ -68,7 +68,7 @@ var errSubmitted = errors.New("the job was submitted to a worker process")
 func (w *worker) submit(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
 	w.row.slot.Submit(ctx, m, x.onBegin, func(err error) { //nolint:contextcheck // the run has its own context
-		x.slotErr = &err
+		x.processErr = &err
 		w.onAssign(x)
 	})
 	return errSubmitted
