@@ -42,22 +42,29 @@ func (c *checker) coreRule() {
 
 // featureLines returns the positions of the lines of f whose code names a feature.
 func (c *checker) featureLines(f *file) []string {
+	core := c.rules.Core
 	lines := map[string]bool{}
-	called := map[*ast.Ident]bool{}
+	exempt := map[*ast.Ident]bool{}
 	for n := range ast.Preorder(f.ast) {
 		switch n := n.(type) {
 		case *ast.CallExpr:
-			if method, ok := n.Fun.(*ast.SelectorExpr); ok {
-				called[method.Sel] = true
+			if method, ok := n.Fun.(*ast.SelectorExpr); ok && core.mayCall(method) {
+				exempt[method.Sel] = true
 			}
 		case *ast.Ident:
-			isAtomic := n.Name == "Store" && called[n]
-			if !isAtomic && c.rules.Core.namesFeature(n.Name) {
+			if !exempt[n] && core.namesFeature(n.Name) {
 				lines[c.at(f, n.Pos())] = true
 			}
 		}
 	}
 	return slices.Sorted(maps.Keys(lines))
+}
+
+// mayCall is true for any method of a boundary, and for the method Store of an atomic value.
+func (c Core) mayCall(method *ast.SelectorExpr) bool {
+	field, isField := method.X.(*ast.SelectorExpr)
+	onBoundary := isField && slices.Contains(c.Boundaries, field.Sel.Name)
+	return onBoundary || method.Sel.Name == "Store"
 }
 
 // word matches one word of an identifier in camel case.

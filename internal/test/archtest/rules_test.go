@@ -100,7 +100,7 @@ func Project() Rules {
 				"limits", "limited", "limiter", "fair", "throttle", "throttles", "deferrer", "backlog", "partition", "unique", "quotas",
 			},
 			Boundaries: []string{"recorder", "limits", "limiter", "newLimiter", "limiterMessage", "runLimits"},
-			MaxLines:   20,
+			MaxLines:   19,
 		},
 		MaxFile: 650, MaxFunc: 80, P90Func: 36,
 	}
