@@ -77,7 +77,7 @@ func (d *deadLetters) hasExchange() bool {
 	if !d.q.settings.deadLetters {
 		return false
 	}
-	_, ok := d.q.e.table.Load().Lookup(d.q.settings.deadExchange)
+	_, ok := loadTable(&d.q.e.table).Lookup(d.q.settings.deadExchange)
 	return ok
 }
 
@@ -219,7 +219,7 @@ func (d *deadLetters) publish(dead *deadLetter) bool {
 		e.log.Error("cannot dead-letter a message; it is dropped", "queue", q.name, "err", err)
 		return true
 	}
-	queues, _ := e.table.Load().Route(nil, routing.Message{
+	queues, _ := loadTable(&e.table).Route(nil, routing.Message{
 		Exchange: letter.Exchange, Key: letter.Key, ExtraKeys: letter.ExtraKeys, Headers: in.headers,
 	})
 	queues = slices.DeleteFunc(queues, func(to *Queue) bool { return letter.Cycle(to.name) })

@@ -59,7 +59,7 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrit
 	d := queueargs.Declaration{
 		Name: spec.Name, Durable: spec.Durable, Exclusive: spec.Exclusive, AutoDelete: spec.AutoDelete, Args: spec.Args,
 	}
-	table := tp.table.Load()
+	table := loadTable(&tp.table)
 	if q, ok := table.Queue(spec.Name); ok {
 		if !q.isDeleted() {
 			if err := queueargs.Equivalent(q.declaration(), d, q.owner == o); err != nil || tp.journal.unsaved[queueKey(q.name)] == nil {
@@ -70,7 +70,7 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrit
 			return q, wait, nil
 		}
 		tp.unregisterQueueLocked(q)
-		table = tp.table.Load()
+		table = loadTable(&tp.table)
 	}
 	switch limit := tp.e.options.Limits.Queues; {
 	case tp.e.closed.Load():
@@ -133,7 +133,7 @@ func (tp *topology) unregisterQueue(q *Queue) *journalWrite {
 
 func (tp *topology) unregisterQueueLocked(q *Queue) *journalWrite {
 	wait := &journalWrite{what: "cannot delete " + routing.QueueText(q.name)}
-	table := tp.table.Load()
+	table := loadTable(&tp.table)
 	if now, ok := table.Queue(q.name); !ok || now != q {
 		return wait
 	}
@@ -155,7 +155,7 @@ func (tp *topology) unregisterQueueLocked(q *Queue) *journalWrite {
 // DeleteQueue deletes a queue and returns the number of ready messages that it held. As in RabbitMQ,
 // deleting a queue that does not exist succeeds.
 func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (int, error) {
-	q, ok := tp.table.Load().Queue(routing.CleanName(name))
+	q, ok := loadTable(&tp.table).Queue(routing.CleanName(name))
 	if !ok {
 		return 0, nil
 	}
@@ -186,7 +186,7 @@ func (e *Engine) Purge(o *Owner, name string) (int, error) {
 // CancelConsumers cancels all consumers of a queue, as deleting the queue would, and returns their
 // number. Tests use it to inject a fault.
 func (e *Engine) CancelConsumers(queue string) int {
-	q, ok := e.table.Load().Queue(queue)
+	q, ok := loadTable(&e.table).Queue(queue)
 	if !ok {
 		return 0
 	}
@@ -206,7 +206,7 @@ func (e *Engine) CancelConsumers(queue string) int {
 // queueFor returns the named queue. It fails if the queue does not exist or is exclusive to another
 // owner.
 func (tp *topology) queueFor(o *Owner, name string) (*Queue, error) {
-	q, ok := tp.table.Load().Queue(name)
+	q, ok := loadTable(&tp.table).Queue(name)
 	if !ok {
 		return nil, routing.NoQueue(name)
 	}

@@ -75,7 +75,7 @@ func isDirectReplyTo(name string) bool {
 // declareReplies handles queue.declare for a direct reply-to name. It creates nothing, and only
 // reports whether the reply consumer still exists.
 func (tp *topology) declareReplies(name string) (QueueOK, error) {
-	if q, ok := tp.table.Load().Queue(name); name != directReplyTo && (!ok || q.isDeleted()) {
+	if q, ok := loadTable(&tp.table).Queue(name); name != directReplyTo && (!ok || q.isDeleted()) {
 		return QueueOK{}, routing.NoQueue(name)
 	}
 	return QueueOK{Name: name, Consumers: 1}, nil

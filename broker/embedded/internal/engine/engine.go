@@ -58,7 +58,7 @@ func (e *Engine) Close() error {
 	e.closing.Lock()
 	e.closed.Store(true)
 	e.closing.Unlock()
-	for _, q := range e.table.Load().Queues() {
+	for _, q := range loadTable(&e.table).Queues() {
 		q.mu.Lock()
 		q.timer.stop()
 		q.mu.Unlock()

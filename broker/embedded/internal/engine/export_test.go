@@ -8,7 +8,7 @@ func (e *Engine) SetClock(d time.Duration) { e.began += d.Microseconds() }
 
 // Alarms returns how often the expiry timer of a queue has fired.
 func (e *Engine) Alarms(queue string) int {
-	q, _ := e.table.Load().Queue(queue)
+	q, _ := loadTable(&e.table).Queue(queue)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.timer.fired

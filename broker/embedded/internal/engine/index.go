@@ -46,7 +46,7 @@ func (e *Engine) openStore() error {
 	x.orphanQueue = nil
 	x.orphans = nil
 	for _, b := range x.bindings {
-		t, _, err := e.table.Load().Bind(b, nil)
+		t, _, err := loadTable(&e.table).Bind(b, nil)
 		if err != nil {
 			// The journal is written one key at a time, so a crash can leave a binding whose queue or
 			// exchange has been deleted.
@@ -55,10 +55,10 @@ func (e *Engine) openStore() error {
 		}
 		e.table.Store(t)
 	}
-	for _, q := range e.table.Load().Queues() {
+	for _, q := range loadTable(&e.table).Queues() {
 		q.rebuildExpiryIndex() // before any queue receives dead letters
 	}
-	for _, q := range e.table.Load().Queues() {
+	for _, q := range loadTable(&e.table).Queues() {
 		for _, at := range q.overDeliveryLimit() {
 			q.mu.Lock()
 			q.discardOverLimit(at)

@@ -8,7 +8,7 @@ import (
 // Queues returns a snapshot of every queue, sorted by name.
 func (e *Engine) Queues() []QueueInfo {
 	var all []QueueInfo
-	for _, q := range e.table.Load().Queues() {
+	for _, q := range loadTable(&e.table).Queues() {
 		if info, ok := q.info(); ok {
 			all = append(all, info)
 		}
@@ -34,7 +34,7 @@ func (e *Engine) Stats() Stats {
 		MemoryBytes: e.memory.all.Load(), TransientBytes: e.memory.transient.Load(), Blocked: e.pressure.reason(),
 		Published: e.published.Load(), Delivered: e.delivered.Load(), Acked: e.acked.Load(),
 	}
-	table := e.table.Load()
+	table := loadTable(&e.table)
 	for x := range table.Exchanges() {
 		s.Exchanges++
 		for range table.Bindings(x.Name) {

@@ -275,7 +275,7 @@ func (x *index) restore(key string, value []byte) error {
 		s.Args = m.args()
 		if m.err == nil {
 			var t *routing.Table[*Queue]
-			t, _, m.err = e.table.Load().Declare(s)
+			t, _, m.err = loadTable(&e.table).Declare(s)
 			e.table.Store(t)
 		}
 	case strings.HasPrefix(key, bindingPrefix):
@@ -312,7 +312,7 @@ func (tp *topology) restoreQueue(name string, m *metaReader) error {
 	q := newQueue(tp.e, id, d, set)
 	tp.indexQueue(q)
 	tp.nextID = max(tp.nextID, id+uint32(priorities))
-	tp.table.Store(tp.table.Load().AddQueue(name, q, true))
+	tp.table.Store(loadTable(&tp.table).AddQueue(name, q, true))
 	return nil
 }
 

@@ -29,7 +29,7 @@ func (e *Engine) Publish(p *Publish, c Confirmer, seq uint64, user string) (rout
 	if e.closed.Load() {
 		return false, ErrClosed
 	}
-	table := e.table.Load()
+	table := loadTable(&e.table)
 	if err := table.Publishable(p.Exchange); err != nil {
 		return false, err
 	}

@@ -13,21 +13,28 @@ import (
 type topology struct {
 	e         *Engine
 	mu        sync.Mutex
-	table     atomic.Pointer[routing.Table[*Queue]]
-	nextID    uint32   // store id for the next new queue
-	byStoreID sync.Map // maps the store ids of durable queues to a queueRef
+	table     atomic.Value // read it with loadTable
+	nextID    uint32       // store id for the next new queue
+	byStoreID sync.Map     // maps the store ids of durable queues to a queueRef
 	journal   journal
 }
+
+// loadTable returns the routing table that v holds.
+//
+// No field or method of this package's types may mention routing.Table. If one does, Go compiles the
+// table's generic code again in every package that can reach an embedded.Broker, which takes about a
+// second for each of them.
+func loadTable(v *atomic.Value) *routing.Table[*Queue] { return v.Load().(*routing.Table[*Queue]) }
 
 // DeclareExchange declares an exchange or, if passive is true, only checks that it exists. For a new
 // durable exchange, it waits until the declaration is on disk.
 func (tp *topology) DeclareExchange(spec ExchangeSpec, passive bool) error {
 	if passive {
-		return tp.table.Load().Passive(spec.Name)
+		return loadTable(&tp.table).Passive(spec.Name)
 	}
 	spec.Name = routing.CleanName(spec.Name)
 	wait := &journalWrite{what: "cannot declare " + routing.ExchangeText(spec.Name)}
-	err := tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
+	err := changeTable(tp, wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, created, err := t.Declare(spec)
 		if err == nil && spec.Durable && (created || tp.journal.unsaved[exchangeKey(spec.Name)] != nil) {
 			tp.journal.putExchange(spec, wait)
@@ -37,11 +44,11 @@ func (tp *topology) DeclareExchange(spec ExchangeSpec, passive bool) error {
 	return err
 }
 
-// change applies do to the routing table and waits until the journal writes are on disk. If the store
-// rejects a write immediately, the table stays unchanged.
-func (tp *topology) change(wait *journalWrite, do func(*routing.Table[*Queue]) (*routing.Table[*Queue], error)) error {
+// changeTable applies do to the routing table and waits until the journal writes are on disk. If the
+// store rejects a write immediately, the table stays unchanged.
+func changeTable(tp *topology, wait *journalWrite, do func(*routing.Table[*Queue]) (*routing.Table[*Queue], error)) error {
 	tp.mu.Lock()
-	t, err := do(tp.table.Load())
+	t, err := do(loadTable(&tp.table))
 	if err == nil && !wait.failed() {
 		tp.table.Store(t)
 	}
@@ -56,7 +63,7 @@ func (tp *topology) change(wait *journalWrite, do func(*routing.Table[*Queue]) (
 // not exist succeeds.
 func (tp *topology) DeleteExchange(name string, ifUnused bool) error {
 	wait := &journalWrite{what: "cannot delete " + routing.ExchangeText(routing.CleanName(name))}
-	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
+	return changeTable(tp, wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, gone, err := t.DeleteExchange(name, ifUnused)
 		if err == nil {
 			tp.journalRemovals(gone, wait)
@@ -89,7 +96,7 @@ func (tp *topology) bind(o *Owner, b routing.Binding) error {
 	b.Source = routing.CleanName(b.Source)
 	b.Destination = routing.CleanName(b.Destination)
 	wait := &journalWrite{what: "cannot bind to " + routing.ExchangeText(b.Source)}
-	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
+	return changeTable(tp, wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		next, added, err := t.Bind(b, func(q *Queue) error { return q.checkOwner(o) })
 		if err == nil && isDurableBinding(next, b) && (added || tp.journal.unsaved[bindingKey(b)] != nil) {
 			tp.journal.putBinding(b, wait)
@@ -100,7 +107,7 @@ func (tp *topology) bind(o *Owner, b routing.Binding) error {
 
 func (tp *topology) unbind(o *Owner, b routing.Binding) error {
 	wait := &journalWrite{what: "cannot unbind from " + routing.ExchangeText(b.Source)}
-	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
+	return changeTable(tp, wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, gone, err := t.Unbind(b, func(q *Queue) error { return q.checkOwner(o) })
 		if err == nil {
 			tp.journalRemovals(gone, wait)
