@@ -112,3 +112,6 @@ replace github.com/magne-actors/magne-actors => ../
 // The surface check writes export data that the apidiff of tools/go.mod must read, so both need the
 // same version.
 replace golang.org/x/tools => golang.org/x/tools v0.52.0
+
+// Only an unused package of protoactor needs this large module, but go.work would make Go download it.
+exclude google.golang.org/genproto v0.0.0-20231002182017-d307bd883b97
