@@ -72,15 +72,17 @@ func Program(t testing.TB) string {
 	return binary.path
 }
 
-// Build builds magne-actors into dir, passing flags to `go build`, and returns the binary's path.
+// Build builds magne-actors into dir, passing flags to the go command, and returns the binary's path.
 func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	path := filepath.Join(dir, "magne-actors")
 	root, err := testenv.Root() // build in the main module: the module test/ lacks the dependencies of cmd
 	if err != nil {
 		return "", err
 	}
-	args := append([]string{"build", "-C", root, "-o", path}, flags...)
-	out, err := exec.CommandContext(ctx, "go", append(args, "github.com/magne-actors/magne-actors/cmd/magne-actors")...).CombinedOutput()
+	// Unlike `go build`, `go run` keeps the linked program in the build cache, which saves each package
+	// of tests 2 s of CPU time. With -exec it runs `cp PROGRAM path` instead of the program.
+	args := append([]string{"run", "-C", root, "-exec=cp"}, flags...)
+	out, err := exec.CommandContext(ctx, "go", append(args, "./cmd/magne-actors", path)...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("instance: build magne-actors: %w\n%s", err, out)
 	}
