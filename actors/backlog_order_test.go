@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -183,6 +184,9 @@ func TestInterruptedJobRunsAgainBeforeTheLaterJobsOfItsKey(t *testing.T) {
 			{"the job has come from the store", "", orderTakes + time.Second, "classic", "01123"},
 		} {
 			t.Run(name+"/"+c.name, func(t *testing.T) {
+				if name != "a graceful shutdown" && name != "a kill" {
+					testenv.Slow(t)
+				}
 				t.Parallel()
 				withOrderedKeys(t, c.per, func(r *orderRig) {
 					if c.queue == "classic" {

@@ -52,7 +52,10 @@ func (w *chaosWorker) Receive(ctx actor.Context) {
 // and sessions. The fake broker lists every settlement that a real broker would
 // have refused; and every message must end acked, once.
 func TestChaos(t *testing.T) {
-	t.Run("coroutine", func(t *testing.T) { chaos(t, Coroutine, 80_000, 0) })
+	t.Run("coroutine", func(t *testing.T) {
+		testenv.Slow(t)
+		chaos(t, Coroutine, 80_000, 0)
+	})
 	t.Run("waiting", func(t *testing.T) { chaos(t, Coroutine, 20_000, shortTask) }) // see worker.run
 	t.Run("thread", func(t *testing.T) { chaos(t, Thread, 20_000, 0) })
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -80,6 +81,9 @@ func TestPoisonMessagesAreFound(t *testing.T) {
 		"three and a long one": {1, 14, []string{"long", "poison1", "poison2", "poison3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.slots == 1 {
+				testenv.Slow(t) // it needs the most crashes
+			}
 			dir, jobs := t.TempDir(), c.jobs
 			for crashes := 0; dir != ""; crashes++ {
 				if crashes > c.crashes {

@@ -197,6 +197,9 @@ func frames() *rapid.Generator[mwp.Frame] {
 
 // equal compares frames, treating empty values as absent, as the protocol does.
 func equal(a, b mwp.Frame) string {
+	if bytes.Equal(a.Body, b.Body) {
+		a.Body, b.Body = nil, nil // cmp takes most of a second for a large body
+	}
 	return cmp.Diff(a, b, cmp.FilterValues(func(x, y any) bool { return empty(x) && empty(y) }, cmp.Ignore()))
 }
 

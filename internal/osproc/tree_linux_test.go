@@ -99,6 +99,7 @@ func unmarked(t *testing.T, pgrp int) []string {
 // TestChains kills a chain of processes in which each starts the next. No zombie may remain, even if
 // a process is reparented during a scan.
 func TestChains(t *testing.T) {
+	testenv.Slow(t)
 	h := newHost(t, osproc.Options{NoGuard: true})
 	const chain = `sh -c 'sh -c "(sh -c \"true; true\"; true); (true); true"; (true); true'; true`
 	var all sync.WaitGroup

@@ -14,12 +14,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
 // Workers are killed at random from outside while they run thousands of tasks. Every task must
 // complete, and nothing may leak.
 func TestChaos(t *testing.T) {
+	testenv.Slow(t)
 	const tasks = 5000
 	descriptorsBefore, threadsBefore := descriptors(t), threads(t)
 	o := options("worker", "chaos")

@@ -71,7 +71,6 @@ func recorded(t *testing.T, file string) map[int][]run {
 // process and some on the broker, while workers are killed. Each task has done each
 // attempt once; an attempt was made again only if its process was killed.
 func TestRetries(t *testing.T) {
-	instance.Smoke(t)
 	instance.OnBoth(t, retries)
 }
 

@@ -25,6 +25,9 @@ func TestBacklogs(t *testing.T) {
 	for n := range uint64(*backlogs) {
 		seed := testenv.Seed() + n
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if n > 0 {
+				testenv.Slow(t)
+			}
 			h := simulateBacklog(t, drawBacklog(seed))
 			if len(h.violations) > 0 {
 				t.Fatal(shrunk(t, h))

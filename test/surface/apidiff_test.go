@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"strings"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func snapshotOf(t *testing.T, text string) snapshot {
@@ -30,6 +32,7 @@ func snapshotOf(t *testing.T, text string) snapshot {
 // TestCheck: a struct that is no longer comparable fails the check, even if only the older
 // of two releases had it comparable.
 func TestCheck(t *testing.T) {
+	testenv.Slow(t) // it builds apidiff
 	tool, err := buildApidiff(t.Context(), "../..")
 	if err != nil {
 		t.Fatal(err)
