@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spans"
 )
 
-// poolFeatures has one field for each feature of a pool. The type of each says who writes it.
+// poolFeatures has the state of the features of a pool. The type of each field says who writes it.
 type poolFeatures struct {
 	recorder  recorder
 	records   *jobStore // nil if recorder is noRecords

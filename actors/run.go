@@ -107,7 +107,8 @@ type runAssignment struct {
 	summed bool           // sum has been computed already
 
 	// A suspect is a job that was running during a crash, and may be its cause. Suspects run apart from other
-	// jobs until the poison message among them is found. These fields are zero for any other job.
+	// jobs until the poison message among them is found. These fields are zero on a first delivery
+	// of any other job.
 
 	// After the crash of a worker process; see router_quarantine.go.
 	deaths      int  // worker processes that have died while running the task

@@ -28,25 +28,26 @@ const (
 // change once a run has it.
 type verdict struct {
 	action    action
-	attempt   int           // number of this attempt, from 1
-	reason    string        // a reason constant; reasonExpired with ackIt means that the task did not run
-	after     time.Duration // for retryIt: the delay before the retry
-	uncounted bool          // for retryIt: the attempt does not count
-	snoozes   int           // runs that ended by task.Retry, this one included; 0 if this one did not
-	rejection rejection     // for deadLetterIt: reject the message instead of acking it, if the task asks for that or it is too large to copy
-	followUps *followUps    // for ackIt: jobs to publish before the ack, or nil
-	noReply   bool          // a later job of the chain replies to the caller
+	uncounted bool      // for retryIt: the attempt does not count
+	rejection rejection // for deadLetterIt: reject the message instead of acking it, if the task asks for that or it is too large to copy
+	noReply   bool      // a later job of the chain replies to the caller
+	crash     bool      // err also crashes the worker actor
 
 	// unconfirmed means that the task has published a message on its own connection without getting a
 	// confirm. The verdict then holds only for the delivery that the task ran for.
 	unconfirmed bool
+
+	attempt   int           // number of this attempt, from 1
+	reason    string        // a reason constant; reasonExpired with ackIt means that the task did not run
+	after     time.Duration // for retryIt: the delay before the retry
+	snoozes   int           // runs that ended by task.Retry, this one included; 0 if this one did not
+	followUps *followUps    // for ackIt: jobs to publish before the ack, or nil
 
 	// What went wrong.
 	err       error  // nil for a success
 	kind      string // task.ErrorKind of err
 	stack     []byte // stack trace, if the task panicked
 	traceback string // traceback from the worker process, if it sent one
-	crash     bool   // err also crashes the worker actor
 
 	// If the worker process has died; see verdict_crash.go.
 	deaths        int    // worker processes that have died while running the task, including this time
