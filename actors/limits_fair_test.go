@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,21 +156,29 @@ func timed(begun func(*task.Message)) *task.Mux {
 
 func TestUrgentTasksPassTheBacklogOfTheirOwnKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var urgent, passedBy atomic.Int32
+		urgent, others := make(chan time.Time, 60), make(chan time.Time, 400) // when the tasks began
 		queue := broker.Queue{Name: "work", Dead: &broker.Queue{Name: "dead"}, Priorities: 5}
 		r := start(t, Pool{Queue: queue, Workers: 2, Fair: "kwarg:tenant", Mux: timed(func(m *task.Message) {
 			if m.Priority > 0 {
-				urgent.Add(1)
-			} else if n := urgent.Load(); n > 0 && n < 60 {
-				passedBy.Add(1)
+				urgent <- time.Now()
+			} else {
+				others <- time.Now()
 			}
 		})})
 		r.putTimed(400, 0, 100*time.Millisecond)
 		wait(4 * time.Second)
 		r.putTimed(60, 5, 100*time.Millisecond)
 		r.until("all are done", func() bool { return r.stats().Acked == 460 })
-		if n := passedBy.Load(); n > 1 { // one may begin in the same instant as the last urgent task
-			t.Errorf("%d tasks of priority 0 began while urgent ones waited", n)
+		// The two workers begin their tasks in the same instant, in either order.
+		first := <-urgent
+		last := first
+		for range len(urgent) {
+			last = <-urgent
+		}
+		for range len(others) {
+			if began := <-others; began.After(first) && began.Before(last) {
+				t.Errorf("a task of priority 0 began at %v, while urgent ones waited", began)
+			}
 		}
 		r.expect(r.finish())
 	})
