@@ -21,7 +21,7 @@ import (
 // that the file of a library program names no tasks.
 func TestExamplesAreValid(t *testing.T) {
 	needWorkerPrograms(t)
-	if err := programs(); err != nil {
+	if err := mainProgram(); err != nil {
 		t.Fatal(err)
 	}
 	files, err := filepath.Glob("examples/*/*.yaml")

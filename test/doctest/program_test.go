@@ -21,11 +21,20 @@ import (
 var bin string
 
 var programs = sync.OnceValue(func() error {
-	out, err := exec.Command("go", "build", "-o", bin, "./cmd/magne-actors", "./examples/embed", "./examples/publish").CombinedOutput()
+	if err := mainProgram(); err != nil {
+		return err
+	}
+	out, err := exec.Command("go", "build", "-o", bin, "./examples/embed", "./examples/publish").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
 	return nil
+})
+
+// mainProgram builds only magne-actors.
+var mainProgram = sync.OnceValue(func() error {
+	_, err := instance.Build(context.Background(), bin)
+	return err
 })
 
 // TestMain runs the tests in the root of the repository.
