@@ -7,4 +7,7 @@ import (
 	"os"
 )
 
+// Available reports whether this operating system has file locks.
+const Available = false
+
 func flock(*os.File, bool) error { return errors.ErrUnsupported }

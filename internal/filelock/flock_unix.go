@@ -8,6 +8,9 @@ import (
 	"syscall"
 )
 
+// Available reports whether this operating system has file locks.
+const Available = true
+
 func flock(f *os.File, exclusive bool) error {
 	how := syscall.LOCK_SH
 	if exclusive {

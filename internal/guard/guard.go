@@ -25,7 +25,7 @@ func Call(f func(), failed func(value any)) {
 // Go runs f on a new goroutine. If f panics or calls runtime.Goexit, that goroutine calls failed. The text of
 // the error includes the stack of a panic.
 func Go(f func(), failed func(error)) {
-	// Goroutines: ends with f, or with failed.
+	// Goroutines: this one ends when f or failed returns.
 	go Call(f, func(value any) {
 		err := errGoexit
 		if value != nil {

@@ -261,7 +261,7 @@ func (c *child) dump(sig syscall.Signal) {
 	if p == nil {
 		return
 	}
-	// Goroutines: those of this file read the state of the process once, and end.
+	// Goroutines: each reads the state of the process once, and then ends.
 	guard.Go(func() {
 		where := p.Wchan()
 		c.wchan.Store(&where)

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-func TestDueJobStaysInTheStoreUntilTheBrokerConfirmsIt(t *testing.T) {
+func TestResumerDeletesOnlyTheJobsThatTheBrokerHasConfirmed(t *testing.T) {
 	withFake(t, func(f *fake) {
 		f.with(func(s *state) { s.refusals = map[string]error{"work": errors.New("the queue is full")} })
 		f.add("sleep", "work", "a")

@@ -227,7 +227,7 @@ func lockDir(ctx context.Context, path string) (unlock func(), err error) {
 	defer retry.Stop()
 	for {
 		err = filelock.Exclusive(dir)
-		if err == nil || errors.Is(err, errors.ErrUnsupported) { // without locks, only the bind keeps two instances apart
+		if err == nil || !filelock.Available { // without locks, only the bind keeps two instances apart
 			return func() { _ = dir.Close() }, nil // closing releases the lock
 		}
 		if !errors.Is(err, filelock.ErrLocked) {

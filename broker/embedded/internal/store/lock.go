@@ -17,6 +17,9 @@ const lockName = "lock"
 // lockDir locks the directory exclusively and writes this process's id to the lock file. The kernel
 // releases the lock when the process exits, even after a crash. The file is never removed.
 func lockDir(dir string) (io.Closer, error) {
+	if !filelock.Available {
+		return nil, lockError(nil, dir, errors.ErrUnsupported)
+	}
 	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("store: lock: %w", err)
@@ -37,6 +40,9 @@ func lockDir(dir string) (io.Closer, error) {
 // lockShared takes a shared lock on the directory, which keeps a broker from opening it. It does not
 // create or change any file.
 func lockShared(dir string) (io.Closer, error) {
+	if !filelock.Available {
+		return nil, lockError(nil, dir, errors.ErrUnsupported)
+	}
 	f, err := os.Open(filepath.Join(dir, lockName))
 	if errors.Is(err, os.ErrNotExist) {
 		return io.NopCloser(nil), nil

@@ -1,6 +1,8 @@
 package multiproc
 
 import (
+	"errors"
+	"strings"
 	"sync"
 
 	"github.com/magne-actors/magne-actors/internal/guard"
@@ -18,7 +20,8 @@ func each[T any](replicas []*replica, f func(*replica) (T, error)) []reply[T] {
 			list[i] = reply[T]{m.number, v, err}
 			all.Done()
 		}, func(err error) {
-			list[i] = reply[T]{number: m.number, err: err}
+			text, _, _ := strings.Cut(err.Error(), "\n") // without the stack, because reports show the error
+			list[i] = reply[T]{number: m.number, err: errors.New("replicas: " + text)}
 			all.Done()
 		})
 	}

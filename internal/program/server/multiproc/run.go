@@ -20,7 +20,7 @@ func (g *Group) Run(ctx context.Context) error {
 	root, stopRoot := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopRoot()
 	ended := make(chan error, 1)
-	// Goroutines: ends with the supervision tree.
+	// Goroutines: this one ends with the supervision tree.
 	guard.Go(func() { ended <- g.system.Run(root, "root", g.o.Root, g.children()...) },
 		func(err error) { ended <- err })
 	var err error
