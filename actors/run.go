@@ -66,10 +66,13 @@ const (
 // run is one execution of the task of one message. Its result settles the delivery that it was
 // created for, and any later deliveries of the same message. A running task continues when its
 // delivery is lost, because the broker may redeliver the message to this instance.
+//
+// The order of the fields keeps a run at 512 bytes. One more word would cost 64 bytes for each job.
 type run struct {
 	message    *broker.Delivery // the first delivery of the message
 	generation *generation      // generation of the router that received it
 	state      atomic.Uint32    // stateQueued, stateRunning and so on
+	waits      atomic.Bool      // the task waits for its worker process. When that starts it, began is reset and this is cleared
 
 	runProgress
 	runResult
@@ -83,7 +86,6 @@ type runProgress struct {
 	task   atomic.Pointer[task.Message] // nil until the message is decoded
 	began  time.Time
 	record atomic.Pointer[record] // nil unless the job is being claimed in the store, or has been
-	waits  atomic.Bool            // the task waits for its worker process. When that starts it, began is reset and this is cleared
 	logged *crashlog.Entry        // the task's entry in the crash log while it runs; only its goroutines use it
 
 	overdue atomic.Bool   // the task has outlived its own timeout; see watchOwnTimeout
@@ -104,20 +106,21 @@ type runAssignment struct {
 	number int64          // sequence number, in order of arrival
 	key    redelivery.Key // identifies redeliveries of the message; zero if nothing does
 	worker int            // index of the assigned worker
-	summed bool           // sum has been computed already
 
 	// A suspect is a job that was running during a crash, and may be its cause. Suspects run apart from other
 	// jobs until the poison message among them is found. These fields are zero on a first delivery
 	// of any other job.
+
+	// After a crash of the whole instance; see router_poison.go.
+	trial  *trial.Trial  // not nil if it was running in several crashes
+	member *trial.Member // not nil if it is a suspect, or was redelivered
 
 	// After the crash of a worker process; see router_quarantine.go.
 	deaths      int  // worker processes that have died while running the task
 	groupSize   int  // the most suspects that may run in one process with it, including itself
 	quarantined bool // it runs on a worker that is reserved for suspects
 
-	// After a crash of the whole instance; see router_poison.go.
-	trial  *trial.Trial  // not nil if it was running in several crashes
-	member *trial.Member // not nil if it is a suspect, or was redelivered
+	summed bool // sum has been computed already
 }
 
 // runTracking is used only by the router.
