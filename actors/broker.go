@@ -134,7 +134,7 @@ func (b *brokerActor) tellOffline(err error) {
 	}
 }
 
-// onDrain cancels the consumers of jobs. Their pumps requeue the buffered deliveries. The session stays
+// onDrain cancels the consumers of jobs. Their buffered deliveries are requeued. The session stays
 // open so that running tasks can be acked.
 func (b *brokerActor) onDrain() {
 	for _, in := range b.intakes {

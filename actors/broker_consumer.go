@@ -158,7 +158,7 @@ func (b *brokerActor) onDrainPool(p *pool) {
 	}
 }
 
-// drain stops an intake for good. Its pump requeues the buffered deliveries.
+// drain stops an intake for good. Its buffered deliveries are requeued.
 func (b *brokerActor) drain(in *intake) {
 	in.try++
 	in.pool.reportState(liveEvent{kind: liveDrained})

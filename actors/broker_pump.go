@@ -26,7 +26,7 @@ type pump struct {
 }
 
 // run returns when the consumer has no more deliveries. By then each delivery has been sent to the
-// router or requeued, and the router has been notified if the consumer died.
+// router, and the router has been notified if the consumer died.
 func (p *pump) run() {
 	dead := p.from.consumer.Done()
 	for p.wait(dead) && !isDone(p.stop) {

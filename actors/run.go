@@ -72,7 +72,7 @@ type run struct {
 	message    *broker.Delivery // the first delivery of the message
 	generation *generation      // generation of the router that received it
 	state      atomic.Uint32    // stateQueued, stateRunning and so on
-	waits      atomic.Bool      // the task waits for its worker process. When that starts it, began is reset and this is cleared
+	waits      atomic.Bool      // true until the worker process starts the task; see onBegin
 
 	runProgress
 	runResult
@@ -108,8 +108,8 @@ type runAssignment struct {
 	worker int            // index of the assigned worker
 
 	// A suspect is a job that was running during a crash, and may be its cause. Suspects run apart from other
-	// jobs until the poison message among them is found. These fields are zero on a first delivery
-	// of any other job.
+	// jobs until the poison message among them is found. The next five fields are zero on the first
+	// delivery of any other job.
 
 	// After a crash of the whole instance; see router_poison.go.
 	trial  *trial.Trial  // not nil if it was running in several crashes
@@ -141,7 +141,7 @@ type runTracking struct {
 	prev, next      *run       // neighbours in that queue
 }
 
-// stage says where the router keeps a run. A run goes through its states while its stage is assigned.
+// stage says where the router keeps a run. Its state matters mainly in the stage assigned.
 type stage uint8
 
 const (

@@ -261,7 +261,7 @@ func (c *child) dump(sig syscall.Signal) {
 	if p == nil {
 		return
 	}
-	// Goroutines: each reads the state of the process once, and then ends.
+	// Goroutines: each one in this file reads the state of the process once, and then ends.
 	guard.Go(func() {
 		where := p.Wchan()
 		c.wchan.Store(&where)
