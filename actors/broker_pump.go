@@ -25,8 +25,8 @@ type pump struct {
 	began time.Duration // when that pause began, measured from from.opened
 }
 
-// run returns when the consumer has no more deliveries. By then each delivery has been sent to the
-// router, and the router has been notified if the consumer died.
+// run returns when the consumer has no more deliveries. By then the router has each of them, or has been
+// notified that the consumer died.
 func (p *pump) run() {
 	dead := p.from.consumer.Done()
 	for p.wait(dead) && !isDone(p.stop) {

@@ -72,7 +72,7 @@ type run struct {
 	message    *broker.Delivery // the first delivery of the message
 	generation *generation      // generation of the router that received it
 	state      atomic.Uint32    // stateQueued, stateRunning and so on
-	waits      atomic.Bool      // true until the worker process starts the task; see onBegin
+	waits      atomic.Bool      // in mode Process, true from markStarted until the process starts the task
 
 	runProgress
 	runResult
