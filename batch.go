@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/google/uuid"
-
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/queued"
 )
 
 // SendMany sends one job for each element of args, all with the same options; see the function [SendMany].
@@ -73,8 +72,8 @@ func checkBatch[R any](jobs []Chain[R]) (batch []sending, err error) {
 	for i, c := range jobs {
 		s, err := c.first()
 		switch id := s.message.ID; {
-		case s.replaces:
-			err = errors.New("the option Replace does not work in a batch")
+		case s.needsRevision():
+			err = errors.New("the options Replace and UnlessPending do not work in a batch")
 		case id != "" && seen[id]:
 			err = fmt.Errorf("an earlier job also has the id %q", id)
 		}
@@ -107,13 +106,14 @@ func (r *Runtime) openSender(ctx context.Context) *publisher.Publisher {
 
 func publishBatch(ctx context.Context, p *publisher.Publisher, batch []sending) (ids []string, results []error, err error) {
 	jobs := make([]publisher.BatchJob, len(batch))
+	var wanted queued.Wanted
 	for i := range batch {
 		s := &batch[i]
-		s.message.ID = cmp.Or(s.message.ID, uuid.NewString())
+		wanted = s.assignID(wanted)
 		ids = append(ids, s.message.ID)
 		jobs[i] = publisher.BatchJob{Queue: s.queue, Message: &s.message, Options: s.options}
 	}
-	results, err = p.SendBatch(ctx, jobs)
+	results, err = p.SendBatch(wanted.Context(ctx), jobs)
 	for i := range results {
 		results[i] = batch[i].unsent(results[i])
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -50,24 +51,36 @@ func Then[A, R any](c Chain[A], next Chain[R]) Chain[R] {
 // the same with ".2" appended, and so on.
 func (c Chain[R]) Send(ctx context.Context, to Sender) (id string, err error) {
 	s, err := c.first()
-	if s.replaces && err == nil {
+	if s.needsRevision() && err == nil {
 		return s.message.ID, s.unsent(s.replace(ctx, to))
 	}
 	if _, fromTask := to.(OnSuccess); fromTask && err == nil {
 		return task.Send(ctx, s.job())
 	}
-	s.message.ID = cmp.Or(s.message.ID, uuid.NewString())
+	wanted := s.assignID(nil)
 	if err == nil {
-		err = to.Send(ctx, s.queue, &s.message, s.options...)
+		err = to.Send(wanted.Context(ctx), s.queue, &s.message, s.options...)
 	}
 	return s.message.ID, s.unsent(err)
+}
+
+// assignID gives the job an id if it has none, and adds it to the jobs that want a record if it is one of them.
+func (s *sending) assignID(wanted queued.Wanted) queued.Wanted {
+	chosen := s.message.ID != ""
+	if !chosen {
+		s.message.ID = uuid.NewString()
+	}
+	if s.recordQueued {
+		return wanted.With(s.message.ID, chosen)
+	}
+	return wanted
 }
 
 // Call sends the chain and waits for the result of its last step, like [Func.Call]. A
 // [*publisher.TaskError] contains the id of the step that failed.
 func (c Chain[R]) Call(ctx context.Context, to Caller) (result R, err error) {
 	s, err := c.first()
-	if s.replaces {
+	if s.needsRevision() {
 		err = errCannotReplace
 	}
 	if err != nil {
@@ -98,7 +111,7 @@ func (c Chain[R]) first() (s sending, err error) {
 		if step.timed {
 			err = errors.New("a later step starts when the previous one has ended: use In, not At")
 		}
-		if s.replaces || step.replaces {
+		if s.needsRevision() || step.needsRevision() {
 			err = errCannotReplace
 		}
 		if err != nil {

@@ -21,7 +21,8 @@ type Func[A, R any] struct {
 	IgnoreUnknownFields bool          // see Job.IgnoreUnknownFields
 	Unique              actors.Key    // see Job.Unique
 
-	Durable bool // see Job.Durable
+	Durable      bool // see Job.Durable
+	RecordQueued bool // see Job.RecordQueued
 
 	Retry             *task.RetryPolicy // see Job.Retry
 	RateLimit         string            // see Job.RateLimit

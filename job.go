@@ -3,6 +3,7 @@ package magne
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -42,6 +43,11 @@ type Job[A any] struct {
 	// Options.Store; see docs/steps.md.
 	Durable bool
 
+	// RecordQueued gives each job a record when it is sent, so that [Status], [List] and [Cancel] find it while it is
+	// queued or delayed. Send then also waits for an instance with a job store. If none replies within 2 s, the job
+	// is still sent, and a warning is logged. It has no effect on a call, [InTx], [OnSuccess] or a schedule.
+	RecordQueued bool
+
 	// Retry, if not nil, is the retry policy of these jobs. By default a job has 5 attempts within
 	// about 15 seconds; see docs/retries.md.
 	Retry *task.RetryPolicy
@@ -58,21 +64,22 @@ type Job[A any] struct {
 type Role interface{ role() role }
 
 type role struct {
-	queue, name string
-	priorities  uint8
-	concurrency int
-	timeout     time.Duration
-	unique      actors.Key
-	policy      task.Policy
-	lenient     bool                          // Job.IgnoreUnknownFields
-	handler     task.Handler                  // nil if this process only sends the job
-	schedule    func() (task.Schedule, error) // nil if the job is not scheduled
-	checkKeys   func(*slog.Logger) error      // nil without a handler
+	queue, name  string
+	priorities   uint8
+	concurrency  int
+	timeout      time.Duration
+	unique       actors.Key
+	policy       task.Policy
+	recordQueued bool
+	lenient      bool                          // Job.IgnoreUnknownFields
+	handler      task.Handler                  // nil if this process only sends the job
+	schedule     func() (task.Schedule, error) // nil if the job is not scheduled
+	checkKeys    func(*slog.Logger) error      // nil without a handler
 }
 
 func (j Job[A]) role() role {
 	return role{
-		queue: j.queue(), name: j.Name, priorities: j.Priorities,
+		queue: j.queue(), name: j.Name, priorities: j.Priorities, recordQueued: j.RecordQueued,
 		concurrency: j.Concurrency, timeout: j.Timeout, lenient: j.IgnoreUnknownFields, unique: j.Unique,
 		policy: task.Policy{Durable: j.Durable, Retry: j.Retry, RateLimit: j.RateLimit, Burst: j.Burst, MaxRunning: j.MaxRunning, Per: string(j.Per)},
 	}
@@ -152,13 +159,17 @@ type sending struct {
 	timed   bool // whether the At option was used
 	into    task.Into
 
-	replaces bool // whether the Replace option was used
+	replaces, unlessPending bool // whether those options were used
+	recordQueued            bool
 }
 
 func newSending(r role, opts []Option) sending {
-	s := sending{queue: r.queue, message: task.Message{Name: r.name}}
+	s := sending{queue: r.queue, message: task.Message{Name: r.name}, recordQueued: r.recordQueued}
 	for _, option := range opts {
 		option(&s)
+	}
+	if s.replaces && s.unlessPending {
+		s.errs = append(s.errs, errors.New("the options Replace and UnlessPending exclude each other: use one of them"))
 	}
 	q := (broker.Queue{Name: r.queue, Priorities: r.priorities})
 	if s.message.Priority > r.priorities {

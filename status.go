@@ -15,7 +15,8 @@ import (
 )
 
 // Status returns the record of a job. It blocks until an instance with a job store has replied or
-// ctx ends. A job that is still in its queue has the state [store.Unknown]. See docs/store.md.
+// ctx ends. A job that is still in its queue has the state [store.Unknown], unless it was sent with
+// Job.RecordQueued, [Replace] or [UnlessPending]. See docs/store.md.
 func Status(ctx context.Context, to Caller, id string) (store.Record, error) {
 	return askStore(ctx, to, store.TaskStatus, id)
 }
@@ -79,12 +80,12 @@ func awaitEnd(ctx context.Context, to Caller, id string) (store.Record, error) {
 }
 
 func askStore(ctx context.Context, to Caller, name, id string, more ...any) (r store.Record, err error) {
-	err = request(ctx, to, &r, name, id, more...)
+	err = request(ctx, to, &r, nil, name, id, more...)
 	return r, err
 }
 
-// request calls a task of the job store, and decodes its result.
-func request(ctx context.Context, to Caller, result any, name, id string, more ...any) (err error) {
+// request calls a task of the job store, and decodes its result. kwargs may be nil.
+func request(ctx context.Context, to Caller, result, kwargs any, name, id string, more ...any) (err error) {
 	if err := store.CheckID(id); err != nil {
 		return fmt.Errorf("magne: %w", err)
 	}
@@ -95,6 +96,11 @@ func request(ctx context.Context, to Caller, result any, name, id string, more .
 	}
 	if m.Args, err = json.Marshal(args); err != nil {
 		return err
+	}
+	if kwargs != nil {
+		if m.Kwargs, err = json.Marshal(kwargs); err != nil {
+			return err
+		}
 	}
 	if err := callStore(ctx, to, m, result); err != nil {
 		return fmt.Errorf("magne: %s of job %q: %w", name, id, err)

@@ -218,7 +218,6 @@ func (cr *claimRecorder) storeJob(x *run, m *task.Message) store.Job {
 	}
 	described := job.Describe(d, m, cr.pool.Queue.Name, m.Attempt)
 	described.OutOfTurn = x.isOutOfTurn()
-	described.NewRecord = x.newRecord
 	j := cr.jobOf(described, m)
 	j.Key = key
 	if j.ID == "" { // only a record can hold a key

@@ -24,6 +24,7 @@ func replaced(attempt int) verdict {
 // jobs does not make them replace anything.
 func showRevision(m *task.Message, revision int64) {
 	delete(m.Headers, job.HeaderRevision)
+	delete(m.Headers, job.HeaderUnlessPending)
 	delete(m.Headers, durable.HeaderRevision)
 	if revision == 0 {
 		return

@@ -36,9 +36,10 @@ SELECT job, id, revision, queue, task, waits_for, expires, COALESCE((SELECT 0 FR
   j.state || '' = 'done' OR j.cancelled IS NOT NULL OR j.latest_revision > r.revision)), expires)
 FROM ` + newBacklogJobs + ` WHERE true ON CONFLICT DO NOTHING`
 
-	// These records have no digest, so any message with their id may claim them, as if there were no record.
+	// These records have no digest, so any message with their id may claim them, as if there were no record. The
+	// claim is fromBacklog.
 	putBacklogRecords = `INSERT INTO magne_job (id, state, version, claim, queue, task, updated, until, args)
-SELECT id, 'waiting', 1, 0, queue, task, {now}, {now}, args FROM ` + newBacklogJobs + ` WHERE id IS NOT NULL ORDER BY id, due ON CONFLICT DO NOTHING`
+SELECT id, 'waiting', 1, -2, queue, task, {now}, {now}, args FROM ` + newBacklogJobs + ` WHERE id IS NOT NULL ORDER BY id, due ON CONFLICT DO NOTHING`
 
 	// In PostgreSQL, each row of magne_suspended must refer to a row of magne_job. No release lists or sweeps this state.
 	putBacklogParents = `INSERT INTO magne_job (id, state, version, claim, updated)

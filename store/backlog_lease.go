@@ -120,11 +120,6 @@ func (s runtime) leaseChosen(ctx context.Context, chosen map[durable.Partition][
 	return s.ReleaseLeases(ctx, late)
 }
 
-// hasNewRecord is true if the message's id has one record, which has not changed since AddToBacklog created it.
-const hasNewRecord = `(SELECT 1 FROM magne_job j WHERE j.id = (SELECT b.id FROM magne_backlog b WHERE b.job = magne_suspended.job)
-  AND j.version = 1 AND j.state || '' = 'waiting' AND j.queue = magne_suspended.queue AND j.attempt IS NULL AND j.revision IS NULL
-  AND (SELECT 1 FROM magne_job other WHERE other.id = j.id || '` + copyMark + `') IS NULL) IS NOT NULL`
-
 // lease returns those of the messages that are free, in the order of their keys.
 func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.LeasedJob, err error) {
 	if len(keys) == 0 {
@@ -132,11 +127,11 @@ func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.Lease
 	}
 	err = s.write(ctx, false, statement{
 		`UPDATE magne_suspended SET claim = claim + 1, retry = {now} + CAST($2 AS BIGINT) WHERE job {among} AND retry <= {now} AND {unsynced}
-		RETURNING job, claim, due, message, ` + hasNewRecord,
+		RETURNING job, claim, due, message`,
 		[]any{encode(keys), s.options.Lease.Milliseconds()},
 		func(r *sql.Rows) error {
 			var j durable.LeasedJob
-			err := r.Scan(&j.Key, &j.Number, &j.Arrived, &j.Encoded, &j.NewRecord)
+			err := r.Scan(&j.Key, &j.Number, &j.Arrived, &j.Encoded)
 			j.Arrived += arrivalOffset
 			jobs = append(jobs, j)
 			return err

@@ -53,7 +53,7 @@ const (
 type Claim struct {
 	job      Job
 	key      string // the key of the record; empty for a job that has not run
-	id       int64  // random and positive, or noClaim or overrideClaim
+	id       int64  // random and positive, or noClaim, overrideClaim or fromSender
 	version  int64  // the version that the claim gives the record
 	progress atomic.Pointer[Progress]
 	history  *history // nil if nothing is known; a pointer, so that Claim is comparable
@@ -152,12 +152,9 @@ func (s runtime) ClaimWithDetails(ctx context.Context, j Job) (_ *Claim, _ Decis
 	return c, d, details, nil
 }
 
-// claim first assumes that a job without a revision has no record, which saves most jobs a read.
+// claim first assumes that a job without a revision has no record or that of a queued job, which saves most jobs a read.
 func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err error) {
 	v.record = &row{key: j.ID}
-	if j.origin.NewRecord {
-		v.record.version = 1
-	}
 	if j.Previous != "" && CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
 		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(j, 0) {
 			v.action = endCancelled
@@ -169,6 +166,10 @@ func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err erro
 	}
 	for err == nil && v.action.decision() == Run && !j.origin.OutOfTurn {
 		old := v.record
+		if v.action == replaceShared {
+			v, err = s.replaceShared(ctx, old, j)
+			continue
+		}
 		if v.action == takeOver && !old.isCorrectedBy(j) {
 			if err := s.forgetSteps(ctx, old); err != nil {
 				return nil, v, err

@@ -30,12 +30,14 @@ type replacement struct {
 	Revision int64    `json:"revision"`
 	Task     string   `json:"task,omitempty"`
 	Queue    string   `json:"queue,omitempty"`
+	Args     string   `json:"args,omitempty"`
 	Due      int64    `json:"due,omitempty"`   // 0 means now
 	State    State    `json:"state,omitempty"` // empty unless it has ended
 	Error    *Failure `json:"error,omitempty"`
 }
 
-// reserveRevision hands out each revision of an id once, and keeps the job's queue for Replace.
+// reserveRevision hands out each revision of an id once, and keeps the job's queue for Replace. Simultaneous
+// senders all get the queue of the last one, until their message arrives.
 const reserveRevision = `INSERT INTO magne_key AS k (key, job, claim, covered, updated)
 SELECT $1, $2, 0, CASE WHEN CAST($3 AS BIGINT) > {now} THEN CAST($3 AS BIGINT) ELSE {now} END, {now} WHERE {unsynced}
 ON CONFLICT (key) DO UPDATE SET job = excluded.job, updated = excluded.updated,
@@ -45,11 +47,30 @@ RETURNING covered`
 func revisionKey(id string) string { return "revision:" + id }
 
 // NextRevision returns the revision for a job that is to replace the one with this id. It changes no record.
-func (s runtime) NextRevision(ctx context.Context, id, queue string) (next int64, err error) {
+func (s runtime) NextRevision(ctx context.Context, id, queue string) (int64, error) {
 	all, err := s.revisedCopies(ctx, id)
 	if err != nil {
 		return 0, err
 	}
+	return s.reserve(ctx, all, id, queue)
+}
+
+// ReserveUnlessPending is like NextRevision, for a job that shares a pending one instead of replacing it.
+func (s runtime) ReserveUnlessPending(ctx context.Context, id, queue string) (out durable.Reservation, _ error) {
+	all, err := s.revisedCopies(ctx, id)
+	if err != nil {
+		return out, err
+	}
+	if err := s.inspectPending(ctx, all.latestJob()); err != nil {
+		return out, fmt.Errorf("store: read job %q: %w", id, err)
+	}
+	if out = all.share(); !out.Skip {
+		out.Revision, err = s.reserve(ctx, all, id, queue)
+	}
+	return out, err
+}
+
+func (s *Store) reserve(ctx context.Context, all copies, id, queue string) (next int64, err error) {
 	for _, r := range all {
 		next = max(next, r.latestRevision+1, r.cancelled+1)
 	}
@@ -71,9 +92,12 @@ func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 		if all.latestRevision() >= sent.Revision {
 			return s.endInBacklog(ctx, sent.Revision, sent.ID)
 		}
-		by := replacement{Revision: sent.Revision, Task: sent.Task}
+		if sent.Shares != nil && all.sharedBy(&durable.Origin{Revision: sent.Revision, UnlessPending: true, Shares: *sent.Shares}) != nil {
+			return nil
+		}
+		by := replacement{Revision: sent.Revision, Task: sent.Task, Args: clean(sent.Args, maxArgs)}
 		err = s.read(ctx, statement{
-			"SELECT (SELECT job FROM magne_key WHERE key = $1 AND covered = $2), {now} + CAST($3 AS BIGINT)",
+			"SELECT (SELECT job FROM magne_key WHERE key = $1 AND covered >= $2), {now} + CAST($3 AS BIGINT)",
 			[]any{revisionKey(sent.ID), sent.Revision, min(sent.Delay, longestDelay).Milliseconds()},
 			func(r *sql.Rows) error { return r.Scan(orZero(&by.Queue), &by.Due) },
 		})
@@ -197,7 +221,7 @@ func (s *Store) noteReplacement(ctx context.Context, r *row, by replacement) err
 // it was sent remains.
 func (r *row) replacedBy(by replacement) *row {
 	next := &row{key: r.key, version: r.version, revision: by.Revision, latestRevision: by.Revision, until: max(by.Due, r.now), now: r.now, unwritten: true}
-	next.Record = Record{ID: r.ID, State: cmp.Or(by.State, Waiting), Task: by.Task, Queue: by.Queue, Error: by.Error, Updated: time.UnixMilli(r.now).UTC()}
+	next.Record = Record{ID: r.ID, State: cmp.Or(by.State, Waiting), Task: by.Task, Queue: by.Queue, Args: by.Args, Error: by.Error, Updated: time.UnixMilli(r.now).UTC()}
 	switch {
 	case by.State != "":
 		if by.State == Cancelled && !next.isPurged() {
@@ -219,8 +243,8 @@ func (r *row) orReplacement() *row {
 	return r
 }
 
-const writeReplacement = `INSERT INTO magne_job AS j (id, state, version, claim, queue, task, updated, until, revision, latest_revision, cancelled, error)
-VALUES ($1, $3, 1, 0, $4, $5, {now}, COALESCE(CAST($6 AS BIGINT), {now}), CAST($7 AS BIGINT), CAST($7 AS BIGINT), $8, $9)
+const writeReplacement = `INSERT INTO magne_job AS j (id, state, version, claim, queue, task, updated, until, revision, latest_revision, cancelled, error, args)
+VALUES ($1, $3, 1, 0, $4, $5, {now}, COALESCE(CAST($6 AS BIGINT), {now}), CAST($7 AS BIGINT), CAST($7 AS BIGINT), $8, $9, $10)
 ON CONFLICT (id) DO UPDATE SET version = j.version + 1, {others} WHERE j.version = $2`
 
 // reset gives a record to a replacement, unless it has changed since it was read.
@@ -239,7 +263,7 @@ func (s *Store) reset(ctx context.Context, old *row, by replacement) error {
 	return s.write(ctx, true, statement{
 		sql: strings.Replace(writeReplacement, "{others}", s.assignAllBut("%[1]s = excluded.%[1]s", "id", "version"), 1),
 		args: []any{
-			r.key, r.version, string(r.State), null(r.Queue), null(clean(r.Task, MaxID)), null(r.until), r.revision, null(r.cancelled), encodeIfSet(by.Error),
+			r.key, r.version, string(r.State), null(r.Queue), null(clean(r.Task, MaxID)), null(r.until), r.revision, null(r.cancelled), encodeIfSet(by.Error), null(by.Args),
 		},
 	})
 }

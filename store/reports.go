@@ -76,7 +76,7 @@ func (all copies) whyNot(j *Job, v ruling) string {
 		return durable.StateReplaced
 	case v.action == endReused:
 		return durable.StateReused
-	case v.action == shareOutcome:
+	case v.action == shareOutcome, v.action == awaitShared:
 		return durable.StateDuplicate
 	case all.cancels(j, v.revision):
 		return durable.StateCancelled
@@ -85,7 +85,8 @@ func (all copies) whyNot(j *Job, v ruling) string {
 }
 
 // Deleted ends the records that wait for messages which an operator has deleted. With lasting, their ids
-// stay cancelled as after [Store.Cancel]. With byID, the jobs that have replaced them are cancelled too.
+// stay cancelled as after [Store.Cancel]. With byID, the jobs that have replaced them, or that they
+// duplicate, are cancelled too.
 func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lasting, byID bool) error {
 	if o := s.Outage(); o != nil {
 		return fmt.Errorf("store: cancel the records of deleted jobs: %w", o.Err)
@@ -93,7 +94,7 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 	var keys []string
 	done := make(chan struct{}, len(messages))
 	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
-		if byID && v.action == endReplaced {
+		if byID && (v.action == endReplaced || v.action == awaitShared) {
 			r := all.newest()
 			j = &Job{ID: j.ID, Queue: r.Queue, origin: durable.Origin{Revision: r.latestRevision}}
 			v = all.judge(j)

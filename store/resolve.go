@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,7 +28,7 @@ func (s runtime) JobOf(m durable.Message) Job {
 // action is never resetRecord.
 func (s *Store) resolve(ctx context.Context, all copies, j *Job) (ruling, error) {
 	for {
-		err := s.findSteps(ctx, all, j)
+		err := cmp.Or(s.findSteps(ctx, all, j), s.inspectPending(ctx, all.sharedBy(&j.origin)))
 		v := all.judge(j)
 		by := replacement{Revision: v.revision, Queue: j.Queue}
 		if !j.isPlain() {
@@ -67,7 +68,7 @@ func (s *Store) readAndResolve(ctx context.Context, j *Job) (ruling, error) {
 
 func (a action) decision() Decision {
 	switch a {
-	case awaitOther, awaitAttempt:
+	case awaitOther, awaitAttempt, awaitShared:
 		return Busy
 	case shareOutcome:
 		return AlreadyDone
@@ -85,6 +86,12 @@ func (a action) decision() Decision {
 // details returns what the runtime needs besides the decision.
 func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details, error) {
 	d := durable.Details{Revision: v.revision, Superseded: v.revision < v.record.latestRevision}
+	if v.action == awaitShared {
+		d.Repeats = v.record.until <= v.record.now // see copies.seemsLost
+		if !v.record.isSuspended() {
+			d.NotBefore = time.Duration(v.record.until-v.record.now) * time.Millisecond
+		}
+	}
 	r := v.awaited
 	if r == nil {
 		return d, nil

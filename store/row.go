@@ -17,18 +17,20 @@ type row struct {
 	replacement              replacement
 	nextAttempt              int   // see storedFailure
 	replayed                 int64 // see storedFailure
+	forgottenUpdate          int64 // when a record had last changed before Store.forgetRecord emptied it
 
 	leased     bool // an attempt is running
 	inProgress bool // the job has started and not ended
 	unwritten  bool // see row.orReplacement
 	hasSteps   bool // see Store.findSteps
+	isStored   bool // the store has the job's message; see Store.inspectPending
 }
 
 // continues reports whether r is a step of a chain that has sent the next step.
 func (r *row) continues() bool { return r.State == Done && r.next != "" }
 
-// isFromBacklog reports whether the record was created by AddToBacklog. Nobody knows when its job is due.
-func (r *row) isFromBacklog() bool {
+// isOnlyQueued reports whether the record was written by AddToBacklog or RecordSent. Nobody knows when its job starts.
+func (r *row) isOnlyQueued() bool {
 	return r.Task != "" && r.Attempt == 0 && r.revision == 0 && r.digest == 0 && r.Started.IsZero()
 }
 
@@ -47,6 +49,7 @@ func (s *Store) scan(rows *sql.Rows, r *row) error {
 	}
 	r.ID = strings.TrimRight(r.key, copyMark)
 	if r.Updated.UnixMilli() < 0 { // see Store.forgetRecord
+		r.forgottenUpdate = -r.Updated.UnixMilli()
 		r.Record = Record{ID: r.ID, State: Unknown}
 	}
 	r.derive()
@@ -61,7 +64,7 @@ func (s *Store) scan(rows *sql.Rows, r *row) error {
 func (r *row) derive() {
 	r.CancelRequested = r.cancelled != 0
 	r.ReplacementWaits = r.hasNextJob() && r.nextJob().State == "" && r.cancelled < r.latestRevision
-	hasDueTime := !r.isFromBacklog() || r.until > r.Updated.UnixMilli() // an operator may have rescheduled it
+	hasDueTime := !r.isOnlyQueued() || r.until > r.Updated.UnixMilli() // it may have been delayed or rescheduled
 	if r.State == Waiting && r.isSuspended() {
 		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
 	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" && hasDueTime { // without a queue and a task, only a signal has arrived

@@ -13,15 +13,17 @@ import (
 type action uint8
 
 const (
-	useRecord    action = iota // it is the message that the record waits for
-	takeOver                   // it is another job, which may have the record
-	resetRecord                // it has a later revision, for which the record must be reset first
-	awaitOther                 // it must wait until another job has ended
-	awaitAttempt               // it repeats a job that is running or waits for a retry
-	shareOutcome               // it repeats a job that has ended
-	endCancelled               // its id has been cancelled
-	endReplaced                // it has an earlier revision
-	endReused                  // it is another job, which may not have the record
+	useRecord     action = iota // it is the message that the record waits for
+	takeOver                    // it is another job, which may have the record
+	resetRecord                 // it has a later revision, for which the record must be reset first
+	awaitOther                  // it must wait until another job has ended
+	awaitAttempt                // it repeats a job that is running or waits for a retry
+	shareOutcome                // it repeats a job that has ended
+	endCancelled                // its id has been cancelled
+	endReplaced                 // it has an earlier revision
+	endReused                   // it is another job, which may not have the record
+	awaitShared                 // it is a duplicate of a pending job that has yet to start; see pending.go
+	replaceShared               // it is a duplicate that has to run, for which the record must be reset first
 )
 
 // ruling is the result of judge.
@@ -36,6 +38,9 @@ type ruling struct {
 // judge compares a message with the records of its id. The first row of the table that applies decides.
 func (all copies) judge(j *Job) ruling {
 	revision := all.revisionOf(j)
+	if r := all.sharedBy(&j.origin); r != nil {
+		return ruling{action: all.judgeDuplicate(j, r), record: r, revision: revision}
+	}
 	own := all.recordFor(j, revision)
 	continues := own.revision == revision && own.inProgress
 	earlier := revision < all.latestRevision() && !continues
@@ -157,6 +162,8 @@ func (r *row) movesWith(j *Job) bool {
 	switch {
 	case r.isUnstartedReplacement():
 		return !j.isPlain()
+	case r.isFromSender(): // a sender does not know where an exchange routes its job
+		return r.Task == j.Task && r.State == Waiting
 	case j.Replayed.IsZero() || r.isOtherJob(j):
 		return false
 	}
@@ -170,6 +177,9 @@ func (r *row) isOtherJob(j *Job) bool {
 	if r.isUnstartedReplacement() {
 		return j.isPlain()
 	}
+	if r.claim == sentAgain && j.origin.BulkReplay { // the dead letters are older than the job of the record
+		return j.reference != "" || j.origin.WasReused
+	}
 	return r.digest != 0 && j.Digest != 0 && r.digest != j.Digest && !r.isContinuedBy(j)
 }
 
@@ -180,8 +190,7 @@ func (r *row) yieldsTo(j *Job) bool {
 	case j.origin.Retry || j.origin.Repeats: // it belongs to a job that has lost the record
 		return false
 	case j.Replayed.IsZero():
-		expiredUnstarted := r.State == Expired && r.Started.IsZero()
-		return r.State == Failed || r.isPurged() || expiredUnstarted
+		return r.yieldsToNewJob()
 	case j.isReplayedByID():
 		return !r.isUnstartedReplacement() || r.State.Final()
 	case j.reference != "" || j.origin.WasReused:
@@ -190,6 +199,12 @@ func (r *row) yieldsTo(j *Job) bool {
 	// Up to release 0.5.0, a dead letter did not refer to its record, so this may be its own after an edit.
 	return r.State == Failed || r.awaitsReplay()
 }
+
+func (r *row) yieldsToNewJob() bool {
+	return r.State == Failed || r.isPurged() || r.hasExpiredUnstarted()
+}
+
+func (r *row) hasExpiredUnstarted() bool { return r.State == Expired && r.Started.IsZero() }
 
 // isCorrectedBy reports whether j takes over this dead letter with other arguments, and so keeps its steps.
 func (r *row) isCorrectedBy(j *Job) bool {
@@ -208,7 +223,7 @@ func (r *row) isPurged() bool {
 
 // hasEndedFor reports whether the job has ended without success while j was waiting to run it too.
 func (r *row) hasEndedFor(j *Job) bool {
-	if r.State == Failed {
+	if r.State == Failed || r.claim == sentAgain {
 		return j.origin.Repeats || j.origin.Retry
 	}
 	return r.isPurged() && j.origin.Repeats

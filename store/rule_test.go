@@ -89,7 +89,7 @@ func replayedInBulk(j *Job) {
 func referring(j *Job) { j.reference = reference(j.ID, j.Digest) }
 
 func (a action) String() string {
-	return [...]string{"useRecord", "takeOver", "resetRecord", "awaitOther", "awaitAttempt", "shareOutcome", "endCancelled", "endReplaced", "endReused"}[a]
+	return [...]string{"useRecord", "takeOver", "resetRecord", "awaitOther", "awaitAttempt", "shareOutcome", "endCancelled", "endReplaced", "endReused", "awaitShared", "replaceShared"}[a]
 }
 
 type ruleCase struct {

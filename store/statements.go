@@ -13,11 +13,12 @@ import (
 
 // This file builds the statements that read and write whole records from jobColumns.
 
-// insertClaims writes claims for which no record was expected. It changes an existing record only if it
-// is repeated.
+// insertClaims writes claims whose records have not been read. It changes an existing record only if it is repeated,
+// or if that is the unchanged record of a queued job; see queued.go. It returns whether the latter was the case.
 const insertClaims = `INSERT INTO magne_job AS j ({names}) SELECT {values} FROM {changes} WHERE {unsynced}
-ON CONFLICT (id) DO UPDATE SET until = excluded.until WHERE j.claim = excluded.claim AND j.state = 'running'
-RETURNING id, false`
+ON CONFLICT (id) DO UPDATE SET version = CASE WHEN j.claim = excluded.claim THEN j.version ELSE 2 END, {assignments}
+WHERE j.claim = excluded.claim AND j.state = 'running' OR j.claim < -1 AND j.version = 1 AND j.queue = excluded.queue
+RETURNING id, version > 1`
 
 // updateOutcomes writes final outcomes into the records that still have their claims.
 //
@@ -88,11 +89,19 @@ func buildStatements(latest jobschema.ID) *statements {
 		migration:      latest,
 		whole:          strings.Join(whole, ", "),
 		listed:         strings.Join(listed, ", "),
-		insertClaims:   buildBatch(insertClaims, present, claim, claim),
+		insertClaims:   buildBatch(insertClaims, present, claim, takenFromClaim),
 		updateOutcomes: buildBatch(updateOutcomes, present, outcome, outcome),
 		upsertFinal:    buildBatch(strings.Replace(upsert, "{durability}", "true", 1), present, insert, update),
 		upsertOthers:   buildBatch(strings.Replace(upsert, "{durability}", "{unsynced}", 1), present, insert, update),
 	}
+}
+
+// takenFromClaim returns what insertClaims assigns to a column of an existing record.
+func takenFromClaim(c column) string {
+	if c.claim == "" || c.name == "id" || c.name == "version" {
+		return ""
+	}
+	return "excluded." + c.name
 }
 
 func nameOrNull(name string, wanted bool) string {

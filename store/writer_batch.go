@@ -44,11 +44,10 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change) error {
 		st := b.with(d, changes)
 		st.row = func(r *sql.Rows) error {
 			var key string
-			var hasNextJob bool
-			err := r.Scan(&key, &hasNextJob)
+			var flag bool
+			err := r.Scan(&key, &flag)
 			if c := byKey[key]; c != nil {
-				c.written = true
-				c.hasNextJob = hasNextJob
+				c.noteWritten(flag)
 			}
 			return err
 		}
@@ -65,6 +64,17 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change) error {
 		return err
 	}
 	return write(rest, s.db.QueryPrepared, func(c *change) bool { return !c.written && !c.isFirstClaim() })
+}
+
+// noteWritten takes the second column that the statement has returned for c.
+func (c *change) noteWritten(flag bool) {
+	c.written = true
+	switch {
+	case !c.isFirstClaim():
+		c.hasNextJob = flag
+	case flag: // the record of the queued job may have signals, which LoadForRun must read
+		c.claim.version = 2
+	}
 }
 
 func (c *change) isFirstClaim() bool { return c.outcome.State == Running && c.claim.version == 1 }

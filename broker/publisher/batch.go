@@ -24,6 +24,7 @@ func (p *Publisher) SendBatch(ctx context.Context, jobs []BatchJob) (results []e
 			return nil, fmt.Errorf("job %d: %w", i+1, err)
 		}
 	}
+	described := p.prepareRecords(ctx, jobs...)
 	results = make([]error, len(jobs))
 	receipts := make([]*Receipt, len(jobs))
 	endSpans := make([]func(error), len(jobs))
@@ -37,5 +38,6 @@ func (p *Publisher) SendBatch(ctx context.Context, jobs []BatchJob) (results []e
 		}
 		endSpans[i](results[i])
 	}
+	p.record(ctx, described, receipts...)
 	return results, nil
 }

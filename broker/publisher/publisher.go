@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spans"
@@ -110,12 +111,13 @@ var (
 
 // Publisher publishes messages and reconnects as needed. All methods are safe for concurrent use.
 type Publisher struct {
-	o      Options
-	out    *sendqueue.Queue
-	spool  *spool.Spool // nil if no spool is configured
-	dialer *dialer
-	tracer *spans.Tracer // nil if tracing is off
-	counts counts
+	o       Options
+	out     *sendqueue.Queue
+	spool   *spool.Spool // nil if no spool is configured
+	dialer  *dialer
+	tracer  *spans.Tracer // nil if tracing is off
+	counts  counts
+	records *queued.Reporter
 
 	closeOnce sync.Once
 	closeErr  error
@@ -134,6 +136,7 @@ func New(o Options) (*Publisher, error) {
 		ErrBlocked: ErrBlocked, ErrClosed: ErrClosed, Logger: o.Logger,
 	}
 	p := &Publisher{o: o, tracer: spans.New(o.TracerProvider)}
+	p.records = queued.NewReporter(p.Begin, func(text string) { o.Logger.Warn(text) })
 	if o.SpoolDir != "" {
 		var err error
 		if p.spool, err = spool.Open(spool.Options{Dir: o.SpoolDir, MaxBytes: o.SpoolMaxBytes, Logger: o.Logger}); err != nil {

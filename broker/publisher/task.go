@@ -61,10 +61,7 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 		out.RoutingKey = q.BindingKey()
 	}
 	out.AppID = p.o.AppID
-	var due time.Time
-	for _, option := range opts {
-		option(&due, now)
-	}
+	due := dueTime(opts, now)
 	if begin := later(due, now); !m.Expires.IsZero() && !begin.Before(m.Expires) {
 		return nil, fmt.Errorf("publisher: %w: task %q cannot start until %s, but it expires at %s", broker.ErrInvalid, m.Name,
 			begin.UTC().Format(time.RFC3339), m.Expires.UTC().Format(time.RFC3339))
@@ -92,6 +89,13 @@ func (p *Publisher) checkPriority(q broker.Queue, priority uint8) error {
 	return nil
 }
 
+func dueTime(opts []TaskOption, now time.Time) (due time.Time) {
+	for _, option := range opts {
+		option(&due, now)
+	}
+	return due
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
@@ -111,8 +115,13 @@ func (p *Publisher) SendTo(ctx context.Context, q broker.Queue, m *task.Message,
 	if err != nil {
 		return err
 	}
+	described := p.prepareRecords(ctx, BatchJob{q.Name, m, opts})
 	end := p.tracer.Send(ctx, q.Name, m.Name, out)
-	err = p.Publish(ctx, out)
+	r, err := p.Async(ctx, out)
+	if err == nil {
+		_, err = r.Result()
+	}
 	end(err)
+	p.record(ctx, described, r)
 	return err
 }

@@ -84,9 +84,8 @@ type Lease struct {
 // LeasedJob is a message that an instance has leased.
 type LeasedJob struct {
 	Lease
-	Arrived   int64
-	Encoded   []byte
-	NewRecord bool // see Origin
+	Arrived int64
+	Encoded []byte
 }
 
 // BacklogRead asks for the oldest jobs of a partition.

@@ -7,6 +7,10 @@ type Origin struct {
 	Revision  int64 `json:"revision,omitempty"`  // 0 unless the job replaces the earlier ones with its id
 	Timestamp int64 `json:"timestamp,omitempty"` // when it was sent, in Unix milliseconds but rounded down to seconds
 
+	// A message with UnlessPending does not replace a job whose revision is at least Shares; see store/pending.go.
+	UnlessPending bool  `json:"unless_pending,omitempty"`
+	Shares        int64 `json:"shares,omitempty"`
+
 	Direct     bool `json:"direct,omitempty"`      // it has been neither delayed, republished nor redelivered
 	Retry      bool `json:"retry,omitempty"`       // a pool has published it after a run
 	Resumed    bool `json:"resumed,omitempty"`     // the job has been suspended
@@ -16,7 +20,6 @@ type Origin struct {
 	BulkReplay bool `json:"bulk_replay,omitempty"` // its last replay did not select it by its id
 
 	OutOfTurn bool `json:"-"` // it has not passed its limits, so it may end but not run
-	NewRecord bool `json:"-"` // its record is probably the one that it got in a backlog, which saves its claim a read
 }
 
 // Message describes a message to the job store. Commands send it as JSON.
@@ -63,6 +66,13 @@ type Replacement struct {
 	ID, Task string
 	Revision int64
 	Delay    time.Duration // until it is due
+	ReplacementOptions
+}
+
+// ReplacementOptions are the keyword arguments of the request that completes a replacement.
+type ReplacementOptions struct {
+	Args   string `json:"args,omitempty"`
+	Shares *int64 `json:"shares,omitempty"` // from the Reservation
 }
 
 // Replaced is the store.Decision for a job that a later one with its id has replaced. Only the runtime needs

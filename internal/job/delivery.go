@@ -60,11 +60,22 @@ func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) du
 	if revision != "" {
 		out.Revision, _ = strconv.ParseInt(revision, 10, 63) // an invalid revision counts as none
 		out.Revision = max(out.Revision, 0)
+		out.Shares, out.UnlessPending = sharesOf(m, text(HeaderUnlessPending))
 	}
 	if has(HeaderReplayedAt) {
 		out.Replayed, _ = time.Parse(time.RFC3339, text(HeaderReplayedAt)) // an invalid time counts as no replay
 	}
 	return out
+}
+
+// sharesOf returns the value of HeaderUnlessPending, and whether there is a valid one. m may be nil.
+func sharesOf(m *task.Message, inProperties string) (int64, bool) {
+	text := inProperties
+	if m != nil {
+		text = cmp.Or(m.Headers[HeaderUnlessPending], text)
+	}
+	shares, err := strconv.ParseInt(text, 10, 63)
+	return shares, err == nil
 }
 
 // Repeats reports whether a message has a valid HeaderRepeats.

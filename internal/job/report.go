@@ -6,7 +6,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
-// Report holds the keyword arguments with which a command tells the job store about messages. Each request has
+// Report holds the keyword arguments with which a command or a sender tells the job store about messages. Each request has
 // one subject. They use the names of older requests, because an instance dead-letters a request with a name
 // that it does not know.
 type Report struct {
@@ -23,6 +23,9 @@ type Report struct {
 	Restore []durable.Message `json:"restore,omitempty"`
 	Purging string            `json:"purging,omitempty"` // the queue that is about to be purged
 	Backlog *string           `json:"backlog,omitempty"` // a queue, or "" for all queues
+	Emptied *durable.Emptied  `json:"emptied,omitempty"`
+	Sending []durable.SentJob `json:"sending,omitempty"` // only ids and queues
+	Sent    []durable.SentJob `json:"sent,omitempty"`
 
 	// Replayed belongs to "magne.replayed".
 	Replayed []durable.Message `json:"replayed,omitempty"`
@@ -36,6 +39,11 @@ type ReportResult struct {
 	HasRecords bool `json:"has_records,omitempty"` // the jobs of that queue may have records
 	HasWaiting bool `json:"has_waiting,omitempty"` // one of those records is waiting
 	Unlimited  bool `json:"unlimited,omitempty"`   // the queue's pool has no limit; release 0.6.0 does not say
+
+	Versions       []int64  `json:"versions,omitempty"`        // for each job in Sending, its durable.SentJob.Version
+	Recorded       bool     `json:"recorded,omitempty"`        // the instance knows Sent and Emptied; release 0.6.0 does not
+	WithoutRecords []string `json:"without_records,omitempty"` // the queues in Sent whose pools keep no records
+	Changed        int      `json:"changed,omitempty"`         // the records that Emptied has changed; more may be left unless it is 0
 
 	// HasBacklog says whether jobs wait for a limit in the store. Senders may ask, so the reply has no details.
 	HasBacklog *bool `json:"has_backlog,omitempty"`

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file answers the requests with which a sender replaces a job.
+// This file answers the requests with which a sender replaces a job, or shares a pending one.
 
 // nextRevision answers job.TaskRevision.
 func (h *handlers) nextRevision(ctx context.Context, m *task.Message) error {
@@ -23,11 +23,22 @@ func (h *handlers) nextRevision(ctx context.Context, m *task.Message) error {
 	}
 	for _, p := range h.Pools(queue) {
 		if !p.Store {
-			return respond(ctx, nil, fmt.Errorf("%w: the pool %q keeps no records, so its jobs cannot be replaced: set store: true in it", store.ErrInvalid, p.Name))
+			return respond(ctx, nil, fmt.Errorf("%w: the pool %q keeps no records, so its jobs cannot be replaced or sent with unless_pending: set store: true in it", store.ErrInvalid, p.Name))
 		}
 	}
-	revision, err := h.Store.Runtime(durable.Access{}).NextRevision(ctx, id, queue)
-	return respond(ctx, map[string]int64{"revision": revision}, err)
+	var options struct {
+		UnlessPending bool `json:"unless_pending"`
+	}
+	if len(m.Kwargs) > 0 && json.Unmarshal(m.Kwargs, &options) != nil {
+		return respond(ctx, nil, fmt.Errorf("%w: unless_pending in the kwargs of %s must be true or false", store.ErrInvalid, job.TaskRevision))
+	}
+	records := h.Store.Runtime(durable.Access{})
+	if options.UnlessPending {
+		reservation, err := records.ReserveUnlessPending(ctx, id, queue)
+		return respond(ctx, reservation, err)
+	}
+	revision, err := records.NextRevision(ctx, id, queue)
+	return respond(ctx, durable.Reservation{Revision: revision}, err)
 }
 
 // replace answers job.TaskReplace.
@@ -36,6 +47,9 @@ func (h *handlers) replace(ctx context.Context, m *task.Message) error {
 	var seconds float64
 	if args := []any{&by.ID, &by.Revision, &by.Task, &seconds}; json.Unmarshal(m.Args, &args) != nil || len(args) != 4 || by.Revision <= 0 {
 		return respond(ctx, nil, fmt.Errorf("%w: the args of %s must be the job's id, revision, task and delay in seconds", store.ErrInvalid, job.TaskReplace))
+	}
+	if len(m.Kwargs) > 0 && json.Unmarshal(m.Kwargs, &by.ReplacementOptions) != nil {
+		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s are args, a string, and shares, a number", store.ErrInvalid, job.TaskReplace))
 	}
 	by.Delay = time.Duration(min(max(seconds, 0), delayqueue.MaxDelay.Seconds()) * float64(time.Second))
 	return respond(ctx, struct{}{}, h.Store.Runtime(durable.Access{}).Replace(ctx, by))

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file answers the requests in which commands report messages; see job.Report.
+// This file answers the requests in which commands and senders report messages; see job.Report.
 
 // orReport returns a handler that answers a report, and passes any other request on.
 func (h *handlers) orReport(next task.HandlerFunc) task.HandlerFunc {
@@ -29,6 +29,13 @@ func (h *handlers) orReport(next task.HandlerFunc) task.HandlerFunc {
 			err = records.Deleted(ctx, h.completed(r.Purged, false), false, false)
 		case r.Rescheduled != nil && !r.Due.IsZero():
 			err = records.Rescheduled(ctx, h.completed(r.Rescheduled, false), r.Due)
+		case r.Emptied != nil:
+			out.Recorded = true
+			out.Changed, err = records.Emptied(ctx, *r.Emptied)
+		case r.Sending != nil:
+			out.Versions, err = records.ReusableVersions(ctx, r.Sending)
+		case r.Sent != nil:
+			out, err = h.recordSent(ctx, r.Sent)
 		case r.Listed != nil:
 			out.States, err = records.Examine(ctx, h.completed(r.Listed, false))
 		case r.Restore != nil:

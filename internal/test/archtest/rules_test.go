@@ -50,7 +50,7 @@ func Project() Rules {
 			"internal/chans":      nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/version", "task"},
-			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema"},
+			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema", "internal/rawjson"},
 			"internal/durable":    nil,
 			"internal/jobschema":  nil,
 			"task":                {"internal/clip", "internal/durable", "internal/rawjson"},

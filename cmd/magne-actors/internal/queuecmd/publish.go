@@ -36,7 +36,7 @@ type publishFlags struct {
 	file, url, queue, codec, from string
 	exchange, id                  string
 	where                         *connect.BrokerFlags
-	spool, flush                  bool
+	spool, flush, recordQueued    bool
 	spoolDir                      string
 	kwargs                        []string
 	n, priority                   int
@@ -61,7 +61,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 			"With --spool, a message that the broker does not accept goes to the spool and counts as accepted: it is on\n" +
 			"the disk, and `magne-actors run` with the same broker.spool.dir, or publish --flush, publishes it later.\n\n" +
 			"With --in or --at the jobs wait on the broker until they are due, at most a year. They may be late, but not\n" +
-			"early; `magne-actors delayed` shows them. A job that is already due is published immediately.\n\n" + waitHelp,
+			"early; `magne-actors delayed` shows them. A job that is already due is published immediately.\n\n" + recordHelp + waitHelp,
 		Example: "  magne-actors publish --wait=1m measure '\"cat.png\"'\n" +
 			"  magne-actors publish resize '\"cat.png\"' 640 480\n" +
 			"  magne-actors publish resize cat.png --kwarg width=640\n" +
@@ -106,6 +106,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
 	fs.IntVar(&f.priority, "priority", 0, "message priority; a higher one starts sooner, up to the pool's setting priorities")
 	fs.StringVar(&f.id, "id", "", "the job's `id`, by which the job store knows it (default: a random one)")
+	fs.BoolVar(&f.recordQueued, "record-queued", false, "give each job its record at once, instead of when it starts")
 	addIdleTimeout(cmd, &f.timeout)
 	term.Exclusive(cmd, "id", "from")
 	term.Exclusive(cmd, "id", "number")
@@ -113,6 +114,8 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	term.Exclusive(cmd, "from", "number")
 	f.due.add(cmd)
 	f.wait.add(cmd)
+	term.Exclusive(cmd, "record-queued", "wait")
+	term.Exclusive(cmd, "record-queued", "flush")
 	term.Exclusive(cmd, "spool", "flush")
 	term.Exclusive(cmd, "spool", "in")
 	term.Exclusive(cmd, "spool", "at")
@@ -128,6 +131,7 @@ type target struct {
 	maxBody int // the pool's max_body, or 0 if unknown
 	timeout time.Duration
 	spool   *spool.Spool  // nil without --spool
+	records *jobRecorder  // nil without --record-queued
 	due     *time.Time    // nil to deliver immediately
 	in      time.Duration // the value of --in
 
@@ -294,13 +298,18 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 	if err != nil {
 		return err
 	}
-	if err := t.prepare(ctx, session); err != nil {
+	err = t.prepare(ctx, session)
+	if err == nil && f.recordQueued {
+		t.records, err = newJobRecorder(ctx, t, e.Stderr)
+	}
+	if err != nil {
 		_ = session.Close(ctx) // nothing was published
 		return err
 	}
 	stop := watchBlocks(session, e.Stderr, t.timeout)
 	out, err := t.run(ctx, session, interruptible(ctx, messages), newTally(e.Stderr, total))
 	stop(err == nil)
+	t.records.close(ctx)
 	if t.spool != nil {
 		err = errors.Join(err, t.spool.Close())
 	}
@@ -376,9 +385,10 @@ func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.S
 			id = raw.MessageID
 			first = false
 		}
+		done := t.records.track(ctx, raw, tally.record)
 		p := t.publication(raw)
 		// A message that the broker refuses is not retried. It goes to the spool, if there is one.
-		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: tally.record})
+		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: done})
 		if err != nil {
 			return id, cmp.Or(ctx.Err(), err)
 		}

@@ -1,0 +1,122 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file gives jobs a record while they are queued. Such a record has no digest, so any message with its id may
+// claim it. It never decides that a message need not be published or run, so a wrong one loses no job.
+
+// The column claim of a record that has been written before any message of its job was claimed.
+const (
+	fromBacklog = -2 // see AddToBacklog
+	fromSender  = -3
+	sentAgain   = -4 // from a sender, in place of the record of a job that had not succeeded
+)
+
+func (r *row) isFromSender() bool { return r.claim == fromSender || r.claim == sentAgain }
+
+// ReusableVersions returns for each job the version of the record that it will take over, or 0. A sender asks before
+// it publishes the jobs. Afterwards, a failure in a record could be that of the new job.
+func (s runtime) ReusableVersions(ctx context.Context, jobs []durable.SentJob) ([]int64, error) {
+	var ids []string
+	found := snapshot{}
+	for _, j := range jobs {
+		if _, seen := found[j.ID]; !seen && CheckID(j.ID) == nil {
+			ids = append(ids, j.ID)
+			found[j.ID] = nil
+		}
+	}
+	err := s.load(ctx, found, ids...)
+	versions := make([]int64, len(jobs))
+	for i, j := range jobs {
+		r := found[j.ID].reusableIn(j.Queue)
+		if r == nil || err != nil {
+			continue
+		}
+		// Whether the new job keeps the steps depends on the record's state and digest.
+		if r.hasSteps, err = s.hasSteps(ctx, r); !r.hasSteps {
+			versions[i] = r.version
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("store: read the records of %d jobs: %w", len(jobs), err)
+	}
+	return versions, nil
+}
+
+// reusableIn returns the record that every job which is now sent to a queue would get, or nil. After a
+// replacement, that also depends on the job's timestamp.
+func (all copies) reusableIn(queue string) *row {
+	if len(all) != 1 {
+		return nil
+	}
+	r := all[0]
+	isFree := r.State == Unknown || r.yieldsToNewJob()
+	if !isFree || !r.isIn(queue) || r.latestRevision > 0 || r.CancelRequested {
+		return nil
+	}
+	return r
+}
+
+// RecordSent gives a Waiting record to each job whose id has none, or whose record still has the version from
+// ReusableVersions. The broker must have confirmed the jobs. It is safe to repeat, and blocks until the records can
+// be read or ctx ends.
+func (s runtime) RecordSent(ctx context.Context, jobs []durable.SentJob) error {
+	if o := s.Outage(); o != nil {
+		return fmt.Errorf("store: record %d queued jobs: %w", len(jobs), o.Err)
+	}
+	written := make(chan struct{}, len(jobs))
+	done := func(bool, error) { written <- struct{}{} }
+	var changes []*change
+	var reused [][]any
+	for _, sent := range jobs {
+		j := Job{ID: sent.ID, Queue: sent.Queue, Task: clean(sent.Task, MaxID), Args: sent.Args}
+		j.clean()
+		delay := time.Duration(min(max(sent.Delay, 0), longestDelay.Seconds()) * float64(time.Second))
+		switch {
+		case CheckID(j.ID) != nil:
+		case sent.Version > 0:
+			reused = append(reused, []any{j.ID, sent.Version, j.Queue, j.Task, null(j.Args), delay.Milliseconds()})
+		default:
+			c := &Claim{job: j, key: j.ID, id: fromSender, version: 1}
+			changes = append(changes, &change{claim: c, key: j.ID, outcome: Outcome{State: Waiting, After: delay}, queued: time.Now(), done: done})
+		}
+	}
+	s.queue.claims.add(changes...)
+	s.queue.notify()
+	for range changes {
+		select {
+		case <-written:
+		case <-ctx.Done():
+			return fmt.Errorf("store: record %d queued jobs: %w", len(jobs), context.Cause(ctx))
+		}
+	}
+	return s.reuseRecords(ctx, reused)
+}
+
+const writeReused = `UPDATE magne_job SET state = 'waiting', version = magne_job.version + 1, claim = {claim}, queue = r.queue, task = r.task,
+  args = r.args, updated = {now}, until = {now} + r.delay, {others}
+FROM (SELECT value->>0 AS id, CAST(value->>1 AS BIGINT) AS version, value->>2 AS queue, value->>3 AS task, value->>4 AS args,
+  CAST(value->>5 AS BIGINT) AS delay FROM {rows} WHERE {unsynced}) AS r
+WHERE magne_job.id = r.id AND magne_job.version = r.version`
+
+// reuseRecords empties records for the jobs that were sent again. A job of the same task keeps the failed attempts.
+func (s *Store) reuseRecords(ctx context.Context, rows [][]any) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	others := s.assignAllBut("%s = NULL", "id", "state", "version", "claim", "queue", "task", "args", "updated", "until")
+	others = strings.Replace(others, "failures = NULL", "failures = CASE WHEN magne_job.task = r.task THEN failures END", 1)
+	text := strings.NewReplacer("{claim}", fmt.Sprint(sentAgain), "{others}", others).Replace(writeReused)
+	err := twice(func() error { return s.write(ctx, false, statement{sql: text, args: []any{encode(rows)}}) })
+	if err != nil {
+		return fmt.Errorf("store: record %d jobs that were sent again: %w", len(rows), err)
+	}
+	return nil
+}
