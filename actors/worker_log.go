@@ -21,7 +21,7 @@ func (w *worker) logDone(x *run, v *verdict) {
 	case v.reason == reasonReplaced:
 		log.Debug("skipping a job that a later one has replaced", w.pool.logAttrs(x)...)
 	case v.reason == reasonDuplicate, v.reason == reasonDropped:
-		log.Info("skipping a job whose work is already done", w.pool.logAttrs(x, "reason", v.reason)...)
+		log.Info("skipping a job, because another one does or has done its work", w.pool.logAttrs(x, "reason", v.reason)...)
 	case log.Enabled(context.Background(), slog.LevelDebug):
 		log.Debug(TaskDone, w.pool.logAttrs(x, "took", x.ended.Sub(x.began).Round(time.Microsecond))...)
 	}

@@ -66,6 +66,8 @@ type Client struct {
 	only func(*broker.Delivery, *dlq.Letter) bool // if set, scans skip the messages that it rejects
 	// storeFilter, if set, selects the jobs to read from the job store. It matches all that only accepts.
 	storeFilter *DelayedFilter
+	// hasMore, if set, says that a search by id must continue after a message.
+	hasMore func(*broker.Delivery) bool
 	// isNew, if set, makes scans skip the messages that have arrived since the operation began.
 	isNew func(*broker.Delivery, *dlq.Letter) bool
 }

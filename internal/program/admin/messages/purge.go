@@ -48,7 +48,6 @@ type removal struct {
 	*Client
 	records   *records
 	instances *instances
-	unread    error // why messages were deleted without being reported
 }
 
 // purge is the part of a removal for one queue.
@@ -64,6 +63,7 @@ type purge struct {
 	paused       bool // the purge has paused the pools, which return their prefetched jobs to the queue
 	withDeferred bool
 	lastArrival  cutoff // the jobs that reach a pool later are not deleted
+	emptied      cutoff // when the broker deleted unread messages that may have records, or zero
 	storeErr     error  // why jobs may be left in the store
 }
 
@@ -73,8 +73,8 @@ func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*pu
 	if slices.ContainsFunc(queues, mayHaveRecords) {
 		r.records = c.openRecords(ctx, stateTimeout)
 	}
-	defer func() { r.close(ctx, results) }()
 	var begun []*purge
+	defer func() { r.close(ctx, begun) }()
 	for i, name := range queues {
 		if slices.Contains(queues[:i], name) { // both would count the same messages
 			continue
@@ -109,10 +109,15 @@ func (r *removal) reportRecords(ctx context.Context) {
 }
 
 // close ends the records before it resumes the pools, because a new job may have the id of a deleted one.
-func (r *removal) close(ctx context.Context, results []PurgeResult) {
-	problem := cmp.Or(r.records.close(ctx), r.unread)
+func (r *removal) close(ctx context.Context, all []*purge) {
+	r.records.flush()
+	var problem error
+	for _, p := range all {
+		problem = cmp.Or(problem, p.endUnreadRecords(ctx))
+	}
+	problem = cmp.Or(r.records.close(ctx), problem)
 	r.instances.close(ctx)
-	deleted := slices.ContainsFunc(results, func(out PurgeResult) bool { return out.Messages+out.Deferred > 0 })
+	deleted := slices.ContainsFunc(all, func(p *purge) bool { return p.Messages+p.Deferred > 0 })
 	if problem != nil && deleted {
 		r.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
 	}
@@ -127,7 +132,6 @@ func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 	p.left = counts.Ready
 	p.consumed = counts.Consumers > 0
 	if err != nil || !needsReading(p.left, p.consumed, p.inStore) { // a user may be allowed to purge a queue, but not to count it
-		p.noteUnread()
 		return p.dropUnread(ctx)
 	}
 	return nil
@@ -140,7 +144,6 @@ func (p *purge) pause(ctx context.Context) error {
 	}
 	result := p.instances.pause(ctx, p.Name)
 	if !result.Paused && p.consumed && p.left > readWhileConsumed {
-		p.noteUnread()
 		return p.dropUnread(ctx)
 	}
 	if !result.Paused {

@@ -41,16 +41,9 @@ func needsReading(ready int, consumed bool, inStore job.ReportResult) bool {
 // dropUnread lets the broker delete all ready messages.
 func (p *purge) dropUnread(ctx context.Context) error {
 	n, err := p.admin.Purge(ctx, p.Name)
-	p.Messages += n
+	p.noteEmptied(n)
 	p.left = 0
 	return err
-}
-
-// noteUnread notes that the ready messages will not be read, if a record may be waiting for one of them.
-func (p *purge) noteUnread() {
-	if p.inStore.HasWaiting && p.left > 0 {
-		p.unread = fmt.Errorf("the messages in %s were too many to read while its pools were running", display.Printable(p.Name))
-	}
 }
 
 // measure sets p.length, if any message is to be read.
@@ -114,7 +107,6 @@ func (p *purge) dropRest(ctx context.Context, cause error) error {
 		return exit.Failed(exit.CodeError, fmt.Errorf("messages are left in %s, because new jobs have arrived behind them: %w", display.Printable(p.Name), cause),
 			"stop the senders and run the command again; a longer --timeout helps if there are very many")
 	}
-	p.unread = cause
 	return p.dropUnread(ctx)
 }
 

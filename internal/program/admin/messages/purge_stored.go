@@ -63,15 +63,18 @@ func (c *Client) Delete(ctx context.Context, queues []string, ifUnused, ifEmpty 
 	})
 }
 
-func (p *purge) deleteQueue(ctx context.Context, ifUnused, ifEmpty bool) (err error) {
+func (p *purge) deleteQueue(ctx context.Context, ifUnused, ifEmpty bool) error {
 	if ifEmpty {
 		if stored, _ := p.records.hasBacklog(ctx, p.Name); stored != nil && *stored { // deleteBacklog reports a failure
 			return exit.Failed(exit.CodeError, fmt.Errorf("the queue %s is not empty: jobs wait for a limit in the job store", display.Printable(p.Name)),
 				"`magne-actors delayed list --kind deferred` shows them")
 		}
 	}
-	p.lastArrival = cutoffNow(p.records.ahead)
-	p.Messages, err = p.admin.Delete(ctx, p.Name, ifUnused, ifEmpty)
+	p.consumed = p.inStore.HasWaiting && p.isConsumed(ctx)
+	p.began = cutoffNow(p.records.ahead)
+	p.lastArrival = p.began
+	n, err := p.admin.Delete(ctx, p.Name, ifUnused, ifEmpty)
+	p.noteEmptied(n)
 	return err
 }
 

@@ -84,7 +84,9 @@ func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish
 			continue
 		}
 		err = visit(t, d, &l)
-		c.noteFound(&l)
+		if c.hasMore == nil || !c.hasMore(d) {
+			c.noteFound(&l)
+		}
 		s.Found = c.foundAll() && !s.Searched // a search by the broker may return duplicates of an id
 	}
 	if errors.Is(err, errEnough) {
