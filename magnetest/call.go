@@ -34,15 +34,17 @@ func Stub[A, R any](r *Recorder, f magne.Func[A, R], do func(context.Context, A)
 // delay. It does the same for each later step of a chain. An error of a stub is returned as a
 // [*publisher.TaskError].
 func (r *Recorder) Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error) {
-	if m.Name == job.TaskRevision || m.Name == job.TaskReplace { // the requests of magne.Replace
-		return json.RawMessage(`{"revision":1}`), r.Err
-	}
-	if m.Name == job.TaskList || m.Name == job.TaskCounts {
-		return r.answer(m)
+	if r.answers(queue, m.Name) {
+		return r.answer(ctx, m)
 	}
 	if err := r.Send(ctx, queue, m, opts...); err != nil {
 		return nil, err
 	}
+	return r.run(ctx, queue, m)
+}
+
+// run runs the stubs of a recorded job and of its later steps.
+func (r *Recorder) run(ctx context.Context, queue string, m *task.Message) (json.RawMessage, error) {
 	running := *m
 	running.Queue = queue
 	running.Attempt = 1

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -22,13 +23,18 @@ import (
 
 // Recorder is a [magne.Sender] and [magne.Caller] that records jobs instead of publishing them. The zero value is ready
 // to use, and it is safe for concurrent use.
+//
+// It also answers [magne.Status], [magne.List], [magne.Counts] and [magne.Cancel]. A job stays queued until
+// [magne.Wait] runs its [Stub]. A send with [magne.UnlessPending] that shares a job is not recorded.
 type Recorder struct {
 	Err error // if not nil, every Send returns it; set it before the first Send
 
 	mu      sync.Mutex
 	sent    []Message
 	stubs   map[stubKey]task.Handler
-	records []store.Record // of the jobs whose stubs have started; the most recently changed is last
+	queued  []Message                // those of sent that have not started, and are neither cancelled nor replaced
+	records []store.Record           // the most recently changed is last
+	waited  map[string]chan struct{} // the jobs that a magne.Wait is running; it closes the channel
 
 	steps   []string
 	signals sync.Map        // the first one of each name, for tasks that are not durable
@@ -42,7 +48,7 @@ type Message struct {
 }
 
 // Send implements magne.Sender. Like a real publisher, it rejects messages that cannot be encoded.
-func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
+func (r *Recorder) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	if r.Err != nil {
 		return r.Err
 	}
@@ -58,7 +64,7 @@ func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts .
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sent = append(r.sent, Message{&with, due})
+	r.enqueue(Message{&with, due}, queued.WantedIn(ctx))
 	return nil
 }
 

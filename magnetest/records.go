@@ -1,7 +1,7 @@
 package magnetest
 
 import (
-	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,42 +18,92 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file answers magne.List and magne.Counts. A recorded job is queued until its Stub runs.
+// This file keeps the records, and answers the requests to the job store. A recorded job is queued until its Stub runs.
 
+// record notes the start or the end of a job.
 func (r *Recorder) record(m *task.Message, next store.Record) {
+	next.Attempt = 1
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isSameJob := func(other Message) bool { return other.ID == m.ID && other.Queue == m.Queue }
+	if next.State == store.Running {
+		r.queued = slices.DeleteFunc(r.queued, isSameJob)
+	} else if r.status(m.ID).State == store.Waiting && slices.ContainsFunc(r.queued, isSameJob) {
+		return // a replacement has the record
+	}
+	r.put(recordOf(m, next))
+}
+
+func recordOf(m *task.Message, next store.Record) store.Record {
 	next.ID = m.ID
 	next.Task = m.Name
 	next.Queue = m.Queue
-	next.Attempt = 1
 	next.Args = string(m.Args) + string(m.Kwargs)
-	next.Updated = time.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := r.indexOf(m); i >= 0 {
-		r.records[i] = store.Record{} // the other positions stay valid for Filter.After
+	return next
+}
+
+// put replaces the record of a job in its queue, and any record of its id whose job has not started.
+func (r *Recorder) put(next store.Record) {
+	for i := range r.records {
+		if old := &r.records[i]; old.ID == next.ID && (old.Queue == next.Queue || old.Attempt == 0) {
+			*old = store.Record{} // the other positions stay valid for Filter.After
+		}
 	}
+	next.Updated = time.Now()
 	r.records = append(r.records, next)
 }
 
-func (r *Recorder) indexOf(m *task.Message) int {
-	return slices.IndexFunc(r.records, func(old store.Record) bool { return old.ID == m.ID && old.Queue == m.Queue })
+func (r *Recorder) status(id string) store.Record {
+	for i := len(r.records) - 1; i >= 0; i-- {
+		if r.records[i].ID == id && r.records[i].State != "" {
+			return r.records[i]
+		}
+	}
+	return store.Record{ID: id, State: store.Unknown}
 }
 
-func (r *Recorder) answer(m *task.Message) (json.RawMessage, error) {
+// answers reports whether a call is a request that the Recorder answers. A test may have a Stub for it instead.
+func (r *Recorder) answers(queue, name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	known := []string{job.TaskRevision, job.TaskReplace, job.TaskList, job.TaskCounts, store.TaskStatus, store.TaskCancel, store.TaskWait}
+	return slices.Contains(known, name) && r.stubs[stubKey{queue, name}] == nil
+}
+
+func (r *Recorder) answer(ctx context.Context, m *task.Message) (json.RawMessage, error) {
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	var id string
+	_ = json.Unmarshal(m.Args, &[]any{&id}) // a list has none
+	if m.Name == store.TaskWait {
+		if err := r.wait(ctx, id); err != nil {
+			return nil, err
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var value any
 	var err error
-	if m.Name == job.TaskList {
+	switch m.Name {
+	case job.TaskRevision:
+		value, err = reservation(m.Kwargs)
+	case job.TaskList:
 		value, err = r.list(m.Kwargs)
-	} else {
+	case job.TaskCounts:
 		value, err = r.counts(m.Args)
+	case store.TaskCancel:
+		r.cancel(id)
+		fallthrough
+	default:
+		found := r.status(id)
+		found.Args = ""
+		value = found
 	}
 	if err != nil {
 		return nil, &publisher.TaskError{State: job.Failed, Kind: store.KindInvalid, Message: err.Error()}
 	}
-	text, err := json.Marshal(value)
-	return text, cmp.Or(r.Err, err)
+	return json.Marshal(value)
 }
 
 func (r *Recorder) counts(args json.RawMessage) (store.Counts, error) {
@@ -67,9 +117,9 @@ func (r *Recorder) counts(args json.RawMessage) (store.Counts, error) {
 			n[r.records[i].State]++
 		}
 	}
-	counts := store.Counts{Running: n[store.Running], Failed: n[store.Failed]}
-	for _, m := range r.sent {
-		if m.Queue == queue && !m.Due.After(time.Now()) && r.indexOf(m.Message) < 0 {
+	counts := store.Counts{Running: n[store.Running], Waiting: n[store.Waiting], Failed: n[store.Failed]}
+	for _, m := range r.queued {
+		if m.Queue == queue && !m.Due.After(time.Now()) {
 			counts.Queued++
 		}
 	}

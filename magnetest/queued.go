@@ -1,0 +1,68 @@
+package magnetest
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/queued"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// This file has what happens to a job between its send and its start. The caller must hold Recorder.mu.
+
+// enqueue adds a job unless it shares a pending one, and gives it a record if an instance would.
+func (r *Recorder) enqueue(m Message, wanted queued.Wanted) {
+	old := r.status(m.ID)
+	isPending := old.State != store.Unknown && !old.State.Final() && !old.CancelRequested
+	if isPending && m.Headers[job.HeaderUnlessPending] != "" {
+		return
+	}
+	r.sent = append(r.sent, m)
+	replaces := m.Headers[job.HeaderRevision] != ""
+	if replaces {
+		r.dequeue(m.ID)
+	}
+	wouldNotRun := old.State == store.Cancelled || old.State == store.Done && old.Queue == m.Queue
+	if replaces || !wouldNotRun {
+		r.queued = append(r.queued, m)
+	}
+	isFree := old.State == store.Unknown || old.State == store.Failed
+	if replaces || isFree && wanted.Has(m.ID) {
+		r.put(recordOf(m.Message, store.Record{State: store.Waiting, Due: m.Due}))
+	}
+}
+
+func (r *Recorder) dequeue(id string) {
+	r.queued = slices.DeleteFunc(r.queued, func(m Message) bool { return m.ID == id })
+}
+
+// reservation answers a request for a revision. enqueue decides whether the job is shared.
+func reservation(kwargs json.RawMessage) (durable.Reservation, error) {
+	out := durable.Reservation{Revision: 1}
+	var options map[string]bool
+	if len(kwargs) == 0 {
+		return out, nil
+	}
+	err := json.Unmarshal(kwargs, &options)
+	if options["unless_pending"] {
+		out.Shares = new(int64(0))
+	}
+	return out, err
+}
+
+// cancel does not interrupt a Stub that is running.
+func (r *Recorder) cancel(id string) {
+	next := r.status(id)
+	if next.State.Final() {
+		return
+	}
+	r.dequeue(next.ID)
+	next.CancelRequested = true
+	if next.State != store.Running {
+		next.State = store.Cancelled
+		next.Error = &store.Failure{Kind: job.Cancelled, Message: "the job was cancelled while it was not running", Reason: job.Cancelled}
+	}
+	r.put(next)
+}
