@@ -179,7 +179,9 @@ func (s *backlogSession) send(ctx context.Context, m *magne.Runtime, st backlogS
 	s.mu.Lock()
 	s.h.jobs = append(s.h.jobs, j)
 	s.mu.Unlock()
-	must(backlogTask(j.task).Send(ctx, m, backlogArguments{j.number, st.millis, j.key}, options...))
+	f := backlogTask(j.task)
+	f.RecordQueued = j.number%8 == 7
+	must(f.Send(ctx, m, backlogArguments{j.number, st.millis, j.key}, options...))
 }
 
 // unstarted returns the jobs that have neither started nor been cancelled, replaced or expired.

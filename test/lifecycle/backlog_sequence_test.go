@@ -45,7 +45,7 @@ type backlogStep struct {
 	limit int // the new starts per second of limited, and per period of quota; a restart can set it too
 }
 
-var zeroFields = regexp.MustCompile(`lifecycle.backlogStep|after:0, |, \w+:(0|"")`)
+var zeroFields = regexp.MustCompile(`lifecycle.backlogStep|after:0, |, \w+:(0|""|false)`)
 
 func (s backlogStep) String() string { return zeroFields.ReplaceAllString(fmt.Sprintf("%#v", s), "") }
 

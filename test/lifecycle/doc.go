@@ -28,6 +28,14 @@
 //   - late: a due job starts while a worker is free and no limit applies.
 //   - status: in the end no id is waiting, and its status is that of its last job.
 //
+// pending_model_test.go adds these rules:
+//
+//   - visible: after a send with record_queued or unless_pending, the id is neither unknown nor shows an old failure.
+//   - shared: a send with unless_pending starts no job while one is pending, and leaves no dead letter of its own.
+//
+// A killed sender, a lost message, or a duplicate that may replace an expired or purged job hides when a job has
+// got its id. Fewer rules then apply to that id, and TestQueuedAndPendingJobs has exact outcomes.
+//
 // views_test.go adds the rule that all views agree once nothing moves, also after a restart.
 //
 // # Backlogs

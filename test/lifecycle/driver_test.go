@@ -78,7 +78,7 @@ func (s *session) finish(ctx context.Context) {
 		s.do(ctx, step{op: restart})
 		s.compareViews(ctx)
 	}
-	for round := 0; s.awaitRest(ctx) > 0 && round < 20; round++ {
+	for round := 0; s.awaitRest(ctx) > 0 && round < 20 && !s.waitsForLostJob(round); round++ {
 		s.do(ctx, step{op: reschedule})
 	}
 	s.compareViews(ctx)
@@ -88,6 +88,9 @@ func (s *session) finish(ctx context.Context) {
 		s.history.final[id] = status{string(r.State), string(r.Result)}
 	}
 }
+
+// waitsForLostJob reports whether the remaining messages presumably wait until the record of a lost job has expired.
+func (s *session) waitsForLostJob(round int) bool { return round >= 8 && s.history.hasLostMessages() }
 
 // awaitRest waits until no job has started or been about to start for a while, and returns the number of
 // delayed messages. It gives up on jobs that keep returning to their queue, and leaves them to the model.
@@ -124,7 +127,7 @@ func (s *session) do(ctx context.Context, st step) {
 	e := &event{step: st, start: s.now()}
 	m := s.instances[len(s.history.events)%len(s.instances)]
 	switch st.op {
-	case send, sendAgain, replace:
+	case send, sendAgain, replace, unlessPending:
 		s.send(ctx, m, e)
 	case jobCancel, cancelHere, cancelAll:
 		s.cancel(ctx, m, e)
@@ -145,30 +148,13 @@ func (s *session) do(ctx context.Context, st step) {
 		s.deadLetters(ctx)
 	case purge:
 		e.changed = s.purge(ctx)
+	case lose:
+		admin := must(s.observer.Admin(ctx))
+		e.changed = must(admin.Purge(ctx, "work")) > 0
+		admin.Close(ctx)
 	}
 	e.end = s.now()
 	s.history.events = append(s.history.events, e)
-}
-
-func (s *session) send(ctx context.Context, m *magne.Runtime, e *event) {
-	original := e
-	if e.op == sendAgain {
-		original = last(s.history.on(e.id, send))
-	} else {
-		e.job = len(s.history.events) + 1
-	}
-	if original == nil {
-		return
-	}
-	e.job = original.job
-	options := []magne.Option{magne.ID(e.id), magne.In(seconds(e.delay))}
-	if e.expires > 0 {
-		options = append(options, magne.Until(time.Now().Add(seconds(e.delay+e.expires))))
-	}
-	if e.op == replace {
-		options = append(options, magne.Replace())
-	}
-	must(definition(original.task).Send(ctx, m, arguments{e.job, original.fails, original.takes}, options...))
 }
 
 func (s *session) cancel(ctx context.Context, m *magne.Runtime, e *event) {

@@ -15,11 +15,13 @@ const forever = time.Duration(math.MaxInt64 / 2)
 // event is a step that has been carried out.
 type event struct {
 	step
-	start, end time.Duration
-	job        int       // the number of the job that it has sent
-	changed    bool      // it has cancelled, deleted or rescheduled something
-	state      string    // the status after a cancellation
-	found      []message // the dead letters before a replay or a drop
+	start, end    time.Duration
+	job           int       // the number of the job that it has sent
+	changed       bool      // it has cancelled, deleted or rescheduled something
+	state         string    // the status after a cancellation, or after a send that promises a record
+	before        string    // the status before such a send
+	unlessPending bool      // that was the step's operation, which the driver has changed to share or replace
+	found         []message // the dead letters before a replay or a drop
 }
 
 // The outcomes of a run.

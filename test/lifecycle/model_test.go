@@ -20,6 +20,11 @@ const (
 
 func (h *history) check() {
 	for _, id := range h.ids() {
+		h.checkQueued(id)
+		if h.isUncertain(id) {
+			h.checkUncertain(id)
+			continue
+		}
 		for _, job := range h.on(id, send, replace) {
 			h.checkEnd(job)
 			h.checkAccepted(job)
@@ -139,7 +144,7 @@ func (h *history) checkReplaced(job *event) {
 
 // checkTurns compares each run with the earlier ones that used the same record.
 func (h *history) checkTurns(id string) {
-	runs := filter(h.runs, func(r *run) bool { return h.sender(r).id == id })
+	runs := h.runsOn(id)
 	for i, r := range runs {
 		job := h.sender(r)
 		for _, earlier := range runs[:i] {
@@ -254,11 +259,12 @@ func (h *history) wasStarting(job, replacement *event) bool {
 func (h *history) checkStatus(id string) {
 	final := h.final[id]
 	newest := last(h.on(id, send, sendAgain, replace))
-	purged := len(effective(h.on(id, purge))) > 0 // a queued job has no record
+	purged := len(effective(h.on(id, purge))) > 0 // a queued job may have no record
 	switch final.state {
 	case "unknown", "waiting", "running":
 		started := slices.ContainsFunc(h.runs, func(r *run) bool { return h.sender(r).id == id })
-		if started || !purged || len(h.on(id, replace)) > 0 {
+		recorded := slices.ContainsFunc(h.on(id, send, sendAgain), func(e *event) bool { return e.recorded && e.killed == "" })
+		if started || recorded || !purged || len(h.on(id, replace)) > 0 {
 			h.violate("status", "%s is %s in the end", id, final.state)
 		}
 		return

@@ -14,6 +14,7 @@ const (
 	send          = "send"
 	sendAgain     = "send again" // repeats the id's last job that was sent without replace
 	replace       = "replace"
+	unlessPending = "unless pending"
 	jobCancel     = "job cancel"
 	cancelHere    = "cancel"
 	cancelAll     = "cancel --all"
@@ -28,10 +29,23 @@ const (
 	pause         = "pause"
 	resume        = "resume"
 	restart       = "restart"
+	lose          = "lose" // another client purges the queue
+)
+
+// What a send can turn out to be. One with unless_pending that starts a job counts as replace.
+const (
+	share  = "share" // it has found a pending job
+	unsent = "unsent"
+)
+
+// When a sender is killed.
+const (
+	beforePublish = "before the publish"
+	afterPublish  = "after the publish"
 )
 
 func hasID(op string) bool {
-	return !slices.Contains([]string{replayAll, list, purge, pause, resume, restart}, op)
+	return !slices.Contains([]string{replayAll, list, purge, pause, resume, restart, lose}, op)
 }
 
 // The tasks. All but elsewhere use the queue work.
@@ -75,11 +89,15 @@ type step struct {
 	fails          int // how many of the job's runs fail
 	takes          int
 	delay, expires int // expires is counted from the due time; 0 means never
+
+	recorded bool // with record_queued
+	senders  int  // how many send the job at the same time, if more than one
+	killed   string
 }
 
 func (s step) String() string {
 	text := strings.TrimPrefix(fmt.Sprintf("%#v", s), "lifecycle.step")
-	return strings.NewReplacer("after:0, ", "", `, id:""`, "", `, task:""`, "", ", fails:0", "", ", takes:0", "", ", delay:0", "", ", expires:0", "").Replace(text)
+	return zeroFields.ReplaceAllString(text, "")
 }
 
 type sequence struct {
@@ -103,12 +121,13 @@ func oneOf[T any](t *rapid.T, label string, values ...T) T {
 // drawSequence uses only a few operations and tasks in each sequence, so that they meet each other often.
 func drawSequence(t *rapid.T) sequence {
 	s := sequence{brokerMillis: oneOf(t, "broker latency", 0, 20, 2), storeMillis: oneOf(t, "store latency", 0, 1, 5)}
-	ops := []string{oneOf(t, "way to send", send, replace, send)}
+	ops := []string{oneOf(t, "way to send", send, unlessPending, replace, send)}
 	for range 3 {
 		ops = append(ops, oneOf(t, "operations",
 			[]string{send, replayAll}, []string{jobCancel, replace}, []string{sendAgain}, []string{jobCancel, replayOne},
 			[]string{pause, purge, resume}, []string{delayedCancel}, []string{reschedule}, []string{restart}, []string{replace},
 			[]string{cancelAll, cancelHere}, []string{signal}, []string{drop, list}, []string{replayOne}, []string{pause, purge},
+			[]string{unlessPending}, []string{unlessPending, pause, lose},
 		)...)
 	}
 	var tasks []string
@@ -132,12 +151,21 @@ func drawStep(t *rapid.T, ops, tasks []string) step {
 	switch s.op {
 	case reschedule:
 		s.delay = oneOf(t, "delay", 0, 6, 2*anHour)
-	case send, replace:
+	case sendAgain:
+		s.recorded = oneOf(t, "recorded", false, true)
+	case send, replace, unlessPending:
 		s.task = oneOf(t, "task", tasks...)
 		s.fails = oneOf(t, "fails", 0, 1, maxAttempts, 100)
 		s.takes = oneOf(t, "takes", 0, 0, 2)
 		s.delay = oneOf(t, "delay", 0, 0, 6, anHour, 0)
 		s.expires = oneOf(t, "expires", 0, 0, 3, 0)
+		s.recorded = oneOf(t, "recorded", false, true)
+		if oneOf(t, "is killed", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0) == 1 {
+			s.killed = oneOf(t, "killed", afterPublish, beforePublish)
+		}
+	}
+	if s.op == unlessPending {
+		s.senders = oneOf(t, "senders", 0, 0, 3)
 	}
 	return s
 }

@@ -25,6 +25,9 @@ import (
 
 // compareViews checks that everything which shows jobs agrees. The counts may be a few seconds old.
 func (s *session) compareViews(ctx context.Context) {
+	if s.history.hasLostMessages() { // their records still say waiting
+		return
+	}
 	v := viewsOf(s.instances, messages.Service{Dialer: s.observer})
 	for range 4 {
 		v.differences = nil
