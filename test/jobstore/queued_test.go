@@ -1,0 +1,226 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func queuedCases() []testCase {
+	return []testCase{
+		{"records of queued jobs", testQueuedRecords},
+		{"a failed job is sent again", testRecordedAgain},
+		{"a queue is emptied", testEmptied},
+		{"simultaneous sends with unless_pending", testSimultaneousSends},
+	}
+}
+
+func scanJob(id string) store.Job {
+	return store.Job{ID: id, Queue: "work", Task: "scan", Digest: 1, Attempt: 1}
+}
+
+// sending does what a sender does before it publishes a job, and returns what it does afterwards.
+func sending(t *testing.T, s *store.Store, id string, delay float64) func() {
+	t.Helper()
+	runtime := s.Runtime(durable.Access{})
+	jobs := []durable.SentJob{{ID: id, Queue: "work", Task: "scan", Args: `{"args":["a\u0000"]}`, Delay: delay}}
+	jobs[0].Version = must(runtime.ReusableVersions(t.Context(), jobs))(t)[0]
+	return func() { want(t, "the error", runtime.RecordSent(t.Context(), jobs), nil) }
+}
+
+func testQueuedRecords(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	record := sending(t, s, "a", 0)
+	record()
+	want(t, "after the send", describe(t, s, "a"), "work waiting")
+	want(t, "it has no due time", must(s.Get(t.Context(), "a"))(t).Due.IsZero(), true)
+	must(s.Signal(t.Context(), "a", "go", []byte("1")))(t)
+	c := claim(t, s, scanJob("a"), store.Run)
+	signals, _, err := s.Runtime(durable.Access{}).LoadRows(t.Context(), c)
+	want(t, "the first run has the signal", len(must(signals, err)(t)) > 0, true)
+	claim(t, s, scanJob("a"), store.Busy)
+	finish(s, c, store.Outcome{State: store.Done})
+	record()
+	sending(t, s, "a", 0)()
+	want(t, "after a late request and another send", describe(t, s, "a"), "work done")
+
+	sending(t, s, "delayed", 3600)()
+	r := must(s.Get(t.Context(), "delayed"))(t)
+	want(t, "the delay", r.Due.Sub(r.Updated), time.Hour)
+	must(s.Cancel(t.Context(), "delayed"))(t)
+	claim(t, s, scanJob("delayed"), store.WasCancelled)
+
+	sending(t, s, "routed", 0)()
+	routed := scanJob("routed")
+	routed.Queue = "other"
+	finish(s, claim(t, s, routed, store.Run), store.Outcome{State: store.Done})
+	want(t, "a job that has arrived in another queue", describe(t, s, "routed"), "other done")
+}
+
+func testRecordedAgain(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	fail := func(j store.Job) {
+		c := claim(t, s, j, store.Run)
+		failure := &store.Failure{Kind: "error"}
+		s.Runtime(durable.Access{}).NoteFailure(c, failure, time.Now())
+		finish(s, c, store.Outcome{State: store.Failed, Error: failure})
+	}
+	fail(scanJob("a"))
+	record := sending(t, s, "a", 0)
+	fail(scanJob("a"))
+	record()
+	want(t, "a job that has failed again before the request", describe(t, s, "a"), "work failed")
+
+	sending(t, s, "a", 0)()
+	r := must(s.Get(t.Context(), "a"))(t)
+	want(t, "the record", fmt.Sprintln(r.State, r.Error == nil, r.Attempt, len(r.Failures)), "waiting true 0 2\n")
+	corrected := scanJob("a")
+	corrected.Digest = 2
+	claim(t, s, corrected, store.Run)
+
+	must(s.Signal(t.Context(), "with steps", "go", []byte("1")))(t)
+	fail(scanJob("with steps"))
+	fail(replacement(t, s, "replaced"))
+	for _, id := range []string{"with steps", "replaced"} {
+		sending(t, s, id, 0)()
+		want(t, id, describe(t, s, id), "work failed")
+	}
+}
+
+func testEmptied(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	runtime := s.Runtime(durable.Access{})
+	empty := func(certain bool) string {
+		sending(t, s, "queued", 0)()
+		exec(t, db, "UPDATE magne_job SET updated = updated - 60000, until = until - 60000 WHERE state = 'waiting' AND id <> 'later'")
+		sending(t, s, "later", 0)()
+		e := durable.Emptied{Queue: "work", Possible: must(s.Get(t.Context(), "later"))(t).Updated.Add(-time.Millisecond)}
+		if certain {
+			e.Certain = e.Possible
+		}
+		for changed := 1; changed > 0; {
+			changed = must(runtime.Emptied(t.Context(), e))(t)
+		}
+		var states []store.State
+		for _, id := range []string{"queued", "retry", "delayed", "stored", "later", "running"} {
+			states = append(states, must(s.Get(t.Context(), id))(t).State)
+		}
+		return fmt.Sprint(states)
+	}
+	finish(s, claim(t, s, scanJob("retry"), store.Run), store.Outcome{State: store.Waiting})
+	claim(t, s, scanJob("running"), store.Run)
+	sending(t, s, "delayed", 3600)()
+	var stored durable.NewBacklogJob
+	stored.ID = "stored"
+	stored.Task = "scan"
+	want(t, "the error", runtime.AddToBacklog(t.Context(), "work", []durable.NewBacklogJob{stored}), nil)
+	want(t, "a stored job needs no duplicate", must(runtime.ReserveUnlessPending(t.Context(), "stored", "work"))(t).Skip, true)
+
+	want(t, "if consumers may have kept jobs", empty(false), "[unknown waiting waiting waiting waiting running]")
+	want(t, "otherwise", empty(true), "[cancelled cancelled waiting waiting waiting running]")
+	claim(t, s, scanJob("queued"), store.Run) // a mistake loses no job
+}
+
+func testSimultaneousSends(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	runtime := s.Runtime(durable.Access{})
+	var reserved []durable.Reservation
+	for range 3 {
+		reserved = append(reserved, must(runtime.ReserveUnlessPending(t.Context(), "a", "work"))(t))
+	}
+	for _, i := range []int{1, 2, 0} {
+		options := durable.ReplacementOptions{Shares: reserved[i].Shares, Args: fmt.Sprint(i)}
+		want(t, "the error", runtime.Replace(t.Context(), durable.Replacement{ID: "a", Task: "scan", Revision: reserved[i].Revision, ReplacementOptions: options}), nil)
+	}
+	r := must(s.Get(t.Context(), "a"))(t)
+	want(t, "the record", r.Queue+" "+r.Args, "work 1")
+	message := func(i int) store.Job {
+		origin := durable.Origin{Revision: reserved[i].Revision, UnlessPending: true, Shares: *reserved[i].Shares}
+		return runtime.JobOf(durable.Message{ID: "a", Queue: "work", Task: "scan", Digest: int64(i + 1), Attempt: 1, Origin: origin})
+	}
+	claim(t, s, message(0), durable.Replaced)
+	claim(t, s, message(2), store.Busy)
+	claim(t, s, message(1), store.Run)
+	claim(t, s, message(2), store.AlreadyDone)
+}
+
+const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"
+
+func TestStartListAndCancelPendingScans(t *testing.T) {
+	onBoth(t, func(t *testing.T, r *instance.Queues) {
+		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
+		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
+		defer func() { _ = p.Close(context.Background()) }()
+		ctx := t.Context()
+		scan := magne.Job[int]{Name: "scan", Queue: "work", RecordQueued: true}
+		tenSenders := func(id string) {
+			var all sync.WaitGroup
+			for i := range 10 {
+				all.Go(func() {
+					if _, err := scan.Send(ctx, p, i, magne.ID(id), magne.UnlessPending()); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
+		}
+
+		a.Look(0, "pause", "work")
+		tenSenders("films")
+		must(scan.Send(ctx, p, 1))(t)
+		must(scan.SendMany(ctx, p, []int{2, 3}))(t)
+		a.Look(0, "publish", "--record-queued", "-n", "2", "scan", "4")
+		pending := must(magne.List(ctx, p, store.Filter{State: store.Waiting, Task: "scan", Queue: "work"}))(t).Jobs
+		want(t, "the pending scans", len(pending), 6)
+		for _, j := range pending {
+			want(t, "the state", must(magne.Cancel(ctx, p, j.ID))(t).State, store.Cancelled)
+		}
+		a.Look(0, "resume", "work")
+		a.Settled("work", 15)
+		r.Holds(instance.Dead("work"), 6)
+
+		must(scan.Send(ctx, p, 77, magne.ID("films"), magne.UnlessPending(), magne.In(time.Hour)))(t)
+		must(scan.Send(ctx, p, 5, magne.ID("films"), magne.UnlessPending(), magne.In(time.Minute)))(t)
+		testenv.Eventually(t, "the job starts", func() (bool, any) { // a message that is moving to the next delay queue is not found
+			out := instance.Command(t, nil, "delayed", "reschedule", "films", "--in", "0s", "--yes", "-c", a.Config)
+			return must(magne.Status(ctx, p, "films"))(t).State == store.Done, out
+		})
+		instance.Contains(t, a.Look(0, "job", "wait", "films"), "77")
+
+		out := instance.Command(t, nil, "publish", "--record-queued", "--id", "h", "hello", "-c", a.Config).Want(t, 0)
+		instance.Contains(t, out.Stderr, `"plain" keeps no records`)
+		want(t, "a job of that pool", must(magne.Status(ctx, p, "h"))(t).State, store.Unknown)
+	})
+}
+
+func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
+	onBoth(t, func(t *testing.T, r *instance.Queues) {
+		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
+		a.Look(0, "publish", "--record-queued", "--id", "delayed", "--in", "1h", "scan")
+		remove := func(command string) {
+			a.Look(0, "publish", "--record-queued", "-n", "2500", "nap", "1")
+			a.Look(0, "publish", "--record-queued", "--id", command, "nap", "1")
+			testenv.Eventually(t, "the job has its record", func() bool { return instance.Command(t, nil, "job", "status", command, "-c", a.Config).Code == 0 })
+			out := instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, 0)
+			t.Log(out.Stderr)
+			instance.Contains(t, a.Look(0, "job", "status", command), "purged")
+			instance.Contains(t, a.Look(0, "job", "list", "--state", "waiting", "--task", "nap", "-o", "json"), "[]")
+			instance.Contains(t, a.Look(0, "job", "status", "delayed"), "waiting")
+		}
+		a.Look(0, "publish", "-n", "20000", "nap", "1") // too many to read
+		remove("purge")
+		a.Look(0, "pause", "work")
+		remove("delete")
+	})
+}
