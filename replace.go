@@ -31,7 +31,7 @@ func Replace() Option { return func(s *sending) { s.replaces = true } }
 // The job has a record when Send returns. The option has the requirements and restrictions of [Replace].
 func UnlessPending() Option { return func(s *sending) { s.unlessPending = true } }
 
-var errCannotReplace = errors.New("the options Replace and UnlessPending need the option ID, and do not work with a chain, a call, InTx or OnSuccess")
+var errCannotReplace = errors.New("a send with Replace or UnlessPending needs the option ID, and does not work with a chain, a call, InTx or OnSuccess")
 
 func (s *sending) needsRevision() bool { return s.replaces || s.unlessPending }
 

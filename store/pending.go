@@ -53,8 +53,8 @@ func (r *row) isUnderway() bool {
 func (all copies) share() durable.Reservation {
 	r := all.latestJob()
 	switch {
-	case r == nil:
-		return durable.Reservation{Shares: new(int64(0))}
+	case r == nil: // with 0, a job would share the record that it gets in a backlog
+		return durable.Reservation{Shares: new(int64(1))}
 	case r.isPending():
 		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway()}
 	}

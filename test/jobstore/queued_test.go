@@ -139,6 +139,7 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 	for range 3 {
 		reserved = append(reserved, must(runtime.ReserveUnlessPending(t.Context(), "a", "work"))(t))
 	}
+	sending(t, s, "a", 0)() // like the record that a message gets in a backlog
 	for _, i := range []int{1, 2, 0} {
 		options := durable.ReplacementOptions{Shares: reserved[i].Shares, Args: fmt.Sprint(i)}
 		want(t, "the error", runtime.Replace(t.Context(), durable.Replacement{ID: "a", Task: "scan", Revision: reserved[i].Revision, ReplacementOptions: options}), nil)
@@ -221,6 +222,10 @@ func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
 		a.Look(0, "publish", "-n", "20000", "nap", "1") // too many to read
 		remove("purge")
 		a.Look(0, "pause", "work")
+		channel := r.Channel()
+		testenv.Eventually(t, "the queue has no consumer", func() bool {
+			return must(channel.QueueDeclarePassive("work", true, false, false, false, nil))(t).Consumers == 0
+		})
 		remove("delete")
 	})
 }

@@ -60,6 +60,13 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 	return resultsOf(replies.Answers), nil
 }
 
+// anySilent reports whether a member has not answered the last askAll.
+func (in *instances) anySilent() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.silent) > 0
+}
+
 // askScheduled asks for the numbers of scheduled jobs. It also reaches the instances that have not joined the fleet.
 func (in *instances) askScheduled(ctx context.Context) (map[string]fleet.DeferredResult, error) {
 	members, err := in.askAll(ctx, fleet.DeferredRequest{})

@@ -31,7 +31,7 @@ func (p *purge) endUnreadRecords(ctx context.Context) error {
 		return nil
 	}
 	e := durable.Emptied{Queue: p.Name, Possible: p.emptied.plus(reportLag).at}
-	consumersKeepJobs := p.consumed && (!p.paused || p.isConsumed(ctx))
+	consumersKeepJobs := p.consumed && (!p.paused || p.instances.anySilent())
 	if !consumersKeepJobs {
 		e.Certain = p.began.at
 	}
