@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,10 +59,12 @@ func inVirtualTime(t *testing.T, brokerMillis, storeMillis, instances int, test 
 }
 
 func TestSequences(t *testing.T) {
+	var first sync.Once
 	rapid.Check(t, func(r *rapid.T) {
 		s := rapid.Custom(drawSequence).Draw(r, "sequence")
 		if h := simulate(t, s, 1); h.violations != nil {
 			r.Log(h)
+			first.Do(func() { t.Logf("the first failure, which may not appear again:\n%#v\n%v", s, h) })
 			r.Fatal("the sequence violates a rule") // rapid shrinks a failure only if its text stays the same
 		}
 	})

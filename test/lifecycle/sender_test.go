@@ -21,7 +21,8 @@ var errKilled = errors.New("the sender was killed")
 type sender struct {
 	runtime *magne.Runtime
 	killed  string
-	shares  bool // the store has found a pending job
+	begun   *sync.WaitGroup // the simultaneous senders; one that began after the end of the job would rightly start another
+	shares  bool            // the store has found a pending job
 	err     error
 }
 
@@ -38,6 +39,10 @@ func (s *sender) Call(ctx context.Context, queue string, m *task.Message, opts .
 	}
 	reply, err := s.runtime.Call(ctx, queue, m, opts...)
 	s.shares = s.shares || strings.Contains(string(reply), `"pending":true`)
+	if m.Name == "magne.revision" {
+		s.begun.Done()
+		s.begun.Wait()
+	}
 	return reply, err
 }
 
@@ -57,10 +62,12 @@ func (s *session) send(ctx context.Context, m *magne.Runtime, e *event) {
 	f := definition(original.task)
 	f.RecordQueued = e.recorded && e.killed == "" // the only request that writes comes after the publish
 	senders := make([]sender, max(e.senders, 1))
-	var all sync.WaitGroup
+	var all, begun sync.WaitGroup
+	begun.Add(len(senders))
 	for i := range senders {
 		by := &senders[i]
 		by.runtime = m
+		by.begun = &begun
 		by.killed = e.killed
 		all.Go(func() { _, by.err = f.Send(ctx, by, arguments{e.job, original.fails, original.takes}, optionsOf(e)...) })
 	}

@@ -34,7 +34,9 @@ func (s *session) compareViews(ctx context.Context) {
 		v.work = workOf(v.m.System())
 		v.delayed = s.delayed(ctx)
 		for _, id := range s.history.ids() {
-			v.compareJob(ctx, id)
+			if !s.history.hasKilledSender(id) { // the record learns of that job only when it arrives
+				v.compareJob(ctx, id)
+			}
 		}
 		v.compareCounts(ctx)
 		if v.differences == nil {
