@@ -55,6 +55,21 @@ class Broker {
     return span.around(() => this.#publish(job, span.headers, wait))
   }
 
+  /**
+   * Waits for a publish, but rejects once the broker has confirmed nothing for some seconds. The publish itself
+   * continues, because a shorter timeout would close the connection that other jobs are using.
+   * @param {Promise<Published>} publishing @param {number} seconds
+   */
+  async waitFor(publishing, seconds) {
+    for (let since = performance.now(); ; since = this.#confirmed) {
+      try {
+        return await within(since + 1000 * seconds, publishing)
+      } catch (e) {
+        if (!(e instanceof Lost) || this.#confirmed <= since) throw e
+      }
+    }
+  }
+
   /** @param {Job} job @param {Record<string, string>} trace headers @param {number} wait */
   async #publish(job, trace, wait) {
     if (!this.#connection) Link.load() // takes a while the first time, which must not count towards the timeout

@@ -1,7 +1,9 @@
 'use strict'
 // The job records of the fake, with the lists and counts that an instance would make of them.
+const { internal } = require('./magne-worker')
 
 /** @typedef {import('./status').JobRecord} JobRecord */
+/** @typedef {import('./job').Options & {id: string, task: string}} Sent */
 
 /**
  * Records by job id. It notes when each was last replaced.
@@ -10,11 +12,36 @@
 class Records extends Map {
   #countdown = 1e12 // as text, later changes sort first
   /** @type {Map<string, {order: string, updated: Date}>} */ #changes = new Map()
+  /** @type {Set<string>} */ #revised = new Set() // the ids that were sent with replace or unlessPending
 
   /** @param {string} id @param {JobRecord} record */
   set(id, record) {
+    if (record.state !== 'waiting') delete record.due
     this.#changes.set(id, { order: String(--this.#countdown), updated: new Date() })
     return super.set(id, record)
+  }
+
+  /**
+   * Records a job that was sent with recordQueued. Of the existing records, only a failed one can change.
+   * @param {Sent} job @param {boolean} hasSteps
+   */
+  noteQueued(job, hasSteps) {
+    const earlier = this.get(job.id)
+    const mayReset = !hasSteps && !this.#revised.has(job.id)
+    if (!earlier || (earlier.state === 'failed' && mayReset)) this.set(job.id, waiting(job))
+  }
+
+  /** Records a new job that was sent with replace or unlessPending. @param {Sent} job */
+  noteRevised(job) {
+    this.#revised.add(job.id)
+    this.set(job.id, waiting(job))
+  }
+
+  /** Reports whether a send with unlessPending shares the job of this id. @param {string} id */
+  isPending(id) {
+    const record = this.get(id)
+    if (!record?.task) return false // a signal creates a record without a job
+    return ['waiting', 'running'].includes(record.state) && !record.cancel_requested
   }
 
   /** @param {string} queue */
@@ -47,6 +74,13 @@ class Records extends Map {
       next: found.size > limit ? positions.at(-1) : undefined,
     }
   }
+}
+
+/** @param {Sent} job */
+function waiting(job) {
+  const delay = internal.delayOf(job)
+  const due = job.at ?? new Date(Date.now() + 1000 * delay)
+  return { state: 'waiting', task: job.task, queue: job.queue, ...(delay > 0 && { due }) }
 }
 
 module.exports = { Records }

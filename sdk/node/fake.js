@@ -4,6 +4,7 @@
 const { DurableJob, Timeline } = require('./fake-durable')
 const { Records } = require('./fake-records')
 const { TimeoutError } = require('./job')
+const { within } = require('./link')
 const { Context, Retry, StepError, Suspended, internal } = require('./magne-worker')
 const { hasEnded } = require('./status')
 
@@ -41,11 +42,14 @@ class FakeBroker {
   /** @type {Map<string, Sent>} */ #suspended = new Map() // by job id
   /** @type {WeakSet<Sent>} */ #members = new WeakSet() // of durable jobs
   /** @type {Map<string, number>} */ #succeeded = new Map() // by unique key, when its last job began
+  /** @type {Map<Promise<unknown>, string>} */ #runs = new Map() // the runs in progress, with the ids of their jobs
   #queue
+  #recordQueued
 
   /** @param {string | undefined} queue @param {any} [worker] one Worker or several */
-  constructor(queue, worker = []) {
+  constructor(queue, worker = [], recordQueued = false) {
     this.#queue = queue
+    this.#recordQueued = recordQueued
     this.#workers = [worker].flat().map((w) => w?.[internal.TASKS])
     if (this.#workers.includes(/** @type {any} */ (undefined))) {
       throw new TypeError('the option worker takes a Worker, or an array of them')
@@ -54,27 +58,42 @@ class FakeBroker {
 
   async close() {}
 
-  /** @param {import('./job').Job} job @param {number} [wait] @returns {Promise<import('./broker').Published>} */
-  async publish({ task, id, body, options }, wait) {
+  /** @param {import('./job').Job} message @param {number} [wait] @returns {Promise<import('./broker').Published>} */
+  publish(message, wait) {
+    return this.#accept(message, (job) => {
+      this.sent.push(job)
+      if (wait) return { reply: this.#call(job).then((reply) => Buffer.from(JSON.stringify(reply))) }
+      if (this.#recordQueued) this.#records.noteQueued(job, this.#durable.has(job.id))
+    })
+  }
+
+  /** Sends a job with replace or unlessPending. @param {import('./job').Job} message */
+  sendRevised(message) {
+    return this.#accept(message, (job) => {
+      if (job.unlessPending && this.#records.isPending(job.id)) return
+      for (const earlier of this.sent.filter(({ id }) => id === job.id)) this.#started.add(earlier)
+      this.#nextIds.delete(job.id)
+      this.#records.noteRevised(job)
+      this.sent.push(job)
+    })
+  }
+
+  /** Like Outbox.add. @param {import('./job').Job[]} messages */
+  add(messages) {
+    return Promise.all(messages.map((message) => this.#accept(message, (job) => this.sent.push(job))))
+  }
+
+  /**
+   * Validates a job and passes it to a function. Without an asynchronous schema, that happens at once.
+   * @template T
+   * @param {import('./job').Job} message @param {(job: Sent) => T} use
+   */
+  async #accept({ task, id, body, options }, use) {
     const { args, then } = JSON.parse(body.toString())
     const job = { ...options, task, id, args, ...(then && { then }) }
     const checks = this.#check(job)
     if (checks.length) await Promise.all(checks)
-    this.sent.push(job)
-    if (wait) return { reply: this.#call(job).then((reply) => Buffer.from(JSON.stringify(reply))) }
-  }
-
-  /** Records a job in place of the earlier ones with its id. @param {import('./job').Job} job */
-  async replace(job) {
-    const earlier = this.sent.filter((sent) => sent.id === job.id)
-    await this.publish(job)
-    for (const sent of earlier) this.#started.add(sent)
-    this.#records.set(job.id, { state: 'waiting', task: job.task, queue: job.options.queue })
-  }
-
-  /** Like Outbox.add. @param {import('./job').Job[]} jobs */
-  add(jobs) {
-    return Promise.all(jobs.map((job) => this.publish(job)))
+    return use(job)
   }
 
   /**
@@ -101,9 +120,7 @@ class FakeBroker {
 
   /** @param {string} queue */
   #counts(queue) {
-    const queued = this.sent.filter(
-      (job) => job.queue === queue && !internal.delayOf(job) && !this.#records.has(job.id),
-    )
+    const queued = this.sent.filter((job) => job.queue === queue && !internal.delayOf(job) && this.#isPending(job))
     return { queued: queued.length, ...this.#records.counts(queue) }
   }
 
@@ -127,6 +144,12 @@ class FakeBroker {
 
   /** Like Store.finalRecord, but runs the job if it has not run yet. @param {string} id @param {number} timeout */
   async finalRecord(id, timeout) {
+    const deadline = performance.now() + 1000 * timeout
+    for (let run = this.#runOf(id); run; run = this.#runOf(id)) {
+      await within(deadline, run).catch(() => {
+        throw new TimeoutError(id, timeout, 'its state is running')
+      })
+    }
     const step = this.#currentStep(id)
     const job = this.#unfinished(step)
     if (job) await this.#call(job)
@@ -135,6 +158,24 @@ class FakeBroker {
       throw new TimeoutError(id, timeout, `its state is ${record.state}, and the fake has nothing to run for it`)
     }
     return record
+  }
+
+  /** Lets finalRecord wait for a run. @template T @param {Sent} job @param {Promise<T>} run */
+  #track(job, run) {
+    const forget = () => this.#runs.delete(ended)
+    /** @type {Promise<unknown>} */
+    const ended = run.then(forget, forget)
+    this.#runs.set(ended, job.id)
+    return run
+  }
+
+  /**
+   * Returns a run in progress of the job, or of a later step of its chain.
+   * @param {string | undefined} id @returns {Promise<unknown> | undefined}
+   */
+  #runOf(id) {
+    if (id === undefined) return undefined
+    return [...this.#runs].find(([, other]) => other === id)?.[0] ?? this.#runOf(this.#nextIds.get(id))
   }
 
   /** @param {string} id @returns {string} */
@@ -196,7 +237,7 @@ class FakeBroker {
       }
       runs.set(next.job, countRun(next.job, runs.get(next.job) ?? 0))
       try {
-        done.push({ ...next.job, result: (await this.#execute(next.job)).result })
+        done.push({ ...next.job, result: (await this.#track(next.job, this.#execute(next.job))).result })
       } catch (e) {
         // A member's failure goes to its parent.
         if (!this.#suspended.has(next.job.id) && !this.#members.has(next.job)) throw e
@@ -249,7 +290,12 @@ class FakeBroker {
   }
 
   /** Runs a job and the later steps of its chain, and returns the reply. @param {Sent} job */
-  async #call(job) {
+  #call(job) {
+    return this.#track(job, this.#executeChain(job))
+  }
+
+  /** @param {Sent} job */
+  async #executeChain(job) {
     const last = job.then?.at(-1)?.task ?? job.task
     if (!this.#workers.length || Object.hasOwn(this.results, last)) {
       return Object.assign(this.#start(job), {

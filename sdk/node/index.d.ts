@@ -21,6 +21,8 @@ export interface Options {
    * new job runs after it. Only for `Jobs.options(...).send`, which then needs an instance with a job store.
    */
   replace?: boolean
+  /** Share the job with this `id` if it is waiting or running, or else start a new one. Restricted like `replace`. */
+  unlessPending?: boolean
 }
 
 /** A validator that implements Standard Schema (https://standardschema.dev), as zod, valibot and ArkType do. */
@@ -126,7 +128,7 @@ export interface Step<Result = any> {
    * delay counts from the end of the step before, expires from when the chain is sent. Only the first step can have
    * `at`.
    */
-  options(options: Omit<Options, 'wait' | 'replace'>): Step<Result>
+  options(options: Omit<Options, 'wait' | 'replace' | 'unlessPending'>): Step<Result>
 }
 
 /** A chain's id is the id of its first step. The second step's id has ".2" appended, and so on. */
@@ -174,7 +176,7 @@ export interface Counts {
 /** The record of a job in the job store. For a chain, it describes the current step. */
 export interface Status<Result = any> {
   id: string
-  /** A job is `unknown` while it is queued, if it was never sent, and after its record has expired. */
+  /** A job is `unknown` if it is queued without `recordQueued`, was never sent, or its record has expired. */
   state: 'unknown' | 'running' | 'waiting' | 'done' | 'failed' | 'cancelled' | 'expired' | 'dropped'
   /** Whether the job has ended, with or without success. */
   finished: boolean
@@ -260,6 +262,8 @@ export interface JobsOptions {
   exchange?: string
   /** For a URL with amqps://. */
   tls?: TLS
+  /** Record each job when it is sent, so that `status` and `list` show it as `waiting`. This never fails a send. */
+  recordQueued?: boolean
 }
 
 /** The keys of `broker.tls` in magne.yaml. The files are in PEM format, and are read for each connection. */
@@ -337,8 +341,7 @@ export class Jobs {
    */
   cancel(id: string): Promise<Status>
   /**
-   * Lists job records without arguments and results, the most recently changed first. A job that is still queued has no
-   * record.
+   * Lists job records without arguments and results, the most recently changed first. Queued jobs need `recordQueued`.
    * @throws StoreUnavailable. RangeError: `store.readers` does not allow this broker user to list jobs.
    */
   list(filters?: ListOptions): Promise<Page>
@@ -367,7 +370,7 @@ export class Jobs {
    * Its `within` accepts any client, and sees no rollback.
    */
   static fake(
-    options?: Pick<JobsOptions, 'queue' | 'priorities' | 'maxBody'> & { worker?: Worker | Worker[] },
+    options?: Pick<JobsOptions, 'queue' | 'priorities' | 'maxBody' | 'recordQueued'> & { worker?: Worker | Worker[] },
   ): FakeJobs
   /**
    * Sends the jobs of this object and of its copies to a new fake, wherever it has been imported, and returns
@@ -544,7 +547,7 @@ export interface Context {
   send<D extends Definition>(task: D, ...args: ArgsOf<D>): string
   send(task: string, ...args: unknown[]): string
   /** Returns a sender that uses these options. */
-  options(options: Omit<Options, 'wait' | 'replace'>): Pick<Context, 'send'>
+  options(options: Omit<Options, 'wait' | 'replace' | 'unlessPending'>): Pick<Context, 'send'>
   /**
    * Calls a function and records its result as JSON. If the job has already recorded this step, resolves to that
    * result instead. A function that fails is retried, by the task's policy or by `retry`. An interrupted one is called

@@ -97,7 +97,7 @@ function parseResult({ name, output }, result, invalid) {
     : result
 }
 
-/** @typedef {import('./magne-worker').Options & {replace?: boolean}} Options */
+/** @typedef {import('./magne-worker').Options & {replace?: boolean, unlessPending?: boolean}} Options */
 /** @typedef {import('./magne-worker').Definition} Definition */
 
 /**
@@ -115,8 +115,7 @@ function parseResult({ name, output }, result, invalid) {
  * @property {Definition} last the task whose result a call returns
  * @property {Promise<unknown>} [checked] the validation by an asynchronous schema, which must succeed before the job is
  *   published
- * @property {(revision: number) => Job} [revised] with the option replace: returns the job with the header that makes
- *   it replace earlier ones
+ * @property {string} [list] with the option replace or unlessPending: the arguments as JSON
  */
 
 /**
@@ -139,13 +138,13 @@ function encode(definition, args, options, limits, then = []) {
   checked?.catch(() => {}) // it can fail before it is awaited
   /** @type {Job} */
   const job = { task, id, body, chain: then.length > 0, options: { ...options, queue }, last: definition, checked }
-  if (options.replace) {
-    job.revised = (revision) => ({
-      ...job,
-      body: bodyOf(task, id, list, { ...headers, 'x-magne-revision': String(revision) }, then),
-    })
-  }
+  if (options.replace || options.unlessPending) job.list = list
   return job
+}
+
+/** Returns the body of a job that has `list`, with more headers. @param {Job} job @param {object} headers */
+function withHeaders({ task, id, list, options }, headers) {
+  return bodyOf(task, id, /** @type {string} */ (list), { ...options.headers, ...headers }, [])
 }
 
 /**
@@ -195,6 +194,10 @@ function check(options, priorities) {
   if (options.replace && !options.id) {
     throw new RangeError('replace needs the id of the job to replace: options({ id, replace: true })')
   }
+  if (options.unlessPending && !options.id) {
+    throw new RangeError('unlessPending needs an id: options({ id, unlessPending: true })')
+  }
+  if (options.unlessPending && options.replace) throw new RangeError('replace and unlessPending cannot be combined')
   if (
     (delay || at) &&
     (Buffer.byteLength(queue) > 241 || queue.split('.').some((word) => ['', '*', '#'].includes(word)))
@@ -215,4 +218,5 @@ module.exports = {
   encode,
   parseResult,
   resultOf,
+  withHeaders,
 }

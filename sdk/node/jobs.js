@@ -3,9 +3,11 @@ const { Broker, WINDOW } = require('./broker')
 const chains = require('./chain')
 const { Endpoint, defaultURL } = require('./endpoint')
 const { FakeBroker } = require('./fake')
-const { PartlySent, SendError, TimeoutError, Unknown, Unsent, encode, resultOf } = require('./job')
+const { PartlySent, SendError, TimeoutError, Unsent, encode, resultOf } = require('./job')
 const { current, internal } = require('./magne-worker')
 const { Outbox } = require('./outbox')
+const { Recorder } = require('./recorder')
+const { sendRevised } = require('./revisions')
 const { Store, checkId, filtersOf, finalResult, statusOf } = require('./status')
 
 /** @typedef {import('./job').Definition} Definition */
@@ -13,7 +15,7 @@ const { Store, checkId, filtersOf, finalResult, statusOf } = require('./status')
 /** @typedef {import('./job').Options} Options */
 /**
  * @typedef {{queue?: string, timeout?: number, priorities?: number, maxBody?: number, exchange?: string, tls?:
- *   import('./endpoint').TLS}} JobsOptions
+ *   import('./endpoint').TLS, recordQueued?: boolean}} JobsOptions
  */
 
 const WAIT = 10 // seconds; the default of the option wait
@@ -24,15 +26,39 @@ class Shared {
   /** @type {Set<Promise<unknown>>} */ pending = new Set() // sends that close waits for
   /** @type {Endpoint | undefined} */ endpoint // a fake has none
   /** @type {Shared[]} */ fakes = [] // the fakes that useFake has installed
+  /** @type {Recorder | undefined} */ #recorder
+  /** @type {Set<string>} */ #warnings = new Set()
 
-  /** @param {Broker | FakeBroker} broker @param {string | undefined} queue @param {import('./job').Limits} limits */
-  constructor(broker, queue, limits) {
+  /**
+   * @param {Broker | FakeBroker} broker @param {string | undefined} queue @param {import('./job').Limits} limits
+   * @param {boolean} recordQueued
+   */
+  constructor(broker, queue, limits, recordQueued) {
+    if (typeof recordQueued !== 'boolean') throw new TypeError(`recordQueued ${recordQueued}: want true or false`)
     this.ownBroker = broker
     this.queue = queue
     this.limits = limits
+    this.recordQueued = recordQueued
     /** @type {Store | FakeBroker} */
     this.ownStore =
       broker instanceof FakeBroker ? broker : new Store((job, wait) => this.track(broker.publish(job, wait)))
+    if (recordQueued && broker instanceof Broker) {
+      this.#recorder = new Recorder(
+        (job, wait, timeout) => broker.waitFor(this.track(broker.publish(job, wait)), timeout),
+        this.warnOnce,
+      )
+    }
+  }
+
+  /** @param {string} message */
+  warnOnce = (message) => {
+    if (!this.#warnings.has(message)) process.emitWarning(message, 'MagneActorsWarning')
+    this.#warnings.add(message)
+  }
+
+  /** It is undefined without recordQueued, and for a fake, which writes its records itself. */
+  get recorder() {
+    return this.fakes.length ? undefined : this.#recorder
   }
 
   /** @returns {Broker | FakeBroker} */
@@ -83,10 +109,11 @@ class Jobs {
       timeout = 5,
       exchange = '',
       tls,
-    } = internal.only(options, ['queue', 'timeout', 'priorities', 'maxBody', 'exchange', 'tls'])
+      recordQueued = false,
+    } = internal.only(options, ['queue', 'timeout', 'priorities', 'maxBody', 'exchange', 'tls', 'recordQueued'])
     if (!(timeout > 0)) throw new RangeError(`timeout ${timeout}: want more than 0 seconds`)
     const endpoint = new Endpoint(url === undefined ? defaultURL() : /** @type {string | URL} */ (url), tls)
-    this.#shared = new Shared(new Broker(endpoint, exchange, timeout), queue, limitsOf(options))
+    this.#shared = new Shared(new Broker(endpoint, exchange, timeout), queue, limitsOf(options), recordQueued)
     this.#shared.endpoint = endpoint
   }
 
@@ -104,7 +131,7 @@ class Jobs {
   /** @param {Options} options */
   options(options) {
     const other = new Jobs(this.#shared)
-    other.#options = internal.merge(this.#options, internal.known(options, 'wait', 'replace'))
+    other.#options = internal.merge(this.#options, internal.known(options, 'wait', 'replace', 'unlessPending'))
     other.#outbox = this.#outbox
     return other
   }
@@ -131,7 +158,7 @@ class Jobs {
     if (typeof list !== 'object' || !list?.[Symbol.iterator]) {
       throw new TypeError('sendMany takes a task and a list of argument arrays, or a list of job(...)')
     }
-    this.#refuseReplace('sendMany')
+    this.#refuseRevision('sendMany')
     if (this.#options.id !== undefined) {
       throw new RangeError('the jobs of sendMany cannot share an id: give each its own, with job(...).options({ id })')
     }
@@ -161,7 +188,7 @@ class Jobs {
 
   /** @param {...import('./chain').Step} steps */
   chain(...steps) {
-    this.#refuseReplace('a chain')
+    this.#refuseRevision('a chain')
     const resolved = this.#resolve(steps)
     return {
       send: async () => this.#send(this.#buildChain(resolved)),
@@ -243,6 +270,7 @@ class Jobs {
   async close() {
     this.#shared.ownStore.close()
     await Promise.allSettled(this.#shared.pending) // otherwise they would open a new connection
+    if (this.#shared.recordQueued) await Promise.allSettled(this.#shared.pending) // a request can outlast its send
     await this.#shared.ownBroker.close()
   }
 
@@ -284,54 +312,52 @@ class Jobs {
     return await this.#shared.broker.publish(job, wait)
   }
 
-  /** Calls a task of the job store. @param {string} task @param {string} id @param {...unknown} more */
-  #request(task, id, ...more) {
+  /** Calls a task of the job store. @param {string} task @param {string} id */
+  #request(task, id) {
     internal.checkTime('wait', this.#options.wait)
-    return this.#shared.store.request(task, [checkId(id), ...more], this.#options.wait || WAIT)
+    return this.#shared.store.request(task, [checkId(id)], this.#options.wait || WAIT)
   }
 
   /** @param {Job} job */
   async #send(job) {
-    if (this.#outbox) this.#refuseReplace('within')
-    if (job.revised) await this.#shared.track(this.#replace(job, job.revised))
-    else if (!this.#outbox) await this.#shared.track(this.#publish(job))
-    else {
+    const shared = this.#shared
+    if (this.#outbox) {
+      this.#refuseRevision('within')
       if (job.checked) await job.checked
       await this.#outbox.add([job])
-    }
+    } else if (job.options.replace || job.options.unlessPending) await shared.track(this.#sendRevised(job))
+    else if (shared.recorder) await shared.track(this.#publishAndRecord(job, shared.recorder))
+    else await shared.track(this.#publish(job))
     return job.id
   }
 
-  /**
-   * The earlier jobs are replaced only after the broker has confirmed the new one, so a failure loses none.
-   * @param {Job} job @param {(revision: number) => Job} revised
-   */
-  async #replace(job, revised) {
+  /** @param {Job} job @param {Recorder} recorder */
+  async #publishAndRecord(job, recorder) {
+    if (job.checked) await job.checked
+    const versions = await recorder.versions([job])
+    await this.#publish(job)
+    await recorder.record([job], versions)
+  }
+
+  /** Sends a job with replace or unlessPending. @param {Job} job */
+  async #sendRevised(job) {
     const { broker } = this.#shared
     if (job.checked) await job.checked
-    if (broker instanceof FakeBroker) return broker.replace(job)
-    const { revision } = await this.#request('magne.revision', job.id, job.options.queue)
-    await broker.publish(revised(revision))
-    try {
-      await this.#request('magne.replace', job.id, revision, job.task, internal.delayOf(job.options))
-    } catch (/** @type {any} */ e) {
-      throw new Unknown(
-        `job ${job.id} was sent, but an earlier job with its id may still run, so send it again: ${e.message}`,
-        job.id,
-      )
-    }
+    if (broker instanceof FakeBroker) return broker.sendRevised(job)
+    return sendRevised(this.#shared, job, this.#options.wait || WAIT)
   }
 
   /** @param {string} where */
-  #refuseReplace(where) {
-    if (this.#options.replace) {
-      throw new RangeError(`replace does not work with ${where}: use send, for one job at a time`)
+  #refuseRevision(where) {
+    if (this.#options.replace || this.#options.unlessPending) {
+      const name = this.#options.replace ? 'replace' : 'unlessPending'
+      throw new RangeError(`${name} does not work with ${where}: use send, for one job at a time`)
     }
   }
 
   /** @param {Job} job */
   async #call(job) {
-    this.#refuseReplace('call')
+    this.#refuseRevision('call')
     if (this.#outbox) {
       throw new RangeError('a job in the outbox cannot run before the commit: use send, commit, and then use wait')
     }
@@ -360,6 +386,8 @@ class Jobs {
       }
     }
     if (this.#outbox) return this.#outbox.add(jobs).then(() => jobs.map(({ id }) => id))
+    const { recorder } = this.#shared
+    const versions = recorder && (await recorder.versions(jobs))
     /** @type {(string | SendError)[]} */
     const results = jobs.map(({ id }) => id)
     let next = 0
@@ -377,6 +405,10 @@ class Jobs {
       }
     }
     await Promise.all(Array.from({ length: Math.min(WINDOW, jobs.length) }, publishRest))
+    if (recorder) {
+      const confirmed = jobs.slice(0, next).filter(({ id }, i) => results[i] === id)
+      await recorder.record(confirmed, versions)
+    }
     if (!failed) return /** @type {string[]} */ (results)
     for (; next < jobs.length; next++) {
       results[next] = new Unsent(`job ${jobs[next].id} was not sent, because an earlier one failed`, jobs[next].id)
@@ -389,7 +421,8 @@ class Jobs {
     const shared = this.#shared
     const fake = Jobs.fake({
       queue: this.#options.queue ?? shared.queue,
-      ...shared.limits,
+      ...limitsOf(shared.limits),
+      recordQueued: shared.recordQueued,
       ...internal.only(options, ['worker']),
     })
     shared.fakes.push(fake.#shared)
@@ -399,12 +432,16 @@ class Jobs {
     return Object.assign(fake, { restore, [DISPOSE]: async () => restore() })
   }
 
-  /** @param {{queue?: string, priorities?: number, maxBody?: number, worker?: object | object[]}} [options] */
+  /** @param {Omit<JobsOptions, 'timeout' | 'exchange' | 'tls'> & {worker?: object | object[]}} [options] */
   static fake(options = {}) {
-    const { queue, worker } = internal.only(options, ['queue', 'priorities', 'maxBody', 'worker'])
-    const broker = new FakeBroker(queue, worker)
+    const {
+      queue,
+      worker,
+      recordQueued = false,
+    } = internal.only(options, ['queue', 'priorities', 'maxBody', 'recordQueued', 'worker'])
+    const broker = new FakeBroker(queue, worker, recordQueued)
     const { sent, results, steps } = broker
-    const jobs = new Jobs(new Shared(broker, queue, limitsOf(options)))
+    const jobs = new Jobs(new Shared(broker, queue, limitsOf(options), recordQueued))
     const advance = async (seconds = 0) => {
       internal.checkTime('seconds', seconds)
       return broker.drain(seconds)

@@ -45,12 +45,7 @@ class Store {
    * @returns {Promise<JobRecord>}
    */
   async request(task, args, wait, kwargs) {
-    const options = { queue: QUEUE, expires: Math.min(wait + CLOCK_SKEW, internal.LONGEST) }
-    const job = encode(internal.definitionOf(task), args, options, { priorities: 0 })
-    if (kwargs) {
-      job.body = Buffer.concat([job.body.subarray(0, -1), Buffer.from(`,"kwargs":${JSON.stringify(kwargs)}}`)])
-    }
-    const reply = await this.#replyTo(job, wait)
+    const reply = await this.#replyTo(newRequest(task, args, wait, kwargs), wait)
     if (!reply) {
       throw new Interrupted(
         `no instance with a job store has replied within ${Math.ceil(wait)} s: check that one is running`,
@@ -112,6 +107,16 @@ class Store {
   }
 }
 
+/** @param {string} task @param {unknown[]} args @param {number} wait seconds @param {object} [kwargs] */
+function newRequest(task, args, wait, kwargs) {
+  const options = { queue: QUEUE, expires: Math.min(wait + CLOCK_SKEW, internal.LONGEST) }
+  const job = encode(internal.definitionOf(task), args, options, { priorities: 0 })
+  if (kwargs) {
+    job.body = Buffer.concat([job.body.subarray(0, -1), Buffer.from(`,"kwargs":${JSON.stringify(kwargs)}}`)])
+  }
+  return job
+}
+
 /** @param {SendError} cause */
 function unavailable(cause) {
   if (cause instanceof Unroutable) {
@@ -148,7 +153,7 @@ function filtersOf(given) {
   } = internal.only(given, ['state', 'queue', 'task', 'idPrefix', 'since', 'grep', 'limit', 'after'])
   if (texts.state && !STATES.includes(texts.state)) {
     throw new RangeError(
-      `state ${texts.state}: want one of ${STATES.join(', ')}. Queued jobs have no records, but counts has their number`,
+      `state ${texts.state}: want one of ${STATES.join(', ')}. A queued job is waiting if it was sent with recordQueued`,
     )
   }
   if (!Number.isInteger(limit) || limit < 1 || limit > LARGEST_PAGE) {
@@ -215,4 +220,4 @@ async function finalResult(record, definition) {
   return result
 }
 
-module.exports = { Store, StoreUnavailable, checkId, filtersOf, finalResult, hasEnded, statusOf }
+module.exports = { Store, StoreUnavailable, checkId, filtersOf, finalResult, hasEnded, newRequest, statusOf }

@@ -128,6 +128,7 @@ class _Batch:
         self.messages = [_Message(job) for job in jobs]
         self.progress_at = time.monotonic()
         self.connection: Optional[Connection] = None
+        self.timeout = min(publisher.timeout, jobs[0].timeout) if jobs else publisher.timeout
         self.wait = 0.0
         self.correlation = ""
         self.reply = Pending()
@@ -142,7 +143,7 @@ class _Batch:
 
     @property
     def deadline(self) -> float:
-        return max([self.progress_at, *self.publisher.declared_at.values()]) + self.publisher.timeout
+        return max([self.progress_at, *self.publisher.declared_at.values()]) + self.timeout
 
     async def run(self) -> List[Union[SendError, bytes, None]]:
         try:
@@ -271,9 +272,7 @@ class _Batch:
         where = self.publisher.address
         message.finished = True
         if message.maybe_sent:
-            text = (
-                f"job {job.id} may have arrived: no confirm within {self.publisher.timeout:g} s from {where}: {error}"
-            )
+            text = f"job {job.id} may have arrived: no confirm within {self.timeout:g} s from {where}: {error}"
             message.error = Unknown(text + ". If you send it again, use this id; it may run twice", job.id)
         elif isinstance(error, NoQueue):
             message.error = Unroutable(f'no queue "{job.options.queue}" at {where}: job {job.id} was not sent', job.id)

@@ -24,6 +24,9 @@ class Jobs(BaseJobs):
     queues, if they have been declared with x-max-priority. exchange: for users who may not write
     to the default exchange. tls: the certificates for amqps://. max_body: the pool's max_body in
     bytes; a larger job raises ValueError.
+
+    record_queued: give each job a record when it is sent, so that `status` and `list` show it as
+    waiting. If no instance replies within 2 s, the job is still sent, and a warning is logged.
     """
 
     @staticmethod
@@ -32,13 +35,16 @@ class Jobs(BaseJobs):
         *,
         priorities: int = 0,
         max_body: Optional[int] = None,
+        record_queued: bool = False,
         worker: Union[Worker, Sequence[Worker], None] = None,
     ) -> FakeJobs:
         """Return a fake for tests, which records jobs in `sent` instead of publishing them.
 
         With one or several workers, it rejects jobs that they could not run, and `drain` runs the jobs.
         """
-        return FakeJobs(queue=queue, priorities=priorities, max_body=max_body, worker=worker)
+        return FakeJobs(
+            queue=queue, priorities=priorities, max_body=max_body, record_queued=record_queued, worker=worker
+        )
 
     def use_fake(self, *, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
         """Send the jobs of this object and of its copies to a new fake, wherever it has been imported, and return that
@@ -53,6 +59,7 @@ class Jobs(BaseJobs):
             queue=self._options.queue or self._queue,
             priorities=self._priorities,
             max_body=self._max_body,
+            record_queued=self._record_queued,
             worker=worker,
         )
         fake._replaced = self

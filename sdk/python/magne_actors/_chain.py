@@ -21,7 +21,7 @@ from typing import (
 
 from magne_worker import Seconds, StepError, _job_fields, _options, _refuse_options, current
 
-from ._job import Options, refuse_replace
+from ._job import Options, refuse_revision
 from ._status import Record, Status, status_of
 
 if TYPE_CHECKING:
@@ -176,5 +176,5 @@ class Chain:
     def on_success(self) -> str:
         """Inside a task, like current().send: the chain is sent if the task succeeds. It needs no broker connection."""
         options, then = self._jobs._resolve(self._steps)
-        refuse_replace(options, "on_success")
+        refuse_revision(options, "on_success")
         return current()._send({**self._steps[0]._written(options), "then": then})

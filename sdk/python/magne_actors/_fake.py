@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import dataclasses
-import datetime
 import heapq
 import json
 import math
-import time
 import uuid
 from typing import Any, Callable, Dict, List, Optional, Sequence, Set, Tuple, TypeVar, Union, cast
 
@@ -36,10 +33,12 @@ from ._decoding_task import DecodingTask
 from ._fake_durable import DurableJob, Timeline
 from ._fake_loop import entered_on, private_loop
 from ._fake_records import Records
+from ._fake_runs import LOCK, Runs
+from ._fake_sent import Done, Sent, _next_step, _published, _recorded
 from ._fake_unique import CLOCK_MARGIN, unique_key
 from ._fake_values import as_json, check_arguments
-from ._job import Job, JobFailed, timed_out
-from ._jobs import BaseJobs, Outcome
+from ._job import Job, JobFailed, Outcome, timed_out
+from ._jobs import BaseJobs
 from ._outbox import Outbox
 from ._status import Record
 
@@ -47,30 +46,6 @@ T = TypeVar("T")
 
 _DRAIN_LIMIT = 10_000  # child jobs in one drain
 _RUN_LIMIT = 2_000  # runs of one durable job while the fake skips time
-
-
-@dataclasses.dataclass(frozen=True)
-class Sent:
-    """A job recorded by FakeJobs, with its arguments as JSON values."""
-
-    queue: str
-    task: str
-    args: List[Any]
-    kwargs: Dict[str, Any]
-    id: str
-    delay: float = 0.0
-    priority: Optional[int] = None
-    expires: Optional[float] = None
-    then: List[Dict[str, Any]] = dataclasses.field(default_factory=list)  # the later steps of a chain
-    headers: Dict[str, str] = dataclasses.field(default_factory=dict)
-    at: Optional[datetime.datetime] = None
-
-
-@dataclasses.dataclass(frozen=True)
-class Done(Sent):
-    """A job that FakeJobs.drain has run."""
-
-    result: Any = None  # what the task returned
 
 
 class BaseFake(BaseJobs):
@@ -82,9 +57,10 @@ class BaseFake(BaseJobs):
         *,
         priorities: int = 0,
         max_body: Optional[int] = None,
+        record_queued: bool = False,
         worker: Union[Worker, Sequence[Worker], None] = None,
     ) -> None:
-        super().__init__("amqp://", queue=queue, priorities=priorities, max_body=max_body)
+        super().__init__("amqp://", queue=queue, priorities=priorities, max_body=max_body, record_queued=record_queued)
         if isinstance(worker, Sequence):
             self._workers = list(worker)
         else:
@@ -96,6 +72,7 @@ class BaseFake(BaseJobs):
         self._signals: Dict[Tuple[str, str], Any] = {}  # by job id and name
         self._ran: Dict[int, Sent] = {}  # by id(); the value keeps that id from being reused
         self._records = Records()  # by job id; the key next has the id of a chain's next step
+        self._runs = Runs()
         self._runners: List[_Runner] = []  # the one that is running jobs, if any
         self._timeline = Timeline(steps=self.steps, records=self._records)
         self._due: Dict[int, float] = {}  # by id() of a job, when it is due by the timeline's clock
@@ -190,7 +167,7 @@ class BaseFake(BaseJobs):
                     runs[sent.id] = _count_run(sent, runs.get(sent.id, 0) if i >= seen else 0)
                     # A member's failure goes to its parent.
                     ignored = (Suspended, Exception) if sent.id in self._members else (Suspended,)
-                    with contextlib.suppress(*ignored):
+                    with contextlib.suppress(*ignored), self._runs.running(sent.id):
                         done.append(Done(**vars(sent), result=(await self._run_job(runner, sent))[0]))
 
     def _unique_key(self, sent: Sent) -> str:
@@ -326,8 +303,7 @@ class BaseFake(BaseJobs):
         return id(sent) not in self._ran and self._records.get(sent.id, {}).get("state") != "cancelled"
 
     def _current_step(self, id: str) -> str:
-        following = self._records.get(id, {}).get("next")
-        return id if following is None else self._current_step(following)
+        return self._records.steps_of(id)[-1]
 
     async def _request(
         self, task: str, id: str, blocking: bool, more: Sequence[Any] = (), options: Any = None
@@ -342,24 +318,23 @@ class BaseFake(BaseJobs):
         if task == "magne.cancel" and record["state"] in ("unknown", "waiting"):
             self._cancel(step)
             record = self._records[step]
+        if task == "magne.cancel" and record["state"] == "running":
+            record["cancel_requested"] = True  # the task is not interrupted
         return {**record, "id": id, "step": None if step == id else step}
 
     async def _list(self, filters: Dict[str, Any], blocking: bool) -> Record:
         return self._records.page(filters, {sent.id: [sent.args, sent.kwargs] for sent in self.sent})
 
     async def _counts(self, queue: str, blocking: bool) -> Record:
-        queued = sum(
-            sent.queue == queue and not sent.delay and self._pending(sent) and sent.id not in self._records
-            for sent in self.sent
-        )
+        queued = sum(sent.queue == queue and not sent.delay and self._pending(sent) for sent in self.sent)
         return {**self._records.counts(queue), "queued": queued}
 
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:
-        step = self._current_step(id)
-        sent = self._unfinished(step)
-        if sent is not None:
-            await self._reply(sent, blocking)
-        record = await self._request("magne.status", id, blocking)
+        async with self._runs.exclusive(id, self._records.steps_of, timeout, blocking):
+            sent = self._unfinished(self._current_step(id))
+            if sent is not None:
+                await self._reply(sent, blocking)
+            record = await self._request("magne.status", id, blocking)
         if record["state"] in ("unknown", "running", "waiting"):
             raise timed_out(id, timeout, f"its state is {record['state']}, and the fake has nothing to run for it")
         return record
@@ -395,30 +370,22 @@ class BaseFake(BaseJobs):
         return made
 
     async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Outcome]:
-        for made in batch:
-            body = json.loads(made.body)
-            o = made.options
-            self.sent.append(
-                Sent(
-                    o.queue,
-                    made.task,
-                    body["args"],
-                    body["kwargs"],
-                    made.id,
-                    o.due_in(),
-                    o.priority,
-                    o.expires,
-                    body.get("then", []),
-                    dict(o.headers),
-                    o.at,
-                )
-            )
-        return [await self._reply(self.sent[-1], blocking)] if call else [None] * len(batch)
+        published = [_published(made) for made in batch]
+        self.sent += published
+        return [await self._reply(published[0], blocking)] if call else [None] * len(batch)
 
-    async def _replace(self, made: Job, blocking: bool) -> None:
-        self._ran.update({id(sent): sent for sent in self.sent if sent.id == made.id})
-        self._records[made.id] = {"state": "waiting", "task": made.task, "queue": made.options.queue}
-        await self._publish([made], blocking)
+    async def _publish_and_record(self, batch: Sequence[Job], blocking: bool) -> List[Outcome]:
+        for made in batch:
+            self._records.note_queued(made, has_steps=made.id in self._durable)
+        return await self._publish(batch, blocking)
+
+    async def _send_revised(self, made: Job, blocking: bool) -> None:
+        with LOCK:
+            if made.options.unless_pending and self._records.is_pending(made.id):
+                return
+            self._ran.update({id(sent): sent for sent in self.sent if sent.id == made.id})
+            self._records.note_revised(made)
+            self.sent.append(_published(made))
 
     async def _call_job(self, made: Job, blocking: bool) -> Any:
         last = (json.loads(made.body).get("then") or [{"task": made.task}])[-1]["task"]
@@ -429,6 +396,7 @@ class BaseFake(BaseJobs):
     async def _reply(self, sent: Sent, blocking: bool) -> bytes:
         """Run a called job, or all steps of a called chain."""
         if not self._workers:
+            self._ran[id(sent)] = sent
             plain = as_json(self.results.get(sent.then[-1]["task"] if sent.then else sent.task), True)
             self._records[sent.id] = {
                 "state": "done",
@@ -442,7 +410,8 @@ class BaseFake(BaseJobs):
         async with _Runner(self, blocking, lifespan=not self._runners) as runner:
             while step is not None:
                 try:
-                    _, plain, step = await self._run_to_end(runner, step)
+                    with self._runs.running(step.id):
+                        _, plain, step = await self._run_to_end(runner, step)
                 except Exception as e:
                     assert step is not None
                     raise JobFailed(step.id, "failed", type(e).__name__, str(e)) from e
@@ -455,28 +424,6 @@ def _count_run(sent: Sent, runs: int) -> int:
             f"a job of {sent.task} has not ended after {_RUN_LIMIT} waits: for an endless loop, use advance"
         )
     return runs + 1
-
-
-def _next_step(sent: Sent, result: Any) -> Sent:
-    """Return the job that follows in a chain, as the program would make it."""
-    steps: List[Dict[str, Any]] = [
-        {"queue": sent.queue, "id": f"{sent.id}.{i}", **step} for i, step in enumerate(copy.deepcopy(sent.then), 2)
-    ]
-    step = steps[0]
-    rest = steps[1:]
-    into = step.pop("into", "")
-    if into.isdigit():
-        step["args"][int(into)] = result
-    elif into:
-        step["kwargs"][into] = result
-    return _recorded({**step, "then": rest})
-
-
-def _recorded(fields: Dict[str, Any]) -> Sent:
-    """Convert a child job or a step from its message format."""
-    if "expires" in fields:
-        fields["expires"] = round(datetime.datetime.fromisoformat(fields["expires"]).timestamp() - time.time())
-    return Sent(**fields)
 
 
 class _FakeTask(Context):

@@ -5,8 +5,9 @@ from __future__ import annotations
 import datetime
 import itertools
 import json
-from typing import Any, Dict, Tuple
+from typing import Any, Dict, List, Set, Tuple
 
+from ._job import Job
 from ._status import Record
 
 
@@ -17,10 +18,37 @@ class Records(Dict[str, Record]):
         super().__init__()
         self._countdown = itertools.count(10**12 - 1, -1)  # as text, later changes sort first
         self._changes: Dict[str, Tuple[str, datetime.datetime]] = {}
+        self._revised: Set[str] = set()  # the ids that were sent with replace or unless_pending
 
     def __setitem__(self, id: str, record: Record) -> None:
+        if record["state"] != "waiting":
+            record.pop("due", None)
         super().__setitem__(id, record)
         self._changes[id] = (str(next(self._countdown)), datetime.datetime.now(datetime.timezone.utc))
+
+    def note_queued(self, job: Job, has_steps: bool) -> None:
+        """Record a job that was sent with record_queued. Of the existing records, only a failed one can change."""
+        earlier = self.get(job.id)
+        may_reset = not has_steps and job.id not in self._revised
+        if earlier is None or (earlier["state"] == "failed" and may_reset):
+            self[job.id] = _waiting(job)
+
+    def note_revised(self, job: Job) -> None:
+        """Record a new job that was sent with replace or unless_pending."""
+        self._revised.add(job.id)
+        self[job.id] = _waiting(job)
+
+    def is_pending(self, id: str) -> bool:
+        """Return whether a send with unless_pending shares the job of this id."""
+        record = self.get(id, {})
+        if "task" not in record:  # a signal creates a record without a job
+            return False
+        return _state(record) in ("waiting", "running") and not record.get("cancel_requested")
+
+    def steps_of(self, id: str) -> List[str]:
+        """Return the id, and those of the later steps of its chain that have been sent."""
+        following = self.get(id, {}).get("next")
+        return [id] if following is None else [id, *self.steps_of(following)]
 
     def counts(self, queue: str) -> Record:
         states = [_state(record) for record in self.values() if record.get("queue") == queue]
@@ -40,6 +68,14 @@ class Records(Dict[str, Record]):
             "jobs": [found[position] for position in positions],
             "next": positions[-1] if len(found) > len(positions) else None,
         }
+
+
+def _waiting(job: Job) -> Record:
+    record = {"state": "waiting", "task": job.task, "queue": job.options.queue}
+    if delay := job.options.due_in():
+        due = job.options.at or datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=delay)
+        record["due"] = due.isoformat()
+    return record
 
 
 def _state(record: Record) -> str:

@@ -6,6 +6,7 @@ import dataclasses
 import datetime
 import json
 import logging
+import math
 import re
 from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Union
 
@@ -63,6 +64,9 @@ class PartlySent(SendError):
         return PartlySent, (self.results,)
 
 
+Outcome = Union[SendError, bytes, None]  # why a job was not confirmed, or the reply to a call, or None
+
+
 class JobTimeout(TimeoutError):
     """Raised by `call` and `wait` if the job has not finished in time. It may still run. id is the job's id."""
 
@@ -103,6 +107,8 @@ class Options:
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
     using: Optional[str] = None
     replace: bool = False
+    unless_pending: bool = False
+    id_is_new: bool = False  # no earlier job can have this id
 
     def changed(self, **given: Any) -> Options:
         """Return a copy in which the arguments that are not None replace the current values. Headers are merged."""
@@ -141,6 +147,10 @@ class Options:
             )
         if self.replace and not self.id:
             raise ValueError("replace=True needs the id of the job to replace: options(id=..., replace=True)")
+        if self.unless_pending and not self.id:
+            raise ValueError("unless_pending=True needs an id: options(id=..., unless_pending=True)")
+        if self.unless_pending and self.replace:
+            raise ValueError("give either replace or unless_pending, not both")
         delay = self.due_in()
         if self.expires is not None and self.expires <= delay:
             raise ValueError(f"expires after {self.expires:g} s, but is not due before {delay:g} s")
@@ -163,6 +173,7 @@ class Job:
     options: Options
     chain: bool = False
     function: Optional[Callable[..., Any]] = None  # the function that returns the result, if it is known
+    timeout: float = math.inf  # seconds to wait for the broker, if that is less than the client's timeout
 
 
 def encode(
@@ -192,15 +203,26 @@ def encode(
     return body
 
 
-def revised(job: Job, revision: int) -> Job:
-    """Return the job with the header that makes it replace the earlier jobs with its id."""
-    options = job.options.changed(headers={"x-magne-revision": str(revision)})
-    return dataclasses.replace(job, body=encode(json.loads(job.body), job.id, options, [], _LARGEST))
+def refuse_revision(options: Options, where: str) -> None:
+    if options.replace or options.unless_pending:
+        name = "replace" if options.replace else "unless_pending"
+        raise ValueError(f"{name}=True does not work with {where}: use send or on_commit, for one job at a time")
 
 
-def refuse_replace(options: Options, where: str) -> None:
-    if options.replace:
-        raise ValueError(f"replace=True does not work with {where}: use send or on_commit, for one job at a time")
+def only_outcome(outcomes: List[Outcome]) -> Optional[bytes]:
+    (outcome,) = outcomes
+    if isinstance(outcome, SendError):
+        raise outcome
+    return outcome
+
+
+def ids_of(batch: Sequence[Job], outcomes: List[Outcome]) -> List[str]:
+    results: List[Union[str, SendError]] = [
+        outcome if isinstance(outcome, SendError) else made.id for made, outcome in zip(batch, outcomes)
+    ]
+    if any(isinstance(outcome, SendError) for outcome in outcomes):
+        raise PartlySent(results)
+    return [made.id for made in batch]
 
 
 def result(job: Job, reply: Optional[bytes]) -> Any:

@@ -15,6 +15,7 @@ from typing import (
     Any,
     Awaitable,
     Callable,
+    Coroutine,
     Dict,
     Iterable,
     List,
@@ -24,18 +25,18 @@ from typing import (
     Sequence,
     Tuple,
     TypeVar,
-    Union,
     cast,
     overload,
 )
 
 from magne_worker import F, Seconds, _block, _refuse_options, _seconds
 
-from . import _listing, _status, _url
+from . import _listing, _revisions, _status, _url
 from ._chain import Chain, Step, job
-from ._job import Job, Options, PartlySent, SendError, Unknown, encode, refuse_replace, result, revised
+from ._job import Job, Options, Outcome, encode, ids_of, only_outcome, refuse_revision, result
 from ._outbox import Outbox
-from ._status import Record, Status, StoreUnavailable, check_id, result_of, signal_json, signal_options, status_of
+from ._recorder import Recorder
+from ._status import Record, Status, check_id, result_of, signal_json, signal_options, status_of
 
 if TYPE_CHECKING:
     from magne_worker import P
@@ -47,8 +48,6 @@ T = TypeVar("T")
 A = TypeVar("A")
 B = TypeVar("B")
 C = TypeVar("C")
-
-Outcome = Union[SendError, bytes, None]  # why a job was not confirmed, or the reply to a call, or None
 
 
 def _or_fake(method: F) -> F:
@@ -79,6 +78,7 @@ class BaseJobs:
         exchange: str = "",
         tls: Optional[_url.TLS] = None,
         max_body: Optional[int] = None,
+        record_queued: bool = False,
     ) -> None:
         address = _url.parse(_url.default_url() if url is None else url, tls)
         if not timeout > 0:
@@ -86,10 +86,14 @@ class BaseJobs:
         is_size = type(max_body) is int and max_body >= 1
         if max_body is not None and not is_size:
             raise ValueError(f"max_body {max_body!r}: want a number of bytes")
+        if not isinstance(record_queued, bool):
+            raise TypeError(f"record_queued {record_queued!r}: want True or False")
         self._broker = (address, exchange, timeout)
         self._queue = queue
         self._priorities = priorities
         self._max_body = max_body
+        self._record_queued = record_queued
+        self._recorder = Recorder()
         self._options = Options()
         self._outbox: Optional[Outbox] = None
         # The publisher is created on first use, and shared with the copies that options() returns.
@@ -110,6 +114,7 @@ class BaseJobs:
         headers: Optional[Mapping[str, str]] = None,
         using: Optional[str] = None,
         replace: Optional[bool] = None,
+        unless_pending: Optional[bool] = None,
         **unknown: NoReturn,
     ) -> J:
         """Return a copy that sends jobs with these options. Durations are seconds, or a timedelta.
@@ -123,6 +128,9 @@ class BaseJobs:
         replace: the job replaces the earlier jobs with its id that have not started, even if they were
         cancelled. If one has started, the new job runs after it. That moves a reminder, and debounces a
         task. Sending then needs an instance with a job store, and can raise StoreUnavailable.
+
+        unless_pending: if a job with this id is waiting or running, the send shares that job, which keeps
+        its own arguments. Otherwise it starts a new one. Like replace, it needs an instance.
         """
         _refuse_options(unknown)
         other = copy.copy(self)
@@ -137,6 +145,7 @@ class BaseJobs:
             headers=headers,
             using=using,
             replace=replace,
+            unless_pending=unless_pending,
         )
         return other
 
@@ -232,7 +241,7 @@ class BaseJobs:
         If any job is invalid, none is sent. Raises PartlySent, which tells which jobs were sent.
         """
         batch = self._batch(task, rows)
-        return _ids(batch, _block(self._publish(batch, blocking=True)))
+        return ids_of(batch, _block(self._send_all(batch, blocking=True)))
 
     @overload
     async def asend_many(self, jobs: Iterable[Step], /) -> List[str]: ...
@@ -252,7 +261,7 @@ class BaseJobs:
     async def asend_many(self, task: Any, rows: Any = None, /) -> List[str]:
         """Like `send_many`, for asyncio."""
         batch = self._batch(task, rows)
-        return _ids(batch, await self._publish(batch, blocking=False))
+        return ids_of(batch, await self._send_all(batch, blocking=False))
 
     @overload
     def on_commit(self, task: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> str: ...
@@ -290,7 +299,7 @@ class BaseJobs:
         """Return a job's state, progress and result from the job store. If task is given, the result has its return
         type.
 
-        A job that is still in its queue has the state unknown. Raises StoreUnavailable.
+        Without record_queued, a job that is still in its queue has the state unknown. Raises StoreUnavailable.
         """
         return status_of(_block(self._request("magne.status", check_id(id), blocking=True)), task)
 
@@ -391,8 +400,7 @@ class BaseJobs:
         limit: int = 50,
         after: Optional[str] = None,
     ) -> _listing.Page:
-        """Return a page of at most 1,000 job records, without arguments and results. A job that is still queued has no
-        record.
+        """Return a page of at most 1,000 job records, without arguments and results. Queued jobs need record_queued.
 
         The most recently changed come first, but with id_prefix they are sorted by id. Without queue, all queues are
         listed.
@@ -479,34 +487,33 @@ class BaseJobs:
         return made.id
 
     async def _send_job(self, made: Job, blocking: bool) -> str:
-        if made.options.replace:
-            await self._replace(made, blocking)
+        if made.options.replace or made.options.unless_pending:
+            await self._send_revised(made, blocking)
         else:
-            _only(await self._publish([made], blocking))
+            only_outcome(await self._send_all([made], blocking))
         return made.id
 
+    def _send_all(self, batch: Sequence[Job], blocking: bool) -> Coroutine[Any, Any, List[Outcome]]:
+        if self._record_queued and self._outbox is None:
+            return self._publish_and_record(batch, blocking)
+        return self._publish(batch, blocking)
+
     @_or_fake
-    async def _replace(self, made: Job, blocking: bool) -> None:
-        """The earlier jobs are replaced only after the broker has confirmed the new one, so a failure loses none."""
-        revision = (await _status.request(self, "magne.revision", [made.id, made.options.queue], blocking))["revision"]
-        _only(await self._publish([revised(made, revision)], blocking))
-        try:
-            await _status.request(
-                self, "magne.replace", [made.id, revision, made.task, made.options.due_in()], blocking
-            )
-        except StoreUnavailable as e:
-            raise Unknown(
-                f"job {made.id} was sent, but an earlier job with its id may still run, so send it again: {e}", made.id
-            ) from e
+    async def _publish_and_record(self, batch: Sequence[Job], blocking: bool) -> List[Outcome]:
+        return await self._recorder.publish(self, batch, blocking)
+
+    @_or_fake
+    async def _send_revised(self, made: Job, blocking: bool) -> None:
+        await _revisions.send(self, made, blocking, self._record_queued, self._recorder.warn_once)
 
     @_or_fake
     async def _call_job(self, made: Job, blocking: bool) -> Any:
         if self._outbox is not None:
             raise ValueError("a job in the outbox cannot run before the commit: use send, commit, and then use wait")
-        refuse_replace(made.options, "call")
+        refuse_revision(made.options, "call")
         if made.options.due_in() or not made.options.wait:
             raise ValueError("a call cannot have a delay or a wait of 0: use send")
-        return result(made, _only(await self._publish([made], blocking, call=True)))
+        return result(made, only_outcome(await self._publish([made], blocking, call=True)))
 
     @_or_fake
     def _outbox_of(self, tx: object) -> Outbox:
@@ -545,7 +552,7 @@ class BaseJobs:
         is_task = isinstance(task, str) or callable(task)
         if is_task and rows is None:
             raise TypeError("send_many needs the arguments of each job after the task")
-        refuse_replace(self._options, "send_many")
+        refuse_revision(self._options, "send_many")
         batch = []
         for i, item in enumerate(task if rows is None else rows):
             try:
@@ -573,9 +580,9 @@ class BaseJobs:
             raise ValueError("the first step cannot take RESULT: there is no step before it")
         first = steps[0]._resolve(self._options, self._queue, self._priorities)
         if len(steps) > 1:
-            refuse_replace(first, "a chain")
+            refuse_revision(first, "a chain")
         if self._outbox is not None:
-            refuse_replace(first, "within")
+            refuse_revision(first, "within")
         then = []
         for step in steps[1:]:
             options = step._resolve(
@@ -619,19 +626,3 @@ class BaseJobs:
                 raise ModuleNotFoundError(f"{e}: sending jobs requires pika (pip install pika)", name=e.name) from None
             self._publisher.setdefault("", Publisher(*self._broker))
         return await self._publisher[""].publish(batch, blocking, call)
-
-
-def _only(outcomes: List[Outcome]) -> Optional[bytes]:
-    (outcome,) = outcomes
-    if isinstance(outcome, SendError):
-        raise outcome
-    return outcome
-
-
-def _ids(batch: Sequence[Job], outcomes: List[Outcome]) -> List[str]:
-    results: List[Union[str, SendError]] = [
-        outcome if isinstance(outcome, SendError) else made.id for made, outcome in zip(batch, outcomes)
-    ]
-    if any(isinstance(outcome, SendError) for outcome in outcomes):
-        raise PartlySent(results)
-    return [made.id for made in batch]

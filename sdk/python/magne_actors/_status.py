@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import datetime
 import json
+import math
 import time
 import uuid
 from typing import Any, Callable, Dict, Generic, List, Optional, Protocol, Sequence, Tuple, TypeVar, Union
@@ -80,8 +81,8 @@ class Wait:
 class Status(Generic[T]):
     """The record of a job. docs/reference/store.md describes the fields.
 
-    state is unknown (still queued, never sent, or no longer recorded), running, waiting, done,
-    failed, cancelled, expired or dropped. In the state done, error says why there is no result.
+    state is unknown (queued without record_queued, never sent, or no longer recorded), running, waiting,
+    done, failed, cancelled, expired or dropped. In the state done, error says why there is no result.
     """
 
     id: str
@@ -162,20 +163,24 @@ async def request(
 ) -> Record:
     """Call a task of the job store. hold is how long the instance may wait for the job to end."""
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
-    options = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW)
-    request_id = str(uuid.uuid4())
-    body = encode(
-        {"task": task, "args": args if hold is None else [*args, hold], "kwargs": kwargs or {}},
-        request_id,
-        options,
-        [],
-        None,
-    )
+    return await reply_to(jobs, new_request(task, args if hold is None else [*args, hold], kwargs, patience), blocking)
+
+
+def new_request(task: str, args: List[Any], kwargs: Any, wait: float, timeout: float = math.inf) -> Job:
+    options = Options(_QUEUE, wait=wait, expires=wait + _CLOCK_SKEW)
+    id = str(uuid.uuid4())
+    body = encode({"task": task, "args": args, "kwargs": kwargs or {}}, id, options, [], None)
+    return Job(task, id, body, options, timeout=timeout)
+
+
+async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
+    """Publish a request, and return its result."""
+    patience = job.options.wait
     deadline = time.monotonic() + patience
     while True:
-        (reply,) = await jobs._publish([Job(task, request_id, body, options)], blocking, call=True)
+        (reply,) = await jobs._publish([job], blocking, call=True)
         # A restart of the broker loses the reply. Requests are safe to repeat, and final_record repeats its own.
-        if not isinstance(reply, Unknown) or hold is not None or time.monotonic() >= deadline:
+        if not isinstance(reply, Unknown) or job.task == "magne.wait" or time.monotonic() >= deadline:
             break
     if isinstance(reply, Unroutable):
         raise StoreUnavailable(
@@ -183,7 +188,7 @@ async def request(
             "add `store: {}` to magne.yaml and `store: true` to the pool"
         ) from reply
     if isinstance(reply, SendError):
-        cause = str(reply).replace(f"job {request_id}", "the request")  # its id would look like that of another job
+        cause = str(reply).replace(f"job {job.id}", "the request")  # its id would look like that of another job
         raise _unavailable(f"cannot reach the job store: {cause}", temporary=isinstance(reply, Unknown)) from reply
     if reply is None:
         raise _unavailable(

@@ -27,7 +27,7 @@ from django.utils.module_loading import autodiscover_modules
 from .._api import Jobs
 from .._status import Failure, Status
 
-# A queued job has no record yet, so its id holds a hash of the task's path, and the time in milliseconds.
+# A queued job may have no record yet, so its id holds a hash of the task's path, and the time in milliseconds.
 _ID = re.compile(r"(?P<task>[0-9a-f]{12})-(?P<time>[0-9a-f]{11})-[0-9a-f]{32}")
 _STATES = {
     "unknown": TaskResultStatus.READY,
@@ -42,8 +42,8 @@ _tasks: Dict[str, Any] = {}  # by the hash of their path
 
 
 class Backend(BaseTaskBackend):
-    """OPTIONS has the arguments of Jobs, such as url and priorities. outbox names a database whose transactions enqueue
-    the tasks.
+    """OPTIONS has the arguments of Jobs, such as url, priorities and record_queued. outbox names a database whose
+    transactions enqueue the tasks.
     """
 
     supports_defer = True
@@ -94,12 +94,14 @@ class Backend(BaseTaskBackend):
         if at is not None and timezone.is_naive(at):  # USE_TZ is off
             at = timezone.make_aware(at)
         jobs = self.jobs if self._outbox is None else self.jobs.within(self._outbox)
-        return jobs.options(
+        sender = jobs.options(
             id=result.id,
             queue=task.queue_name,
             at=at,
             priority=_level(task.priority, self._priorities) if self._priorities else None,
         )
+        sender._options = sender._options.changed(id_is_new=True)  # saves a request with record_queued
+        return sender
 
     def to_result(
         self, task: Any, status: Status[Any], args: Sequence[Any] = (), kwargs: Optional[Dict[str, Any]] = None
