@@ -1,4 +1,4 @@
-"""DirectSocket reads only the expected ack, and leaves everything else to pika."""
+"""DirectSocket reads only the expected ack and whole replies, and leaves everything else to pika."""
 
 import errno
 import socket
@@ -17,7 +17,14 @@ def method(value, channel=1):
     return frame.Method(channel, value).marshal()
 
 
+def content(*parts):
+    header = frame.Header(1, sum(map(len, parts)), spec.BasicProperties(headers={"a": "b"}, correlation_id="c7"))
+    return header.marshal() + b"".join(frame.Body(1, part).marshal() for part in parts)
+
+
 ACK = method(spec.Basic.Ack(7))
+DELIVER = spec.Basic.Deliver("consumer", 1, False, "", "reply")
+REPLY = method(DELIVER) + content(b"{}")
 
 
 class Direct(unittest.TestCase):
@@ -61,6 +68,26 @@ class Direct(unittest.TestCase):
         self.broker.sendall(ACK)
         self.assertFalse(self.direct.take_ack(1, 7, 1))
 
+    def test_takes_only_the_reply(self):
+        self.broker.sendall(REPLY + ACK)
+        self.assertEqual(self.direct.take_reply(1, 1), ("c7", b"{}"))
+        self.assertEqual(self.client.recv(100), ACK)
+
+    def test_leaves_what_is_not_a_whole_reply(self):
+        for data in (
+            ACK + REPLY,
+            method(spec.Basic.Return(312, "NO_ROUTE", "", "work")) + content(b"{}"),
+            method(DELIVER, channel=2) + content(b"{}"),
+            method(DELIVER) + content(b"{", b"}"),
+            method(DELIVER) + content() + ACK,
+            method(DELIVER) + content(bytes(5000)),
+            *(REPLY[:size] for size in range(1, len(REPLY))),
+        ):
+            with self.subTest(data=data):
+                self.broker.sendall(data)
+                self.assertIsNone(self.direct.take_reply(1, 1))
+                self.assertEqual(self.client.recv(10_000), data)
+
     def test_does_not_write_ahead_of_pika(self):
         self.unwritten = 1
         self.assertEqual(self.direct.write(b"job"), b"job")
@@ -86,6 +113,7 @@ class Direct(unittest.TestCase):
         self.broker.sendall(ACK)
         self.assertRaises(TimeoutError, direct.write, b"job")
         self.assertRaises(TimeoutError, direct.take_ack, 1, 7, 1)
+        self.assertRaises(TimeoutError, direct.take_reply, 1, 1)
 
     def test_nothing_can_be_written_after_an_error(self):
         def failed(_):

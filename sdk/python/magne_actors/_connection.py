@@ -226,8 +226,11 @@ class Connection:
                 )
 
     def _on_reply(self, _: Any, __: Any, properties: Any, body: bytes) -> None:
-        if properties.correlation_id in self.replies:
-            self.replies[properties.correlation_id].end(value=body)
+        self._replied(properties.correlation_id, body)
+
+    def _replied(self, correlation_id: str, body: bytes) -> None:
+        if correlation_id in self.replies:
+            self.replies[correlation_id].end(value=body)
 
     def _fail(self, error: Exception) -> None:
         """End all waits, because the channel or the connection has closed."""
@@ -276,18 +279,30 @@ class BlockingConnection(Connection):
             super()._write(rest)
 
     async def wait(self, pending: Pending, deadline: float) -> None:
-        is_only_confirm = len(self._confirms) == 1 and self._confirms.get(self._published) is pending
-        if self._direct and is_only_confirm:
-            self._take_ack(self._direct, deadline)
-        self._poll(pending, deadline)
-
-    def _take_ack(self, direct: DirectSocket, deadline: float) -> None:
         try:
-            if direct.take_ack(self._channel.channel_number, self._published, deadline - time.monotonic()):
-                self._confirms.pop(self._published).end()
-        except BaseException:  # such as KeyboardInterrupt, which may lose the ack
+            while self._direct and not pending.done:
+                if not self._take_ack(self._direct, deadline) and not self._take_reply(self._direct, deadline):
+                    break
+        except BaseException:  # such as KeyboardInterrupt, which may lose the frame
             self.retired = True
             raise
+        self._poll(pending, deadline)
+
+    def _take_ack(self, direct: DirectSocket, deadline: float) -> bool:
+        if len(self._confirms) != 1 or self._published not in self._confirms:
+            return False
+        taken = direct.take_ack(self._channel.channel_number, self._published, deadline - time.monotonic())
+        if taken:
+            self._confirms.pop(self._published).end()
+        return taken
+
+    def _take_reply(self, direct: DirectSocket, deadline: float) -> bool:
+        if not self.replies:
+            return False
+        reply = direct.take_reply(self._channel.channel_number, deadline - time.monotonic())
+        if reply:
+            self._replied(*reply)
+        return bool(reply)
 
     def _poll(self, pending: Pending, deadline: float) -> None:
         if pending.done:

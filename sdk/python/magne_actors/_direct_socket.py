@@ -1,4 +1,4 @@
-"""Writes a job and reads its confirm without pika's I/O loop, which would double the CPU time of a send.
+"""Writes a job and reads its confirm and reply without pika's I/O loop, which would double the CPU time of a send.
 
 Everything else is left in the socket for pika: other frames, incomplete ones, and the end of the connection.
 """
@@ -9,12 +9,16 @@ import contextlib
 import select
 import socket
 import struct
-from typing import Any, Optional
+from typing import Any, Optional, Tuple
 
 import pika.spec
 
 _ACK = struct.Struct(">BHIIQ?B")  # frame type, channel, size, method, delivery tag, multiple, frame end
 _ACK_PAYLOAD = 13  # bytes
+_FRAME = struct.Struct(">BHI")  # type, channel, size
+_CONTENT = struct.Struct(">4xQ")  # the size of the body, which precedes the properties in a content header
+_DELIVER = pika.spec.Basic.Deliver.INDEX.to_bytes(4, "big")
+_LARGEST_REPLY = 4096  # bytes, with its frames
 _LONGEST_WAIT = 1.0  # seconds; pika's timers do not run in the meantime
 
 
@@ -65,9 +69,7 @@ class DirectSocket:
 
     def take_ack(self, channel: int, tag: int, timeout: float) -> bool:
         """Wait for the next frame. If it is the ack of that message, remove it and return True."""
-        if timeout <= 0 or not self._pika_is_idle():
-            return False
-        if not self._readable.poll(min(timeout, _LONGEST_WAIT) * 1000):
+        if not self._wait_for_frame(timeout):
             return False
         try:
             frame = self._socket.recv(_ACK.size, socket.MSG_PEEK)
@@ -78,6 +80,46 @@ class DirectSocket:
             _raise_if_from_signal(error)
             return False
         return True
+
+    def take_reply(self, channel: int, timeout: float) -> Optional[Tuple[str, bytes]]:
+        """Wait for the next frames. If they are a whole reply, remove it and return its correlation id and body."""
+        if not self._wait_for_frame(timeout):
+            return None
+        try:
+            delivery = _delivery(self._socket.recv(_LARGEST_REPLY, socket.MSG_PEEK), channel)
+            if delivery is None:
+                return None
+            correlation_id, body, size = delivery
+            self._socket.recv(size)
+        except OSError as error:
+            _raise_if_from_signal(error)
+            return None
+        return correlation_id, body
+
+    def _wait_for_frame(self, timeout: float) -> bool:
+        if timeout <= 0 or not self._pika_is_idle():
+            return False
+        return bool(self._readable.poll(min(timeout, _LONGEST_WAIT) * 1000))
+
+
+def _delivery(data: bytes, channel: int) -> Optional[Tuple[str, bytes, int]]:
+    """If data begins with a delivery of three frames, return its correlation id, its body and the frames' size."""
+    payloads = []
+    end = 0
+    for wanted in pika.spec.FRAME_METHOD, pika.spec.FRAME_HEADER, pika.spec.FRAME_BODY:
+        start = end + _FRAME.size
+        if len(data) < start:
+            return None
+        kind, number, size = _FRAME.unpack_from(data, end)
+        end = start + size + 1
+        if kind != wanted or number != channel or len(data) < end:
+            return None
+        payloads.append(data[start : end - 1])
+    method, header, body = payloads
+    if not method.startswith(_DELIVER) or _CONTENT.unpack_from(header) != (len(body),):
+        return None
+    properties = pika.spec.BasicProperties().decode(header, _CONTENT.size)
+    return properties.correlation_id, body, end
 
 
 def _raise_if_from_signal(error: OSError) -> None:
