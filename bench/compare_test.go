@@ -73,6 +73,20 @@ func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 	}
 }
 
+func TestCompareMeasuresTheSenderWithOptions(t *testing.T) {
+	testenv.Slow(t) // not parallel, because another test builds the same program
+	testenv.Conda(t, "python-new", "python3")
+	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work send-options,batch-options -n 50 -only record-queued-id,unless-pending")
+	if len(runs) != 3 {
+		t.Errorf("got %d runs, want 3", len(runs))
+	}
+	for _, r := range runs {
+		if r.Done != 50 || r.MeanMS <= 0 || r.SenderMicros <= 0 || r.CPUMicros <= 0 {
+			t.Errorf("a figure is missing: %#v", r)
+		}
+	}
+}
+
 func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only bare,asynq -work sleep -n 1000 -bound 5s")

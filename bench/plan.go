@@ -29,6 +29,8 @@ func workloads() []workload {
 		{report.OneSend, 16, []int{1000}},
 		{report.Wait, 16, []int{500}},
 		{report.Call, 16, []int{500}},
+		{report.SendOptions, 16, []int{1000}},
+		{report.BatchOptions, 16, []int{10_000}},
 		{report.Disk, 16, []int{60}},
 		{report.Idle, 16, []int{10}},
 		{report.StepLatency, 16, []int{100}},
@@ -44,7 +46,7 @@ func (w workload) warmsUp() bool {
 
 // timed reports whether the workload measures how long an operation of the client library takes.
 func (w workload) timed() bool {
-	return w.name == report.OneSend || w.name == report.Wait || w.name == report.Call
+	return slices.Contains([]string{report.OneSend, report.Wait, report.Call, report.SendOptions, report.BatchOptions}, w.name)
 }
 
 // rate returns the jobs per second that every target is sent, or 0 if the workload has no fixed rate.

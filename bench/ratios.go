@@ -49,7 +49,7 @@ func ratios() []report.Ratio {
 	for _, c := range features[1:] {
 		all = append(all, rate(report.Features, c.Name, features[0].Name))
 	}
-	return slices.Concat(mainRatios(report.Live, report.Rate()), requestRatios(), mainRatios(report.Latency, report.P50()), all)
+	return slices.Concat(mainRatios(report.Live, report.Rate()), requestRatios(), mainRatios(report.Latency, report.P50()), all, optionRatios())
 }
 
 // mainRatios returns a ratio for each peer in the README's table.

@@ -68,7 +68,7 @@ func targets() []*target {
 			c.works = append(c.works, report.Nested, report.Live, report.OneSend)
 		}
 	}
-	return slices.Concat(workers, stepTargets(), sendTargets(), featureTargets())
+	return slices.Concat(workers, stepTargets(), sendTargets(), optionTargets(), featureTargets())
 }
 
 func goTargets() []*target {

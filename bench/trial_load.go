@@ -133,10 +133,18 @@ func (l *trialRun) sendAtFullSpeed(ctx context.Context, first int) error {
 func (l *trialRun) timeEach(ctx context.Context, first int) error {
 	b := l.work.batch(first, l.n-first)
 	b.Timed = l.work.name
-	times, err := l.child.timeEach(ctx, b)
-	if err == nil {
-		recordTimes(&l.run, times[first:])
+	sender := l.child.processes()
+	before, err := sender.cpu()
+	if err != nil {
+		return err
 	}
+	times, err := l.child.timeEach(ctx, b)
+	if err != nil {
+		return err
+	}
+	recordTimes(&l.run, times[first:])
+	after, err := sender.cpu()
+	l.run.SenderMicros = float64((after - before).Microseconds()) / float64(len(times))
 	return err
 }
 

@@ -354,7 +354,7 @@ func evaluate(r *report.Run, done []int64, began int64) {
 	last := slices.Max(done)
 	r.Seconds = time.Duration(last - began).Seconds()
 	switch r.Work {
-	case report.Sleep, report.OneSend, report.Wait, report.Call, report.Disk, report.Idle:
+	case report.Sleep, report.OneSend, report.Wait, report.Call, report.SendOptions, report.BatchOptions, report.Disk, report.Idle:
 	case report.Live: // from the first send on, because the sender runs ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds
 	case report.Latency, report.StepLatency:

@@ -35,7 +35,7 @@ def _fail(error: BaseException) -> None:
 
 
 def serve(send: Operation, **others: Operation) -> None:
-    """Sends one job at a time. `others` has the operations of the workloads `wait` and `call`."""
+    """Sends one job at a time. `others` has the operations of the other timed workloads."""
     _operations.update({"one-send": send, **others})
     if os.environ["BENCH_WORK"] != "live":
         for line in sys.stdin:

@@ -39,6 +39,15 @@ func cpu() Metric {
 	return Metric{"CPU per job, µs", func(r Run) float64 { return r.CPUMicros }, lower}
 }
 
+// TotalCPU is the CPU time of the sender, the workers and the servers for each job.
+func TotalCPU() Metric {
+	return Metric{"CPU per job in all processes, µs", func(r Run) float64 { return r.SenderMicros + r.CPUMicros + r.ServerMicros }, lower}
+}
+
+func senderCPU() Metric {
+	return Metric{"CPU per job in the sender, µs", func(r Run) float64 { return r.SenderMicros }, lower}
+}
+
 func totalMemory() Metric {
 	return Metric{"memory with servers, MiB", func(r Run) float64 { return r.TotalMiB }, lower}
 }

@@ -77,7 +77,9 @@ func (s series) question() string {
 		return "empty jobs per second, sent while they run"
 	case Latency:
 		return "latency at 500 jobs a second, " + s.metric.name
-	case OneSend:
+	case BatchOptions:
+		return "one job of a batch, " + s.metric.name
+	case OneSend, SendOptions:
 		return "one send, " + s.metric.name
 	case Wait:
 		return "send and wait, " + s.metric.name

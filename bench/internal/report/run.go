@@ -29,6 +29,9 @@ const (
 	Call    = "call"     // one call after another
 	Disk    = "disk"     // the bytes written for empty tasks that are sent at 10 a second
 	Idle    = "idle"     // the wake-ups while no job is sent
+
+	SendOptions  = "send-options"  // like OneSend, with record_queued or unless_pending
+	BatchOptions = "batch-options" // the same in batches of 200
 )
 
 // Run is the result of running one workload on one target.
@@ -53,7 +56,8 @@ type Run struct {
 	CPUMicros float64 `json:"client_cpu_us_per_task,omitempty"`
 	// ServerMicros is the CPU time of the broker and the database for one task.
 	ServerMicros float64 `json:"server_cpu_us_per_task,omitempty"`
-	PSSMiB       float64 `json:"pss_mib,omitempty"` // peak memory of all the target's processes together
+	SenderMicros float64 `json:"sender_cpu_us_per_task,omitempty"` // only if the workload times the sender's operations
+	PSSMiB       float64 `json:"pss_mib,omitempty"`                // peak memory of all the target's processes together
 
 	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency: PSSMiB plus the broker and the database
 	WrittenKB   float64 `json:"written_kb_per_task,omitempty"`

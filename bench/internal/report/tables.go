@@ -60,6 +60,8 @@ func (r *Report) sections() []section {
 		plain("One send after another", "", OneSend, 0, Mean(), P50(), P99()),
 		plain("Send and then wait for the result", "", Wait, 0, Mean(), P50(), P99()),
 		plain("One call after another", "", Call, 0, Mean(), P50(), P99()),
+		plain("Options of single sends", "", SendOptions, 0, Mean(), P50(), TotalCPU(), senderCPU()),
+		plain("Options of batches", "The time is that of a batch, divided by its 200 jobs.", BatchOptions, 0, Mean(), TotalCPU(), senderCPU()),
 		plain("Disk writes at 10 jobs a second", "", Disk, 0, Written()),
 		plain("An idle system", "", Idle, 0, wakeUps()),
 		plain("Jobs with 100 KB of nested JSON", "", Nested, 0, Rate(), cpu(), Memory()),
