@@ -82,6 +82,10 @@ class DurableJob {
     this.#sendMember = sendMember
   }
 
+  get hasSteps() {
+    return this.#steps > 0
+  }
+
   /** Returns when the job continues, unless a signal arrives or a member ends before. */
   wakesAt() {
     const { now } = this.#timeline

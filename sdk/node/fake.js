@@ -63,7 +63,7 @@ class FakeBroker {
     return this.#accept(message, (job) => {
       this.sent.push(job)
       if (wait) return { reply: this.#call(job).then((reply) => Buffer.from(JSON.stringify(reply))) }
-      if (this.#recordQueued) this.#records.noteQueued(job, this.#durable.has(job.id))
+      if (this.#recordQueued) this.#records.noteQueued(job, this.#durable.get(job.id)?.hasSteps ?? false)
     })
   }
 

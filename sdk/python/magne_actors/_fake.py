@@ -376,7 +376,8 @@ class BaseFake(BaseJobs):
 
     async def _publish_and_record(self, batch: Sequence[Job], blocking: bool) -> List[Outcome]:
         for made in batch:
-            self._records.note_queued(made, has_steps=made.id in self._durable)
+            durable = self._durable.get(made.id)
+            self._records.note_queued(made, has_steps=durable is not None and durable.steps > 0)
         return await self._publish(batch, blocking)
 
     async def _send_revised(self, made: Job, blocking: bool) -> None:

@@ -116,3 +116,6 @@ jobs.options({ at: 'tomorrow' })
 new Jobs('amqps://mq', { tls: { ca: 'ca.pem' } })
 // @ts-expect-error: input is not a schema
 define('a', { input: String })
+Jobs.fake({ recordQueued: true }).options({ id: 'a', unlessPending: true })
+// @ts-expect-error: a child job cannot share a pending job
+current().options({ id: 'a', unlessPending: true })

@@ -30,7 +30,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from store_tasks import Refusal, Report, add, approval, describe, echo, endless, jobs, refuse, report, signals_of
 
-from magne_actors import RESULT, JobFailed, Jobs, JobTimeout, Progress, StoreUnavailable, Unroutable, job
+from magne_actors import RESULT, JobFailed, Jobs, JobTimeout, Progress, StoreUnavailable, Unroutable, _recorder, job
 
 DAY = datetime.date(2030, 1, 2)
 SPANS, provider = InMemorySpanExporter(), TracerProvider()
@@ -247,6 +247,23 @@ class DjangoTasks(unittest.IsolatedAsyncioTestCase):
         self.assertRaises(TaskResultMismatch, refuse.get_result, result.id)
         for id in "123", "0" * 12 + result.id[12:], 123:
             self.assertRaises(TaskResultDoesNotExist, add.get_result, id)
+
+    def test_record_queued_needs_one_request(self):
+        with (
+            mock.patch.object(_recorder, "_WAIT", 60),
+            mock.patch.object(_recorder, "_request", wraps=_recorder._request) as request,
+            mock.patch.object(default_task_backend.jobs, "_recorder", _recorder.Recorder()),
+        ):
+            result = add.using(run_after=timezone.now() + datetime.timedelta(hours=1)).enqueue(1, 2)
+        result.refresh()
+        self.assertEqual([jobs.status(result.id).state, result.status, request.call_count], ["waiting", "READY", 1])
+
+    def test_on_commit_records_the_job_after_the_commit(self):
+        fake = Jobs.fake("default", record_queued=True)
+        with transaction.atomic():
+            ids = [fake.on_commit(echo, 1), fake.options(id="a", unless_pending=True).on_commit(echo, 2)]
+            self.assertEqual(fake.list().jobs, [])
+        self.assertEqual([fake.status(id).state for id in ids], ["waiting"] * 2)
 
     async def test_async_with_context(self):
         result = await describe.using(queue_name="other").aenqueue("a")

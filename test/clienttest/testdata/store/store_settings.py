@@ -28,7 +28,7 @@ TASKS = {
     "default": {
         "BACKEND": "magne_actors.django.backend.Backend",
         "QUEUES": ["default"],
-        "OPTIONS": {"url": os.environ["AMQP_URL"], "priorities": 4},
+        "OPTIONS": {"url": os.environ["AMQP_URL"], "priorities": 4, "record_queued": True},
     }
 }
 TASKS["default"]["QUEUES"].append("other")

@@ -1,0 +1,205 @@
+"""record_queued and unless_pending, with scripted replies and in the fake.
+
+test/clienttest/testdata/queued has the cases in which the fake must agree with an instance.
+"""
+
+import asyncio
+import json
+import sqlite3
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from magne_actors import RESULT, Counts, Jobs, JobTimeout, PartlySent, Unknown, Unroutable, Unsent, Worker, job
+
+RECORDED = {"recorded": True}
+ARGS = '{"args":[1],"kwargs":{}}'
+
+
+class Scripted(unittest.TestCase):
+    """Stands in for the connection to a broker. The last reply is repeated."""
+
+    def client(self, *replies, **options):
+        self.replies = list(replies)
+        self.messages = []
+        self.warning = mock.patch("magne_actors._recorder._log").start().warning
+        self.addCleanup(mock.patch.stopall)
+        jobs = Jobs(queue="q", **options)
+        jobs._publisher[""] = self
+        return jobs
+
+    async def publish(self, batch, blocking, call):
+        for made in batch:
+            more = {"waits": call, "size": len(made.body), "priority": made.options.priority}
+            self.messages.append({**json.loads(made.body), **more})
+        if not call:
+            return [Unroutable("no queue") if made.options.queue == "missing" else None for made in batch]
+        reply = self.replies.pop(0) if len(self.replies) > 1 else self.replies[0]
+        return [json.dumps({"state": "done", "result": reply}).encode() if isinstance(reply, dict) else reply]
+
+    def tasks(self):
+        return [message["task"] for message in self.messages]
+
+
+class RecordQueued(Scripted):
+    def test_a_new_id_needs_one_request(self):
+        id = self.client(RECORDED, record_queued=True).send("scan", 1)
+        self.assertEqual(self.tasks(), ["scan", "magne.status"])
+        self.assertEqual(self.messages[1]["kwargs"], {"sent": [{"id": id, "queue": "q", "task": "scan", "args": ARGS}]})
+        self.warning.assert_not_called()
+
+    def test_a_chosen_id_reads_its_version_before_the_publish(self):
+        jobs = self.client({"versions": [7]}, RECORDED, record_queued=True)
+        jobs.options(id="a", delay=60, headers={"token": "secret"}).send("scan", 1)
+        before, _, after = (message["kwargs"] for message in self.messages)
+        self.assertEqual(before, {"sending": [{"id": "a", "queue": "q"}]})
+        self.assertEqual(after["sent"], [dict(id="a", queue="q", task="scan", args=ARGS, delay=60, version=7)])
+
+    def test_only_confirmed_jobs_are_recorded(self):
+        jobs = self.client(RECORDED, record_queued=True)
+        self.assertRaises(PartlySent, jobs.send_many, [job("lost").options(queue="missing"), job("scan")])
+        self.assertEqual([entry["task"] for entry in self.messages[-1]["kwargs"]["sent"]], ["scan"])
+
+    def test_calls_and_the_outbox_make_no_request(self):
+        jobs = self.client({}, record_queued=True)
+        tx = sqlite3.connect(":memory:")
+        self.addCleanup(tx.close)
+        tx.execute("CREATE TABLE magne_outbox (job)")
+        jobs.within(tx).send("later")
+        jobs.call("scan")
+        self.assertEqual(self.tasks(), ["scan"])
+
+    def test_requests_stay_within_their_limits(self):
+        rows = [(1,)] * 1500 + [("😀" * 5000,), ('"' * 5000,)] * 50
+        ids = self.client(RECORDED, record_queued=True).send_many("scan", rows)
+        requests = self.messages[len(rows) :]
+        entries = [entry for request in requests for entry in request["kwargs"]["sent"]]
+        self.assertEqual([entry["id"] for entry in entries], ids)
+        self.assertEqual(max(len(entry["args"]) for entry in entries), 4096)
+        self.assertEqual(max(len(request["kwargs"]["sent"]) for request in requests), 1000)
+        self.assertLessEqual(max(request["size"] for request in requests), 512 << 10)
+
+    def test_no_send_waits_for_ten_seconds_after_a_failure(self):
+        for failure in None, Unsent("down"), b'{"state": "failed", "error": {"kind": "invalid_request"}}':
+            jobs = self.client(failure, RECORDED, record_queued=True)
+            for now, want in (0, [True, False, False]), (9, [False, False]), (11, [True, False, True]):
+                with mock.patch.object(time, "monotonic", return_value=now):
+                    self.assertEqual(jobs.options(id="a").send("scan"), "a")
+                self.assertEqual([message["waits"] for message in self.messages], want)
+                self.messages.clear()
+            self.warning.assert_called_once()
+
+    def test_each_cause_is_logged_once(self):
+        for reply, advice in ({"state": "unknown"}, "upgrade"), ({**RECORDED, "without_records": ["q"]}, "store: true"):
+            jobs = self.client(reply, record_queued=True)
+            jobs.send("scan")
+            jobs.options(id="a").send("scan")
+            self.warning.assert_called_once()
+            self.assertIn(advice, str(self.warning.call_args))
+
+    def test_replace_only_adds_the_arguments(self):
+        self.client({"revision": 5}, record_queued=True).options(id="a", replace=True).send("scan", 1)
+        self.assertEqual(self.tasks(), ["magne.revision", "scan", "magne.replace"])
+        self.assertEqual(self.messages[2]["kwargs"], {"args": ARGS})
+
+
+class UnlessPending(Scripted):
+    def send(self, *replies):
+        self.client(*replies, priorities=5).options(id="a", unless_pending=True, priority=3).send("scan", 1)
+        return self.messages
+
+    def test_a_new_job(self):
+        before, message, after = self.send({"revision": 5, "shares": 0})
+        self.assertEqual(before["kwargs"], {"unless_pending": True})
+        self.assertEqual(message["headers"], {"x-magne-revision": "5", "x-magne-unless-pending": "0"})
+        self.assertEqual(message["priority"], 3)
+        self.assertEqual([after["args"], after["kwargs"]], [["a", 5, "scan", 0], {"shares": 0, "args": ARGS}])
+        self.warning.assert_not_called()
+
+    def test_a_further_message_has_the_lowest_priority(self):
+        _, message = self.send({"revision": 5, "shares": 4, "pending": True})
+        self.assertEqual(message["priority"], 0)
+
+    def test_a_started_job_needs_no_message(self):
+        self.send({"revision": 5, "shares": 4, "pending": True, "skip": True})
+        self.assertEqual(self.tasks(), ["magne.revision"])
+
+    def test_an_old_instance_replaces_the_job(self):
+        _, message, after = self.send({"revision": 5})
+        self.assertEqual([message["headers"], after["kwargs"]], [{"x-magne-revision": "5"}, {}])
+        self.warning.assert_called_once()
+
+    def test_a_failure_after_the_publish_is_unknown(self):
+        self.assertRaisesRegex(Unknown, "send it again", self.send, {"revision": 5, "shares": 0}, None)
+
+    def test_wrong_uses_are_refused(self):
+        jobs = Jobs.fake("q").options(unless_pending=True)
+        named = jobs.options(id="a")
+        for use in jobs.send, named.options(replace=True).send, named.call, named.within(object()).send:
+            self.assertRaisesRegex(ValueError, "unless_pending", use, "scan")
+        self.assertRaisesRegex(ValueError, "unless_pending", named.send_many, [job("scan")])
+        self.assertRaisesRegex(ValueError, "unless_pending", named.chain, job("scan"), job("scan"))
+        self.assertRaises(TypeError, Jobs, record_queued="false")
+        self.assertEqual(jobs.sent, [])
+
+
+class Fake(unittest.IsolatedAsyncioTestCase):
+    def setUp(self):
+        self.runs = []
+        self.worker = Worker()
+        self.jobs = Jobs.fake("q", worker=self.worker)
+
+        @self.worker.task
+        async def double(n):
+            self.runs.append(n)
+            await asyncio.sleep(0)  # lets the other callers see a running job
+            return 2 * n
+
+    def test_use_fake_keeps_the_option(self):
+        jobs = Jobs(queue="q", record_queued=True)
+        with jobs.use_fake() as fake:
+            senders = jobs, fake, jobs.within(object())
+            ids = [sender.send("scan") for sender in senders]
+            self.assertEqual([jobs.status(id).state for id in ids], ["waiting", "waiting", "unknown"])
+            jobs.wait(ids[0])
+            self.assertEqual(jobs.counts(), Counts(queued=2, running=0, waiting=1, failed=0))
+
+    async def test_waits_share_the_run_of_a_wait_or_a_drain(self):
+        for run in self.jobs.await_result, lambda _: self.jobs.adrain():
+            self.runs.clear()
+            id = await self.jobs.chain(job("double", 1), job("double", RESULT)).asend()
+            _, *results = await asyncio.gather(run(id), *(self.jobs.await_result(id) for _ in range(3)))
+            self.assertEqual([results, self.runs], [[4, 4, 4], [1, 2]])
+
+    async def test_a_wait_shares_the_run_of_a_call(self):
+        results = await asyncio.gather(self.jobs.options(id="a").acall("double", 1), self.jobs.await_result("a"))
+        self.assertEqual([results, self.runs], [[2, 2], [1]])
+
+    def test_threads_share_one_job(self):
+        sender = self.jobs.options(id="a", unless_pending=True)
+        with ThreadPoolExecutor(10) as threads:
+            ids = list(threads.map(lambda n: sender.send("double", n), range(10)))
+            results = list(threads.map(self.jobs.wait, ids))
+        self.assertEqual([len(self.jobs.sent), len(self.runs), results], [1, 1, [2 * self.runs[0]] * 10])
+
+    async def test_a_running_job_is_shared_until_it_is_cancelled(self):
+        started, release = asyncio.Event(), asyncio.Event()
+
+        @self.worker.task
+        async def slow():
+            started.set()
+            await release.wait()
+
+        sender = self.jobs.options(id="a", unless_pending=True)
+        sender.send("slow")
+        draining = asyncio.ensure_future(self.jobs.adrain())
+        await started.wait()
+        sender.send("double", 1)
+        self.jobs.cancel("a")
+        sender.send("double", 2)
+        with self.assertRaisesRegex(JobTimeout, "running"):
+            await self.jobs.await_result("a", timeout=0.01)
+        release.set()
+        await draining
+        self.assertEqual(self.runs, [2])
