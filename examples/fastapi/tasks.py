@@ -8,7 +8,7 @@ from pydantic import BaseModel
 
 from magne_actors import Jobs, Worker, current
 
-jobs = Jobs(queue="exports")
+jobs = Jobs(queue="exports", record_queued=True)
 worker = Worker(concurrency=20, jobs=jobs)
 
 

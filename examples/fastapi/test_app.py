@@ -16,5 +16,6 @@ class Exports(unittest.TestCase):
             id = client.post(
                 "/exports", json={"account": str(uuid4()), "since": "2030-01-01", "days": 2, "rate": "0.10"}
             ).json()["id"]
+            self.assertEqual(client.get(f"/exports/{id}").json()["state"], "waiting")
             self.assertEqual([done.task for done in fake.drain()], ["export", "mail"])
             self.assertEqual(client.get(f"/exports/{id}").json()["result"], {"until": "2030-01-03", "total": "0.20"})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/database"
@@ -51,6 +52,38 @@ func Example_store() {
 	check(err)
 	fmt.Println(file, status.State, len(page.Jobs), counts.Failed)
 	// Output: 2026-11.csv done 1 0
+}
+
+func Example_storeQueued() {
+	ctx := context.Background()
+	db, remove := temporaryDatabase()
+	defer remove()
+	records, err := store.Open(ctx, db, store.Options{})
+	check(err)
+
+	scan := magne.Func[string, string]{Name: "scan", RecordQueued: true}
+	m, stop := start(magne.Options{Store: records}, scan.Do(func(_ context.Context, library string) (string, error) {
+		return "scanned " + library, nil
+	}))
+	defer stop()
+
+	id, err := scan.Send(ctx, m, "films", magne.ID("scan-films"), magne.UnlessPending())
+	check(err)
+	report, err := scan.Wait(ctx, m, id)
+	check(err)
+
+	later, err := scan.Send(ctx, m, "music", magne.In(time.Hour))
+	check(err)
+	pending, err := magne.List(ctx, m, store.Filter{Task: "scan", State: store.Waiting})
+	check(err)
+	for _, job := range pending.Jobs {
+		_, err := magne.Cancel(ctx, m, job.ID)
+		check(err)
+	}
+	status, err := magne.Status(ctx, m, later)
+	check(err)
+	fmt.Println(report, status.State)
+	// Output: scanned films cancelled
 }
 
 func Example_storeUnique() {

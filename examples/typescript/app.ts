@@ -4,7 +4,7 @@ import { Jobs } from 'magne-actors'
 import { z } from 'zod'
 import { Export, exportCsv, mail } from './tasks.js'
 
-const jobs = new Jobs(process.env.MAGNE_BROKER_URL, { queue: 'exports' })
+const jobs = new Jobs(process.env.MAGNE_BROKER_URL, { queue: 'exports', recordQueued: true })
 const app = express().use(express.json())
 
 app.post('/exports', async (req, res) => {

@@ -32,6 +32,7 @@ func TestNestJS(t *testing.T) {
 	p := instance.Spawn(t, dir, env, nil, "run", "dist/worker.js")
 	p.Says(`"msg":"consuming","pool":"work"`)
 	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "publish", "--wait", "welcome", "ada").Want(t, 0).Stdout, "Welcome, ada")
+	succeed(t, dir, env, "node", "dist/send.js")
 	p.Stop()
 	p.Says("the mail service is closed")
 	if strings.Contains(p.Stderr.String(), "emitDecoratorMetadata") {

@@ -18,6 +18,7 @@ var runBy = map[string]struct{ file, test string }{
 	"examples/fastapi/app.py":                          {"test/clienttest/python_package_test.go", "TestPythonPackage"},
 	"examples/go-child/worker.go":                      {"test/e2e/examples_process_test.go", "TestExamplesProcess"},
 	"examples/go-worker/main.go":                       {"examples/go-worker/main_test.go", "TestJobsAndRecordsSurviveARestart"},
+	"examples/nestjs/src/app.module.ts":                {"test/clienttest/frameworks_test.go", "TestNestJS"},
 	"examples/nestjs/src/worker.ts":                    {"test/clienttest/frameworks_test.go", "TestNestJS"},
 	"sdk/python/test_hooks.py":                         {"test/sdk/sdk_test.go", "TestPythonVersions"},
 	"test/clienttest/testdata/store/store_settings.py": {"test/clienttest/python_store_test.go", "TestPythonStore"},

@@ -1,4 +1,4 @@
-from tasks import charge, export, jobs, reindex, remind
+from tasks import charge, export, jobs, reindex, remind, scan
 
 job_id = jobs.send(export, "2026-11")
 status = jobs.status(job_id, export)  # status.state, status.progress, status.result, status.error
@@ -8,6 +8,15 @@ print(file, jobs.status(job_id).state)
 page = jobs.list(state="done", task=export, limit=20)  # for the next page, pass after=page.next
 counts = jobs.counts("work")  # counts.queued, counts.running, counts.waiting, counts.failed
 print(len(page.jobs), counts.failed)
+
+jobs.options(id="scan-films", unless_pending=True).send(scan, "films")
+report = jobs.wait("scan-films", scan)
+print(report)
+
+later = jobs.options(delay=3600).send(scan, "music")
+for pending in jobs.list(task=scan, state="waiting").jobs:
+    jobs.cancel(pending.id)
+print(jobs.status(later).state)
 
 print(jobs.wait(jobs.send(reindex, product=17)))
 

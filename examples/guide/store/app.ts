@@ -1,7 +1,7 @@
 import { Jobs } from 'magne-actors'
-import { charge, exportCsv, reindex, remind } from './tasks.js'
+import { charge, exportCsv, reindex, remind, scan } from './tasks.js'
 
-const jobs = new Jobs({ queue: 'work' })
+const jobs = new Jobs({ queue: 'work', recordQueued: true })
 
 const jobId = await jobs.send(exportCsv, '2026-11')
 let status = await jobs.status(jobId, exportCsv) // status.state, status.progress, status.result, status.error
@@ -12,6 +12,15 @@ console.log(file, status.state)
 const page = await jobs.list({ state: 'done', task: exportCsv, limit: 20 }) // for the next page, pass after: page.next
 const counts = await jobs.counts('work')
 console.log(page.jobs.length, counts.failed)
+
+await jobs.options({ id: 'scan-films', unlessPending: true }).send(scan, 'films')
+const report = await jobs.wait('scan-films', scan)
+console.log(report)
+
+const later = await jobs.options({ delay: 3600 }).send(scan, 'music')
+const pending = await jobs.list({ task: scan, state: 'waiting' })
+for (const { id } of pending.jobs) await jobs.cancel(id)
+console.log((await jobs.status(later)).state)
 
 console.log(await jobs.wait(await jobs.send(reindex, { product: 17 })))
 

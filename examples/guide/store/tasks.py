@@ -2,7 +2,7 @@ from uuid import uuid4
 
 from magne_actors import Jobs, Worker, current
 
-jobs = Jobs(queue="work")
+jobs = Jobs(queue="work", record_queued=True)
 worker = Worker(jobs=jobs)
 
 
@@ -15,6 +15,11 @@ def export(month: str) -> str:
 @worker.task(unique="kwarg:product")
 def reindex(*, product: int) -> str:
     return f"indexed {product}"
+
+
+@worker.task
+def scan(library: str) -> str:
+    return f"scanned {library}"
 
 
 @worker.task

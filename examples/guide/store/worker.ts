@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { Worker, current } from 'magne-actors'
-import { charge, exportCsv, reindex, remind } from './tasks.js'
+import { charge, exportCsv, reindex, remind, scan } from './tasks.js'
 
 const worker = new Worker()
 
@@ -10,6 +10,7 @@ worker.task(exportCsv, (month) => {
 })
 
 worker.task(reindex, ({ product }) => `indexed ${product}`, { unique: 'kwarg:product' })
+worker.task(scan, (library) => `scanned ${library}`)
 worker.task(remind, (text) => text)
 worker.task(charge, (order) => `receipt ${randomUUID()} for order ${order}`) // differs in each run
 

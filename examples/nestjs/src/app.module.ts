@@ -1,4 +1,16 @@
 import { Injectable, Module, type OnModuleDestroy } from '@nestjs/common'
+import { Jobs } from 'magne-actors'
+
+@Injectable()
+export class JobsService extends Jobs implements OnModuleDestroy {
+  constructor() {
+    super({ queue: 'work', recordQueued: true })
+  }
+
+  onModuleDestroy(): Promise<void> {
+    return this.close()
+  }
+}
 
 @Injectable()
 export class Templates {
@@ -20,5 +32,5 @@ export class MailService implements OnModuleDestroy {
   }
 }
 
-@Module({ providers: [Templates, MailService] })
+@Module({ providers: [JobsService, Templates, MailService] })
 export class AppModule {}
