@@ -88,8 +88,8 @@ class Recorder {
     if (!reply.recorded) this.#warnOnce(OLD_INSTANCE)
     for (const queue of reply.without_records ?? []) {
       this.#warnOnce(
-        `recordQueued has no effect in the queue "${queue}", because no pool keeps records for it: ` +
-          'set `store: true` in its pool',
+        `recordQueued has no effect in the queue "${queue}", whose pool keeps no records: ` +
+          'set `store: true` in that pool',
       )
     }
   }

@@ -75,7 +75,7 @@ class Step:
         for change in self._changes:
             options = options.changed(**change)
         if not options.queue:
-            options = dataclasses.replace(options, queue=self._fields.get("queue") or default_queue)
+            options = options.updated(queue=self._fields.get("queue") or default_queue)
         options.check(priorities)
         return options
 

@@ -89,8 +89,8 @@ class Recorder:
             self.warn_once(_OLD_INSTANCE)
         for queue in reply.get("without_records", ()):
             self.warn_once(
-                f'record_queued has no effect in the queue "{queue}", because no pool keeps records for it: '
-                "set `store: true` in its pool"
+                f'record_queued has no effect in the queue "{queue}", whose pool keeps no records: '
+                "set `store: true` in that pool"
             )
 
 

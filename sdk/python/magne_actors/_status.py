@@ -189,6 +189,7 @@ async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
         ) from reply
     if isinstance(reply, SendError):
         cause = str(reply).replace(f"job {job.id}", "the request")  # its id would look like that of another job
+        cause = cause.partition(". If you send it again")[0]  # that advice is for jobs
         raise _unavailable(f"cannot reach the job store: {cause}", temporary=isinstance(reply, Unknown)) from reply
     if reply is None:
         raise _unavailable(

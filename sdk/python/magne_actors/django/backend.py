@@ -100,7 +100,7 @@ class Backend(BaseTaskBackend):
             at=at,
             priority=_level(task.priority, self._priorities) if self._priorities else None,
         )
-        sender._options = sender._options.changed(id_is_new=True)  # saves a request with record_queued
+        sender._options = sender._options.updated(id_is_new=True)  # saves a request with record_queued
         return sender
 
     def to_result(
