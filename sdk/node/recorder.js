@@ -98,7 +98,8 @@ class Recorder {
 /** Returns a job's arguments as its record shows them. @param {Job} job */
 function argumentsOf({ body }) {
   const text = JSON.stringify({ args: JSON.parse(body.toString()).args, kwargs: {} })
-  return text.slice(0, MAX_ARGUMENTS).replace(/[\ud800-\udbff]$/, '') // the cut can split a surrogate pair
+  if (text.length <= MAX_ARGUMENTS) return text
+  return text.slice(0, MAX_ARGUMENTS - 1).replace(/[\ud800-\udbff]$/, '') + '…' // the cut can split a surrogate pair
 }
 
 /** @param {Job} job @param {number | undefined} version */

@@ -59,7 +59,7 @@ test('only confirmed jobs are recorded', async (t) => {
 
 test('requests stay within their limits', async (t) => {
   const { jobs, messages } = scripted(t, [RECORDED])
-  const rows = [...Array(1500).fill([1]), ...Array(150).fill(['x' + '😀'.repeat(5000)]), ['"'.repeat(5000)]]
+  const rows = [...Array(1500).fill([1]), ...Array(150).fill(['😀'.repeat(5000)]), ['"'.repeat(5000)]]
   const ids = await jobs.sendMany('scan', rows)
   const requests = messages.slice(rows.length)
   const entries = requests.flatMap(({ kwargs }) => kwargs.sent)
@@ -68,6 +68,7 @@ test('requests stay within their limits', async (t) => {
     ids,
   )
   assert.ok(entries.every(({ args }) => args.length <= 4096 && !/\p{Surrogate}/u.test(args)))
+  assert.match(entries.at(-1).args, /…$/)
   assert.ok(requests.every(({ size, kwargs }) => size <= 512 << 10 && kwargs.sent.length <= 1000))
 })
 

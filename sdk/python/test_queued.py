@@ -77,6 +77,7 @@ class RecordQueued(Scripted):
         entries = [entry for request in requests for entry in request["kwargs"]["sent"]]
         self.assertEqual([entry["id"] for entry in entries], ids)
         self.assertEqual(max(len(entry["args"]) for entry in entries), 4096)
+        self.assertEqual(entries[-1]["args"][-1], "…")
         self.assertEqual(max(len(request["kwargs"]["sent"]) for request in requests), 1000)
         self.assertLessEqual(max(request["size"] for request in requests), 512 << 10)
 

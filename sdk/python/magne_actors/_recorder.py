@@ -97,7 +97,8 @@ class Recorder:
 def arguments_of(job: Job) -> str:
     """Return a job's arguments as its record shows them."""
     body = json.loads(job.body.decode())
-    return _encode_job({"args": body["args"], "kwargs": body["kwargs"]})[:_MAX_ARGUMENTS]
+    text = _encode_job({"args": body["args"], "kwargs": body["kwargs"]})
+    return text if len(text) <= _MAX_ARGUMENTS else text[: _MAX_ARGUMENTS - 1] + "…"
 
 
 def _entry(job: Job, version: Optional[int]) -> _Entry:
