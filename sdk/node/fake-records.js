@@ -23,11 +23,11 @@ class Records extends Map {
 
   /**
    * Records a job that was sent with recordQueued. Of the existing records, only a failed one can change.
-   * @param {Sent} job @param {boolean} hasSteps
+   * @param {Sent} job @param {boolean} hasStepsOrSignals
    */
-  noteQueued(job, hasSteps) {
+  noteQueued(job, hasStepsOrSignals) {
     const earlier = this.get(job.id)
-    const mayReset = !hasSteps && !this.#revised.has(job.id)
+    const mayReset = !hasStepsOrSignals && !this.#revised.has(job.id)
     if (!earlier || (earlier.state === 'failed' && mayReset)) this.set(job.id, waiting(job))
   }
 

@@ -63,7 +63,9 @@ class FakeBroker {
     return this.#accept(message, (job) => {
       this.sent.push(job)
       if (wait) return { reply: this.#call(job).then((reply) => Buffer.from(JSON.stringify(reply))) }
-      if (this.#recordQueued) this.#records.noteQueued(job, this.#durable.get(job.id)?.hasSteps ?? false)
+      if (!this.#recordQueued) return undefined
+      const hasSignals = this.#signals.some(({ id }) => id === job.id)
+      this.#records.noteQueued(job, this.#durable.get(job.id)?.hasSteps || hasSignals)
     })
   }
 

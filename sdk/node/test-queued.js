@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict')
 const test = require('node:test')
 const { setImmediate: nextTurn } = require('node:timers/promises')
-const { Jobs, RESULT, Worker, job } = require('.')
+const { Jobs, RESULT, Worker, current, job } = require('.')
 const { Broker } = require('./broker')
 const { Unroutable, Unsent } = require('./job')
 
@@ -158,6 +158,24 @@ test('useFake keeps the option', async (t) => {
   assert.deepEqual([states, messages], [['waiting', 'waiting', 'unknown'], []])
   await jobs.wait(fake.sent[0].id)
   assert.deepEqual(await jobs.counts(), { queued: 2, running: 0, waiting: 1, failed: 0 })
+})
+
+test('a failed record stays if the job has steps, signals or a revision', async () => {
+  const worker = new Worker()
+  const fail = async (id) => {
+    if (id === 'step') await current().step('first', () => 1)
+    throw new Error('disk')
+  }
+  worker.task('fail', fail, { durable: true })
+  const jobs = Jobs.fake({ queue: 'q', recordQueued: true, worker })
+  await jobs.signal('signal', 'go')
+  const states = []
+  for (const id of ['plain', 'step', 'signal', 'revision']) {
+    await jobs.options({ id, replace: id === 'revision' }).send('fail', id)
+    await assert.rejects(jobs.wait(id), /disk/)
+    states.push((await jobs.status(await jobs.options({ id }).send('fail', id))).state)
+  }
+  assert.deepEqual(states, ['waiting', 'failed', 'failed', 'failed'])
 })
 
 function fakeWithWorker() {

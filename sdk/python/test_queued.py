@@ -11,7 +11,20 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from magne_actors import RESULT, Counts, Jobs, JobTimeout, PartlySent, Unknown, Unroutable, Unsent, Worker, job
+from magne_actors import (
+    RESULT,
+    Counts,
+    JobFailed,
+    Jobs,
+    JobTimeout,
+    PartlySent,
+    Unknown,
+    Unroutable,
+    Unsent,
+    Worker,
+    current,
+    job,
+)
 
 RECORDED = {"recorded": True}
 ARGS = '{"args":[1],"kwargs":{}}'
@@ -165,6 +178,22 @@ class Fake(unittest.IsolatedAsyncioTestCase):
             self.assertEqual([jobs.status(id).state for id in ids], ["waiting", "waiting", "unknown"])
             jobs.wait(ids[0])
             self.assertEqual(jobs.counts(), Counts(queued=2, running=0, waiting=1, failed=0))
+
+    def test_a_failed_record_stays_if_the_job_has_steps_signals_or_a_revision(self):
+        @self.worker.task(durable=True)
+        def fail(id):
+            if id == "step":
+                current().step("first", lambda: 1)
+            raise OSError("disk")
+
+        jobs = Jobs.fake("q", record_queued=True, worker=self.worker)
+        jobs.signal("signal", "go")
+        states = []
+        for id in "plain", "step", "signal", "revision":
+            jobs.options(id=id, replace=id == "revision").send("fail", id)
+            self.assertRaises(JobFailed, jobs.wait, id)
+            states.append(jobs.status(jobs.options(id=id).send("fail", id)).state)
+        self.assertEqual(states, ["waiting", "failed", "failed", "failed"])
 
     async def test_waits_share_the_run_of_a_wait_or_a_drain(self):
         for run in self.jobs.await_result, lambda _: self.jobs.adrain():

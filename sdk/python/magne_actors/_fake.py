@@ -377,7 +377,9 @@ class BaseFake(BaseJobs):
     async def _publish_and_record(self, batch: Sequence[Job], blocking: bool) -> List[Outcome]:
         for made in batch:
             durable = self._durable.get(made.id)
-            self._records.note_queued(made, has_steps=durable is not None and durable.steps > 0)
+            has_steps = durable is not None and durable.steps > 0
+            has_signals = any(id == made.id for id, _ in self._signals)
+            self._records.note_queued(made, has_steps or has_signals)
         return await self._publish(batch, blocking)
 
     async def _send_revised(self, made: Job, blocking: bool) -> None:

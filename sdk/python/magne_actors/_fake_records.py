@@ -26,10 +26,10 @@ class Records(Dict[str, Record]):
         super().__setitem__(id, record)
         self._changes[id] = (str(next(self._countdown)), datetime.datetime.now(datetime.timezone.utc))
 
-    def note_queued(self, job: Job, has_steps: bool) -> None:
+    def note_queued(self, job: Job, has_steps_or_signals: bool) -> None:
         """Record a job that was sent with record_queued. Of the existing records, only a failed one can change."""
         earlier = self.get(job.id)
-        may_reset = not has_steps and job.id not in self._revised
+        may_reset = not has_steps_or_signals and job.id not in self._revised
         if earlier is None or (earlier["state"] == "failed" and may_reset):
             self[job.id] = _waiting(job)
 
