@@ -25,7 +25,7 @@ func (s *Store) Count(ctx context.Context, f Filter) (map[State]int, error) {
 type Counts struct {
 	Queued  int `json:"queued"` // ready on the broker, or prefetched by the instance that has answered
 	Running int `json:"running"`
-	Waiting int `json:"waiting"`
+	Waiting int `json:"waiting"` // includes the jobs in Queued that have a record
 	Failed  int `json:"failed"`
 }
 
@@ -62,6 +62,41 @@ func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State
 	}})
 	if err != nil {
 		return nil, fmt.Errorf("store: count jobs: %w", err)
+	}
+	return counts, nil
+}
+
+// splitWaiting counts the waiting records that are due, and those that are not. A record without a task has no
+// message yet, and the message of a suspended job is in no queue until the job is resumed.
+const splitWaiting = `SELECT COALESCE(queue, ''), COUNT(*), COUNT(CASE WHEN place = 'queued' THEN 1 END), COUNT(CASE WHEN place = 'delayed' THEN 1 END)
+FROM (SELECT queue, CASE WHEN task IS NULL THEN '' WHEN %s THEN 'delayed'
+    WHEN until - updated >= %d THEN CASE WHEN %s THEN 'queued' END
+    WHEN until > {now} THEN 'delayed' ELSE 'queued' END AS place
+  FROM magne_job j WHERE %s ORDER BY updated DESC LIMIT %d) AS jobs GROUP BY 1`
+
+// SplitWaiting counts up to MaxCount waiting records by queue, and by where their jobs wait. An empty name stands
+// for all queues.
+func (s runtime) SplitWaiting(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error) {
+	inBacklog := "false"
+	if s.has(jobschema.Backlogs) {
+		inBacklog = "(SELECT 1 FROM magne_backlog b WHERE b.id = j.id LIMIT 1) IS NOT NULL"
+	}
+	resumed := "false"
+	if s.has(jobschema.Steps) {
+		resumed = "(SELECT 1 FROM magne_suspended s WHERE s.job = j.id) IS NULL"
+	}
+	c := (&Filter{Queue: queue}).conditions()
+	where := strings.ReplaceAll(c.where, "{state}", string(Waiting))
+	counts := map[string]durable.WaitingRecords{}
+	err := s.read(ctx, statement{fmt.Sprintf(splitWaiting, inBacklog, suspendedFor.Milliseconds(), resumed, where, MaxCount), c.args, func(r *sql.Rows) error {
+		var name string
+		var w durable.WaitingRecords
+		err := r.Scan(&name, &w.All, &w.Queued, &w.Delayed)
+		counts[name] = w
+		return err
+	}})
+	if err != nil {
+		return nil, fmt.Errorf("store: count the waiting records: %w", err)
 	}
 	return counts, nil
 }
@@ -109,4 +144,9 @@ func (s runtime) CountWaiting(ctx context.Context, c *durable.CountCursor) (map[
 	c.Oldest = oldest
 	c.Seen = seen
 	return counts, nil
+}
+
+// NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It does not block.
+func (runtime) NoteTraceback(c *Claim, traceback string) {
+	c.history.own.Traceback = clean(traceback, maxTraceback)
 }

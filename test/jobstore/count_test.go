@@ -56,3 +56,24 @@ func testRetryWithoutID(t *testing.T, db *sql.DB) {
 		return s.Retried == 2 && s.Records != nil && s.Records.Retries == 1 && s.Records.OtherRetries == 1
 	})
 }
+
+func testSplitWaiting(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	r := s.Runtime(durable.Access{})
+	started := func(id string) *store.Claim {
+		return claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
+	}
+	replacement(t, s, "queued")
+	started("running")
+	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour})
+	suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
+	suspend(s, started("resumed"), store.StepSleep, "short", 0)
+	want(t, "resumed", resume(t, s, func() {}), "short")
+	limitedJob := durable.NewBacklogJob{Partition: durable.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
+	want(t, "the error", r.AddToBacklog(t.Context(), "q", []durable.NewBacklogJob{limitedJob}), nil)
+
+	all := must(r.SplitWaiting(t.Context(), ""))(t)
+	want(t, "work", all["work"], durable.WaitingRecords{All: 4, Queued: 2, Delayed: 1})
+	want(t, "q", all["q"], durable.WaitingRecords{All: 1, Delayed: 1})
+	want(t, "queues with a filter", len(must(r.SplitWaiting(t.Context(), "q"))(t)), 1)
+}

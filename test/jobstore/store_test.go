@@ -37,6 +37,7 @@ func storeCases() []testCase {
 		{"the history of failed attempts", testHistoryOfAttempts},
 		{"many calls wait at once", testManyWaiters},
 		{"the count of waiting jobs skips old records", testCountWaiting},
+		{"waiting records are split into queued, delayed and others", testSplitWaiting},
 		{"replayed jobs", testReplayed},
 		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
 		{"a job is sent again", testRepeatedSend},
