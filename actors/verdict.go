@@ -47,7 +47,7 @@ type verdict struct {
 	err       error  // nil for a success
 	kind      string // task.ErrorKind of err
 	stack     []byte // stack trace, if the task panicked
-	traceback string // traceback from the worker process, if it sent one
+	traceback string // the shortened stack, or the traceback that the worker process has sent
 
 	// If the worker process has died; see verdict_crash.go.
 	deaths        int    // worker processes that have died while running the task, including this time
@@ -111,8 +111,7 @@ func (v *verdict) attrs(attrs ...any) []any {
 	attrs = append(attrs, "err", v.err)
 	if len(v.stack) > 0 {
 		attrs = append(attrs, "stack", string(v.stack))
-	}
-	if v.traceback != "" {
+	} else if v.traceback != "" {
 		attrs = append(attrs, "traceback", v.traceback)
 	}
 	return attrs
@@ -190,8 +189,8 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 		if outcome := task.OutcomeOf(err); outcome.Kind == task.KindRetry && failed.Kind == kindNotDue && cause == nil {
 			return notDue(x.task.Load(), before.attempt, outcome.After)
 		}
-		v.traceback = tail(failed.Traceback, maxTracebackHeader)
 	}
+	v.traceback = tracebackOf(err)
 	if lost, ok := errors.AsType[*process.LostError](err); ok {
 		return p.verdictOnLoss(x, v, lost)
 	}
