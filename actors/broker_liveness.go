@@ -42,6 +42,7 @@ type poolHealth struct {
 
 	// Written by the System's health check.
 	probed  atomic.Pointer[probe]  // latest result of polling the broker about the queue
+	length  atomic.Pointer[int]    // the ready messages in the queue, or nil if that is unknown
 	unready atomic.Pointer[string] // why this pool fails the readiness check
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -209,6 +210,14 @@ func (s *System) Probed(pool string, at time.Time, answer string, starved bool) 
 	}
 }
 
+// SetQueueLengths records how many messages are ready in the pools' queues, so that the tree shows it. The length
+// of any other queue becomes unknown. It does not block. Only magne-actors itself can call it.
+func (s *System) SetQueueLengths(_ durable.Access, lengths map[string]*int) {
+	for _, p := range s.pools.all() {
+		p.health.length.Store(lengths[p.Queue.Name])
+	}
+}
+
 // inspectRouter fills in the router's node of the supervision tree. It reads only atomic fields.
 func (p *pool) inspectRouter(n *supervisor.Node) {
 	g := p.generation.Load()
@@ -231,6 +240,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	n.Paused = &paused
 	n.Pauses = &pauses
 	n.Queued = &queued
+	n.Queue = &supervisor.Queue{Name: p.Queue.Name, Messages: p.health.length.Load(), Prefetched: p.prefetched()}
 	n.Settled = &settled
 	if dead := p.counters.dead.Load(); dead > 0 {
 		n.Dead = &dead

@@ -466,7 +466,7 @@ components:
               node: {type: string}
               kind: {type: string}
               message: {type: string}
-              traceback: {type: string, description: Only for a job of Celery or Dramatiq.}
+              traceback: {type: string, description: "Only for a panic in Go, and for a job of Celery or Dramatiq."}
         steps:
           type: array
           description: The durable steps, oldest first. Only status and signal return them.
@@ -518,7 +518,7 @@ components:
         held_by: {enum: [operator, fleet, parked, no_workers], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, parked, or has no worker up yet."}
         crash_signal: {type: string, description: "For a router, the signal that caused the last crash of a worker process of its pool, such as SIGKILL. Absent if magne-actors sent it, or the process is known to have run out of memory."}
         fleet_pause: {type: string, description: "Who paused the pool on all instances, until when and why."}
-        queued: {type: integer, description: Jobs that wait for a worker.}
+        queued: {type: integer, description: "Jobs that wait for a worker in this process, without the broker's queue."}
         running: {type: integer, description: Jobs that run now.}
         in_flight: {type: integer, description: Deliveries taken and not settled. The watermarks limit it.}
         peak: {type: integer, description: The largest in_flight since the router started.}
@@ -546,6 +546,7 @@ components:
         stack: {type: string, description: Of the panic in last_error. Only of the one node that is asked for.}
         pid: {type: integer}
         window: {$ref: "#/components/schemas/Window"}
+        queue: {$ref: "#/components/schemas/Queue"}
         consumer: {$ref: "#/components/schemas/Consumer"}
         quarantine: {$ref: "#/components/schemas/Quarantine"}
         throttle: {$ref: "#/components/schemas/Throttle"}
@@ -597,6 +598,14 @@ components:
         size: {type: integer, description: How many it should have now.}
         min: {type: integer, description: "With autoscaling, the smallest size."}
         max: {type: integer, description: "With autoscaling, the largest size."}
+    Queue:
+      type: object
+      description: The queued jobs of a router, which are the sum of messages and prefetched.
+      required: [name, prefetched]
+      properties:
+        name: {type: string}
+        messages: {type: integer, description: "Ready on the broker, for all consumers of the queue. Absent if unknown."}
+        prefetched: {type: integer, description: "The router's queued, without the jobs that are also in its backlog."}
     Consumer:
       type: object
       description: Of a router. The state of its consumer and the evidence for it.

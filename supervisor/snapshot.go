@@ -62,6 +62,7 @@ type Node struct {
 	Shares  string `json:"shares,omitempty"`  // for a worker without its own process, the supervisor of the shared ones
 	Scaling bool   `json:"scaling,omitempty"` // the worker is being added, or autoscaling is removing it, which is healthy
 
+	Queue      *Queue      `json:"queue,omitempty"`      // set for a router
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router
 	Quarantine *Quarantine `json:"quarantine,omitempty"` // set for a router or a worker process slot
 	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router
@@ -116,6 +117,13 @@ type Workers struct {
 	Size int `json:"size"`          // how many it should have now
 	Min  int `json:"min,omitempty"` // with autoscaling, the limits of Size
 	Max  int `json:"max,omitempty"`
+}
+
+// Queue counts the jobs that wait for a worker of a pool.
+type Queue struct {
+	Name       string `json:"name"`
+	Messages   *int   `json:"messages,omitempty"` // ready on the broker, for all consumers of the queue; nil if unknown
+	Prefetched int64  `json:"prefetched"`         // Node.Queued without the jobs that are also in Node.Backlog
 }
 
 // Consumer is the state of a router's consumer, with the evidence needed to tell a working consumer

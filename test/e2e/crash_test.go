@@ -58,6 +58,8 @@ func TestCrash(t *testing.T) {
 	b.Holds("bad", 1) // with three attempts counted
 	a.PublishTo("bad", 10, "fine")
 	b.Holds("bad", 11)
+	awaitPattern(t, a, `bad: Stopped.* Queued: 11\.`, "status")
+	awaitPattern(t, a, `router:bad .* 11 +0 `, "tree")
 
 	// What happened: two restarts, each after a wait that is longer than the last.
 	crashes := a.Events("bad/1")

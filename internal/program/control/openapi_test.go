@@ -99,7 +99,7 @@ func TestOpenAPIHasEveryField(t *testing.T) {
 	doc, _ := openAPI(t)
 	for name, v := range map[string]any{
 		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{},
-		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
+		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Queue": supervisor.Queue{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
 		"Work": Work{}, "PoolWork": PoolWork{}, "Minute": Minute{},
 		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": probeOK{}, "Configuration": Configuration{},
 	} {

@@ -70,9 +70,11 @@ func treeOfAll(ctx context.Context, l *runner, c *fleet.Client, args []string) e
 		return exit.UsageError(errors.New("no instance has a node "+display.Printable(id)), "%s", poolsHint)
 	}
 	trees := []string{}
+	var queued control.QueuedCounter
 	worst := control.Healthy
 	for _, r := range g.done() {
 		o := l.options()
+		o.Queued = &queued
 		o.Version = treeview.Clean(r.Version)
 		trees = append(trees, who(r.Identity)+"\n"+treeview.Render(r.Result, time.Now(), o))
 		worst = max(worst, control.TreeHealth(r.Result))

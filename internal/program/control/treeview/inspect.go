@@ -80,11 +80,12 @@ func policies(b *strings.Builder, all []supervisor.Setting, o Options) {
 
 // figures calls field for each counter that the node has.
 func figures(n *supervisor.Node, field func(name, text string)) {
+	_, queued := new(control.QueuedCounter).Node(n)
+	field("queued", queued)
 	for _, f := range []struct {
 		name  string
 		value *int64
 	}{
-		{"queued", n.Queued},
 		{"running", n.Running},
 		{"mailbox fill", n.MailboxFill},
 		{"mailbox size", n.MailboxSize},

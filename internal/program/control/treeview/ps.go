@@ -36,9 +36,11 @@ func PS(root *supervisor.Node, now time.Time, o Options) string {
 	more := moreColumns(root, o)
 	more = slices.DeleteFunc(more, func(e extra) bool { return e.title == "BUSY" }) // ps always has a BUSY column
 	g.widen(more)
+	var counter control.QueuedCounter
 	for _, n := range Flat(root) {
+		_, queued := counter.Node(n)
 		r := row{health: control.StateHealth(n.State), cells: []string{
-			clean(n.ID), clean(n.Kind), StateWord(n.State), display.Known(n.PID), display.Since(n.Since, now), display.Known(n.Queued), display.Known(n.Running),
+			clean(n.ID), clean(n.Kind), StateWord(n.State), display.Known(n.PID), display.Since(n.Since, now), queued, display.Known(n.Running),
 			display.Since(n.BusySince, now), display.Known(n.Restarts), clean(lastError(n)),
 		}}
 		r.widen(more, n, now)

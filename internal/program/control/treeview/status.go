@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // suspended returns the suffix of the first line that counts the pools paused by an operator.
@@ -29,6 +30,28 @@ func deadLetters(n int64) string {
 
 // poolSummary returns the name and condition of a pool on one line.
 func poolSummary(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
+
+// waitingJobs returns the numbers that end the line of a pool. It leaves out those that the pool's sentence has.
+func waitingJobs(p *control.PoolWork, q control.Queued) string {
+	text := "Queued: " + display.Number(q.Jobs)
+	switch {
+	case q.Under != "":
+		return text + ", besides those of " + clean(q.Under) + ", which has the same queue."
+	case q.Partial:
+		text += " in this instance, and an unknown number on the broker"
+	}
+	halted := p.Condition == control.Stopped || p.Condition == control.Stuck
+	if halted && len(p.Backlog) > 0 {
+		text += ". Waiting for a limit: " + display.Number(p.Backlog.Total())
+	}
+	if (halted || p.Condition == control.Paused) && p.Retrying > 0 {
+		text += ". Retries waiting: " + display.Number(p.Retrying)
+	}
+	if codec.DramatiqForward(p.Queue) != "" && p.Waiting() > 0 {
+		text += ". Delayed: " + display.Number(p.Waiting())
+	}
+	return text + "."
+}
 
 // Headline returns the text of an instance's health as `status` and `tree` show it.
 func Headline(h control.Health, warnings []supervisor.Warning) string {
@@ -62,9 +85,10 @@ func Status(s *control.Status, now time.Time, o Options) string {
 		headline(s, o), suspended(pausedPools(s)))
 	fmt.Fprintf(&b, "%s, %s\n", display.Count(s.Nodes, "node"), display.Count(s.Restarts, "restart"))
 	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", display.Count(s.Running, "job"), s.InFlight, s.Settled, deadLetters(s.Dead))
+	var queued control.QueuedCounter
 	for i := range s.Pools {
 		if p := &s.Pools[i]; p.Listed(s.Warnings) {
-			fmt.Fprintln(&b, poolSummary(p))
+			fmt.Fprintln(&b, poolSummary(p), waitingJobs(p, queued.Pool(p)))
 		}
 	}
 	for _, p := range s.Suspended {

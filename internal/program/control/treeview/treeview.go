@@ -1,6 +1,7 @@
 package treeview
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -27,6 +28,8 @@ type Options struct {
 	// Steady gives each column a fixed minimum width, so that a list that is printed in several
 	// batches stays aligned.
 	Steady bool
+	// Queued, if set, is shared by the trees of one output, so that Render counts each queue once.
+	Queued *control.QueuedCounter
 }
 
 func treeColumns() []column {
@@ -54,7 +57,7 @@ func Render(root *supervisor.Node, now time.Time, o Options) string {
 	if root == nil {
 		return b.String()
 	}
-	t := table{now: now, grid: grid{columns: treeColumns()}, more: moreColumns(root, o)}
+	t := table{now: now, grid: grid{columns: treeColumns()}, more: moreColumns(root, o), queued: cmp.Or(o.Queued, new(control.QueuedCounter))}
 	t.widen(t.more)
 	t.add(root, "", "")
 	t.write(&b, o)
@@ -76,8 +79,9 @@ func title(root *supervisor.Node, now time.Time, o Options) string {
 
 type table struct {
 	grid
-	now  time.Time
-	more []extra
+	now    time.Time
+	more   []extra
+	queued *control.QueuedCounter
 }
 
 // add appends rows for n and its descendants. first is the tree prefix of n's own row, and rest is
@@ -95,11 +99,12 @@ func (t *table) add(n *supervisor.Node, first, rest string) {
 }
 
 func (t *table) row(n *supervisor.Node, branch string) row {
+	_, queued := t.queued.Node(n)
 	r := row{
 		health: control.StateHealth(n.State),
 		cells: []string{
 			branch + clean(n.ID), clean(n.Kind), state(n), display.Known(n.PID), display.Since(n.Since, t.now),
-			display.Known(n.Restarts), display.Known(n.Queued), display.Known(n.Running), inFlight(n), display.Known(n.Settled),
+			display.Known(n.Restarts), queued, display.Known(n.Running), inFlight(n), display.Known(n.Settled),
 			clean(lastError(n)),
 		},
 	}

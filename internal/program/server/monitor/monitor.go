@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
@@ -111,6 +112,7 @@ func (m *Monitor) Attach(to Subject, src *control.Source) (stop func()) {
 	m.drops.QueueOf = to.QueueOf
 	operator.Connect(src, to.System)
 	src.Metrics = m.Metrics
+	src.Tree = m.tree
 	src.Work = m.work
 	src.Report = func(ctx context.Context) (any, error) {
 		r := m.Report(ctx)
@@ -199,6 +201,27 @@ func (m *Monitor) work() control.Work {
 	return r.Work
 }
 
+// tree returns the supervision tree with queue lengths that are as fresh as those of work.
+func (m *Monitor) tree() *supervisor.Node {
+	if !m.offline() { // a probe would fail, and delay the first one after the connection
+		ctx, cancel := context.WithTimeout(context.Background(), glance)
+		defer cancel()
+		m.showLengths(m.prober.Ask(ctx))
+	}
+	return m.system.Tree()
+}
+
+// showLengths has the tree show the queue lengths of an answer.
+func (m *Monitor) showLengths(answer health.Answer) {
+	lengths := map[string]*int{}
+	for name, q := range answer.Queues {
+		if q.Err == nil {
+			lengths[name] = &q.Ready
+		}
+	}
+	m.system.SetQueueLengths(durable.Access{}, lengths)
+}
+
 // judged makes a report, and has the tree and the log show its warnings.
 func (m *Monitor) judged(answer health.Answer) health.Report {
 	m.judging.Lock()
@@ -231,6 +254,7 @@ func Missing(all, others []supervisor.Warning) []supervisor.Warning {
 
 // onAnswer handles each answer of the broker: it checks health and tells each pool the result.
 func (m *Monitor) onAnswer(answer health.Answer) {
+	m.showLengths(answer)
 	m.drops.observe(m.system.Stats(), &answer)
 	report := m.judged(answer)
 	m.quiet.answered(answer, report)

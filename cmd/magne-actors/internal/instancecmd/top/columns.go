@@ -35,7 +35,7 @@ func columns() []column {
 	return []column{
 		{"KIND", 7, 9, false, false, func(l *Line, _ time.Time) string { return clean(l.Kind) }},
 		{"STATE", 13, 0, false, false, func(l *Line, _ time.Time) string { return stateWord(l) }},
-		{"QUEUED", 6, 5, false, true, func(l *Line, _ time.Time) string { return display.Known(l.Queued) }},
+		{"QUEUED", 6, 5, false, true, func(l *Line, _ time.Time) string { return queued(l) }},
 		{"RUN", 5, 4, false, true, func(l *Line, _ time.Time) string { return display.Known(l.Running) }},
 		{"IN-FLIGHT", 11, 1, false, true, func(l *Line, _ time.Time) string { return inFlight(l) }},
 		{"SETTLED/S", 9, 2, false, true, func(l *Line, _ time.Time) string { return rate(l.ended()) }},
@@ -189,4 +189,12 @@ func size(n int64) string {
 		return "-"
 	}
 	return display.ShortBytes(n)
+}
+
+// queued abbreviates a number that is too wide for its column.
+func queued(l *Line) string {
+	if jobs := value(l.queuedJobs); jobs >= 1e6 {
+		return strconv.FormatFloat(float64(jobs)/1e6, 'f', 1, 64) + "M"
+	}
+	return l.queuedCell
 }

@@ -26,7 +26,7 @@ func orders() []order {
 			return cmp.Or(most(a.InFlight, b.InFlight), most(a.Running, b.Running))
 		}},
 		{name: "queue", column: "QUEUED", compare: func(a, b *Line) int {
-			return cmp.Or(most(a.Queued, b.Queued), most(a.Mailbox, b.Mailbox))
+			return cmp.Or(most(a.queuedJobs, b.queuedJobs), most(a.Mailbox, b.Mailbox))
 		}},
 		{name: "restarts", column: "RESTARTS", compare: func(a, b *Line) int { return most(a.Restarts, b.Restarts) }},
 		{name: "cpu", column: "CPU%", compare: func(a, b *Line) int { return cmp.Compare(b.CPU, a.CPU) }},

@@ -27,7 +27,7 @@ type Sample struct {
 
 	// Totals over the nodes that own each counter: routers, workers and slots.
 	InFlight    int64    `json:"in_flight"`
-	Queued      int64    `json:"queued"`
+	Queued      int64    `json:"queued"`            // without the broker's queues
 	Backlog     int64    `json:"backlog,omitempty"` // jobs that wait in the job store
 	Running     int64    `json:"running"`
 	Settled     int64    `json:"settled"`
@@ -37,6 +37,8 @@ type Sample struct {
 	RSS         int64    `json:"rss_bytes,omitempty"`   // total of the worker processes
 
 	Nodes []Line `json:"nodes"` // in the order of the tree, root first
+
+	allQueued control.QueuedCounter // with the broker's queues
 }
 
 // Line is a node of a Sample.
@@ -53,6 +55,10 @@ type Line struct {
 
 	parent int // index of the node above; -1 for the root
 	below  int // number of descendants, which directly follow this node in Sample.Nodes
+
+	// The column QUEUED, which includes the broker's queue.
+	queuedJobs *int64
+	queuedCell string
 }
 
 // Measure returns the sample of cur with the rates since prev. If prev is the zero Snapshot there are
@@ -81,6 +87,7 @@ func Measure(prev, cur Snapshot) *Sample {
 func (s *Sample) add(n *supervisor.Node, parent int) {
 	i := len(s.Nodes)
 	s.Nodes = append(s.Nodes, Line{Node: n, Children: make([]string, 0, len(n.Children)), parent: parent})
+	s.Nodes[i].queuedJobs, s.Nodes[i].queuedCell = s.allQueued.Node(n)
 	for _, c := range treeview.Children(n) {
 		s.Nodes[i].Children = append(s.Nodes[i].Children, c.ID)
 		s.add(c, i)
@@ -88,16 +95,19 @@ func (s *Sample) add(n *supervisor.Node, parent int) {
 	s.Nodes[i].below = len(s.Nodes) - i - 1
 }
 
-// backlog counts the stored jobs of each pool once, although each replica reports them.
+// backlog counts the stored jobs of each queue once, although each of its pools and replicas reports them.
 func (s *Sample) backlog() int64 {
-	byRouter := control.Backlog{}
+	byQueue := control.Backlog{}
 	for i := range s.Nodes {
 		if l := &s.Nodes[i]; len(l.Backlog) > 0 {
-			router, _, _ := strings.Cut(l.ID, "@")
-			byRouter[router] = control.Backlog(l.Backlog).Total()
+			queue, _, _ := strings.Cut(l.ID, "@") // releases up to 0.6.0 do not name the queue
+			if l.Queue != nil {
+				queue = l.Queue.Name
+			}
+			byQueue[queue] = control.Backlog(l.Backlog).Total()
 		}
 	}
-	return byRouter.Total()
+	return byQueue.Total()
 }
 
 // sum computes the totals. Like control.Status, it counts each value only at the kind of node that

@@ -129,7 +129,7 @@ func (m *Model) totals() string {
 		return ""
 	}
 	parts := []string{
-		strconv.Itoa(len(s.Nodes)) + " nodes", strconv.FormatInt(s.Running, 10) + " run", strconv.FormatInt(s.InFlight, 10) + " in flight",
+		s.allQueued.Total().Cell() + " queued", strconv.FormatInt(s.Running, 10) + " run", strconv.FormatInt(s.InFlight, 10) + " in flight",
 		rate(s.SettledRate) + " settled/s", strconv.FormatInt(s.Restarts, 10) + " restarts",
 	}
 	if s.Backlog > 0 {
