@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -62,6 +63,7 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	}
 	if p.Store != nil {
 		o.CountJobs = p.Store.Count
+		o.SplitWaiting = p.Store.Runtime(durable.Access{}).SplitWaiting
 	}
 	return web.New(o)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -116,8 +117,22 @@ func (v *jobView) Cancellable() bool {
 // Stoppable reports whether the store or this instance can cancel the job.
 func (v *jobView) Stoppable() bool { return v.Cancellable() || !v.Recorded() && len(v.Running) > 0 }
 
-// replayJob replays one dead letter, and searches again so that the job's view no longer shows it.
 func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error) {
+	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
+		out, err := p.o.Messages.Replay(detached(r), which)
+		return out.Replayed, withChordWarning("The job is back in its queue.", out.InChords), err
+	})
+}
+
+func (p *Page) deleteJob(w http.ResponseWriter, r *http.Request) (string, error) {
+	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
+		n, err := p.o.Messages.Drop(detached(r), which)
+		return n, "The job's dead letter is deleted.", err
+	})
+}
+
+// changeLetter applies do to one dead letter, and searches again so that the job's view no longer shows it.
+func (p *Page) changeLetter(w http.ResponseWriter, r *http.Request, do func(messages.Selection) (n int, done string, err error)) (string, error) {
 	which, err := p.selectionOf(r)
 	if err != nil {
 		return "", err
@@ -127,11 +142,11 @@ func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error)
 	if err := store.CheckID(which.ID); err != nil {
 		return "", err
 	}
-	out, err := p.o.Messages.Replay(detached(r), which)
+	n, done, err := do(which)
 	_, _ = p.searchQueues(w, r) // if it fails, the view shows the time of the earlier search
 	switch {
-	case out.Replayed > 0:
-		return withChordWarning("The job is back in its queue.", out.InChords), nil
+	case n > 0:
+		return done, nil
 	case err != nil:
 		return "", err
 	}

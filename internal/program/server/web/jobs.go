@@ -10,10 +10,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/store"
-	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 const (
@@ -35,8 +33,7 @@ type jobsView struct {
 	Rows     []jobRecord
 	Bulk     bulk
 	Failure  string
-	// Counts from the broker, or "" if they are not known.
-	Queued, Delayed string
+	queueCounts
 	// Links to other pages, or "".
 	First, Next string
 }
@@ -51,20 +48,21 @@ type stateLink struct {
 func (p *Page) jobs(f *frame, r *http.Request) any {
 	f.Title = "Jobs"
 	q := r.URL.Query()
-	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, Queued: queued(f.Pools, strings.TrimSpace(q.Get("queue")))}
-	if f.queues != nil {
-		v.Delayed = display.Number(f.Delayed)
-	}
+	filter, err := filterOf(q, f)
+	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, queueCounts: queueCountsOf(f, filter)}
 	if !v.HasStore {
 		return v
 	}
-	filter, err := filterOf(q, f)
 	v.Filtered = err != nil || filter != store.Filter{After: filter.After}
 	var page store.Page
 	var counts map[store.State]int
+	var waiting string
 	if err == nil {
 		begin := time.Now()
 		page, counts, err = p.readJobs(r.Context(), filter)
+		if counts != nil {
+			waiting = p.otherWaiting(r.Context(), &v.queueCounts, filter.Queue, counts[store.Waiting])
+		}
 		f.extraRest = refreshPerQueryTime * time.Since(begin)
 		if err != nil && !f.showsErrors {
 			err = errors.New("the job store could not be read: " + hidden)
@@ -72,7 +70,7 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	}
 	v.Bulk = bulkOf(r.URL.Query(), filter, counts)
 	p.excludeRevoked(r.Context(), &v.Bulk, filter)
-	v.States = stateLinks(r.URL.Query(), counts)
+	v.States = stateLinks(r.URL.Query(), counts, waiting)
 	if err != nil {
 		v.Failure = sentence(strings.TrimPrefix(err.Error(), "store: "))
 	}
@@ -91,30 +89,6 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	return v
 }
 
-// queued counts the jobs that wait for a worker, on the broker or prefetched by this instance. An empty queue name
-// stands for all queues. The result is "" if a queue's length is not known.
-func queued(pools []control.PoolWork, queue string) string {
-	var n int64
-	counted := map[string]bool{} // several pools may consume one queue
-	for i := range pools {
-		switch p := &pools[i]; {
-		case p.Queue == store.Queue, queue != "" && p.Queue != queue:
-		case codec.DramatiqForward(p.Queue) != "": // its jobs are delayed
-		case p.Messages == nil:
-			return ""
-		case counted[p.Queue]:
-			n += p.Queued
-		default:
-			counted[p.Queue] = true
-			n += p.Waiting()
-		}
-	}
-	if len(counted) == 0 {
-		return ""
-	}
-	return display.Number(n)
-}
-
 // readJobs returns one page of records, and the counts by state. The counts are nil if they take too
 // long, as they may with a text search in a large store.
 func (p *Page) readJobs(ctx context.Context, filter store.Filter) (store.Page, map[store.State]int, error) {
@@ -130,8 +104,9 @@ func (p *Page) readJobs(ctx context.Context, filter store.Filter) (store.Page, m
 	return page, counts, nil
 }
 
-// stateLinks returns the links for all states and for each state. They keep the other filters of q.
-func stateLinks(q url.Values, counts map[store.State]int) []stateLink {
+// stateLinks returns the links for all states and for each state. They keep the other filters of q. waiting is
+// the count to show for that state.
+func stateLinks(q url.Values, counts map[store.State]int, waiting string) []stateLink {
 	current := store.State(q.Get("state"))
 	q.Del("after")
 	q.Del("state")
@@ -144,12 +119,15 @@ func stateLinks(q url.Values, counts map[store.State]int) []stateLink {
 		link := stateLink{Name: display.Capital(string(state)), Tone: "idle", Link: "jobs?" + q.Encode(), Current: state == current}
 		total = total + n
 		capped = capped || n >= store.MaxCount
-		if n > 0 {
-			link.Tone = stateTone(state)
-		}
 		if counts != nil {
 			link.Count = countText(n, n >= store.MaxCount)
 			all[0].Count = countText(total, capped)
+		}
+		if state == store.Waiting {
+			link.Count = waiting
+		}
+		if n > 0 && link.Count != "0" {
+			link.Tone = stateTone(state)
 		}
 		all = append(all, link)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -258,22 +259,29 @@ func TestJobDataStaysText(t *testing.T) {
 	}
 }
 
-func TestQueuedJobsAreCountedOnce(t *testing.T) {
-	pools := []control.PoolWork{
-		{Queue: "mail", Messages: new(1000), Queued: 1},
-		{Queue: "mail", Messages: new(1000), Queued: 2},
-		{Queue: "video", Messages: new(40)},
-		{Queue: "video.DQ", Messages: new(500)},
-		{Queue: store.Queue, Messages: new(500)},
-	}
-	for queue, want := range map[string]string{"": "1,043", "video": "40", "elsewhere": ""} {
-		if got := queued(pools, queue); got != want {
-			t.Errorf("queue %q: got %q, want %q", queue, got, want)
+func TestJobsViewCountsAJobWithARecordOnce(t *testing.T) {
+	s := newShop()
+	s.jobs.counts[store.Waiting] = 115
+	s.Options.SplitWaiting = func(_ context.Context, queue string) (map[string]durable.WaitingRecords, error) {
+		all := map[string]durable.WaitingRecords{"thumbnails": {All: 112, Queued: 100, Delayed: 10}}
+		if queue == "" {
+			all["elsewhere"] = durable.WaitingRecords{All: 3, Queued: 3}
 		}
+		return all, nil
 	}
-	if got := queued(append(pools, control.PoolWork{Queue: "unknown"}), ""); got != "" {
-		t.Errorf("with an unknown length: got %q, want no count", got)
-	}
+	p := s.page(t)
+	instance.Contains(t, text(p, "jobs"), "Waiting 5 Done", "Queued 1,634 Delayed 29", "Cancel 115 unfinished jobs")
+	instance.Contains(t, text(p, "jobs?queue=thumbnails"), "Waiting 12 Done", "Queued 1,248 A queued job")
+	instance.Contains(t, text(p, "jobs?task=t"), "Waiting 115 Done", "Dropped 0 Queue Task")
+}
+
+func TestPoolsOnOneQueueShareTheirCounts(t *testing.T) {
+	s := newShop()
+	s.work.Pools[0].Backlog = control.Backlog{"api": 100}
+	second := s.work.Pools[0]
+	second.Pool = "second"
+	s.work.Pools = append(s.work.Pools, second)
+	instance.Contains(t, text(s.page(t), ""), "Delayed 129", " 1,248 ", "+8 same queue as thumbnails")
 }
 
 func TestAViewThatWithholdsSomethingNamesTheCommand(t *testing.T) {

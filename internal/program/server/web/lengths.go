@@ -63,9 +63,13 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	for _, name := range delayqueue.DelayQueues() {
 		c.Delayed += int64(c.queues[name].Ready)
 	}
+	stored := control.Backlog{} // by queue, because several pools may consume one
 	for i := range pools {
-		c.Delayed += pools[i].Backlog.Total() + pools[i].Scheduled
+		p := &pools[i]
+		stored[p.Queue] = max(stored[p.Queue], p.Backlog.Total())
+		c.Delayed += p.Scheduled
 	}
+	c.Delayed += stored.Total()
 	l.last.Store(&c)
 	return c
 }

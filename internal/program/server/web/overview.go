@@ -31,6 +31,7 @@ type poolRow struct {
 	Chart      *chart
 	Rate, Dead int64
 	DeadKnown  bool
+	AllQueued  control.Queued // unlike Queued, with the broker's queue
 }
 
 // deadNotice reports the dead letters that this instance has added to a pool in the last hour.
@@ -42,7 +43,8 @@ type deadNotice struct {
 
 func rowOf(f *frame, w *control.PoolWork) poolRow {
 	dead, known := f.queues[deadQueueOf(w)]
-	return poolRow{w, poolTone(w, f.Warnings), chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil}
+	queued := new(control.QueuedCounter).Pool(w)
+	return poolRow{w, poolTone(w, f.Warnings), chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil, queued}
 }
 
 // Backlog is the number of messages in the broker's queue, or 0 if that is not known.
@@ -71,6 +73,10 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 		v.Rows = append(v.Rows, rowOf(f, w))
 	}
 	slices.SortStableFunc(v.Rows, func(a, b poolRow) int { return a.place() - b.place() })
+	var queued control.QueuedCounter
+	for i := range v.Rows {
+		v.Rows[i].AllQueued = queued.Pool(v.Rows[i].PoolWork)
+	}
 	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
 	f.Title = v.Headline
 	for _, row := range v.Rows {

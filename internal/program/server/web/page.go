@@ -18,6 +18,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -68,6 +69,8 @@ type Options struct {
 	Leader func(ctx context.Context, c fleet.Command) (fleet.Answer, error)
 	// CountJobs is store.Store.Count. It is required if Source has Jobs.
 	CountJobs func(ctx context.Context, f store.Filter) (map[store.State]int, error)
+	// SplitWaiting is the job store's method of that name. It is required with CountJobs.
+	SplitWaiting func(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error)
 
 	Instance, Broker string // the names to display
 	HideBodies       bool
@@ -114,6 +117,8 @@ func New(o Options) *Page {
 	p.act("job/search", guest, p.exclusive(p.searchQueues))
 	p.act("job/cancel", operator, p.cancelJob)
 	p.act("job/replay", operator, p.exclusive(p.replayJob))
+	p.act("job/delete", operator, p.exclusive(p.deleteJob))
+	p.act("job/start", operator, p.exclusive(p.startJob))
 	p.act("jobs/cancel", operator, p.cancelJobs)
 	p.act("jobs/replay", operator, p.exclusive(p.replayJobs))
 	p.act("schedule", operator, p.changeSchedule)

@@ -81,12 +81,12 @@ func lacks(t *testing.T, text string, parts ...string) {
 }
 
 // The pool thumbnails has 1,240 tasks in the broker's queue, and this instance has prefetched 8.
-func TestFiguresOfTheInstanceAndOfTheFleetAreNotAdded(t *testing.T) {
+func TestQueuedIsTheQueueAndThePrefetchedJobs(t *testing.T) {
 	p := newShop().page(t)
 	overview, pool := text(p, ""), text(p, "pool?name=thumbnails")
-	instance.Contains(t, overview, "In the queue all instances Dead letters all instances Prefetched this instance Retries waiting this instance", " 1,240 5 8 0 ")
-	instance.Contains(t, pool, "In the queue all instances1,240", "Prefetched this instance8", "In the queue, all instances 1,240 usually 1,510", "It shrank by 9")
-	lacks(t, overview+pool, "1,248", "came in")
+	instance.Contains(t, overview, "Queued in the queue or prefetched Dead letters all instances Retries waiting this instance", " 1,248 5 0 ")
+	instance.Contains(t, pool, "Queued in the queue or prefetched1,248 including 8 prefetched", "In the queue, all instances 1,240 usually 1,510", "It shrank by 9")
+	lacks(t, overview+pool, "came in")
 }
 
 func TestPoolShowsRetriesAndCrashes(t *testing.T) {

@@ -70,6 +70,11 @@ func (r jobRecord) Word() string {
 	return display.Capital(string(r.State))
 }
 
+// NotStarted reports whether the job has been sent, and waits for its first attempt.
+func (r jobRecord) NotStarted() bool {
+	return r.State == store.Waiting && r.Task != "" && r.Started.IsZero() && r.Error == nil
+}
+
 // LimitText names the limit for which the job waits in the job store, or returns "".
 func (r jobRecord) LimitText() string {
 	for _, w := range r.WaitsFor {
@@ -118,20 +123,30 @@ func (jobRecord) Took(f store.FailedAttempt) string {
 	return display.Precise(time.Duration(f.Seconds * float64(time.Second)).Round(time.Millisecond))
 }
 
-// argument is one argument of a job as JSON. Only a named argument has a Name.
-type argument struct{ Name, Value string }
+// argument is one argument of a job as JSON.
+type argument struct {
+	Name, Value string
+	Named       bool
+}
 
 // arguments returns the job's arguments in their order. If the store has cut their text off, the only
 // element is that text.
-func (r jobRecord) arguments() (all []argument) {
+func (r jobRecord) arguments() []argument {
+	all, whole := parseArguments(r.Args)
+	if !whole && r.Args != "" {
+		return []argument{{Value: strings.TrimPrefix(r.Args, `{"args":[`)}}
+	}
+	return all
+}
+
+// parseArguments reads the result of job.ArgumentsText. whole is false for a part of it, and for any other text.
+func parseArguments(text string) (all []argument, whole bool) {
 	var parsed struct {
 		Args   []json.RawMessage
 		Kwargs json.RawMessage
 	}
-	if r.Args == "" {
-		return nil
-	} else if json.Unmarshal([]byte(r.Args), &parsed) != nil {
-		return []argument{{Value: strings.TrimPrefix(r.Args, `{"args":[`)}}
+	if !strings.HasPrefix(text, `{"args":`) || json.Unmarshal([]byte(text), &parsed) != nil {
+		return nil, false
 	}
 	for _, value := range parsed.Args {
 		all = append(all, argument{Value: string(value)})
@@ -141,10 +156,13 @@ func (r jobRecord) arguments() (all []argument) {
 		var value json.RawMessage
 		name, _ := named.Token() // the text is valid JSON, so neither call fails
 		_ = named.Decode(&value)
-		all = append(all, argument{fmt.Sprint(name), string(value)})
+		all = append(all, argument{fmt.Sprint(name), string(value), true})
 	}
-	return all
+	return all, true
 }
+
+// Truncated reports whether the record has only the start of the arguments.
+func (r jobRecord) Truncated() bool { return strings.HasSuffix(r.Args, "…") }
 
 // ArgumentLine returns the arguments on one line, as in a call: "tea", count=2.
 func (r jobRecord) ArgumentLine() string {
@@ -157,7 +175,7 @@ func (r jobRecord) Arguments() string { return r.joinArguments(",\n", indented) 
 func (r jobRecord) joinArguments(separator string, format func(string) string) string {
 	var parts []string
 	for _, a := range r.arguments() {
-		if a.Name != "" {
+		if a.Named {
 			a.Name += "="
 		}
 		parts = append(parts, a.Name+unescaped(format(a.Value)))

@@ -34,12 +34,14 @@ type jobSearch struct {
 type delayedMatch struct {
 	messages.DelayedJob
 	Preview string
+	command string
 }
 
 type deadMatch struct {
 	dlq.Letter
 	In      deadQueue
 	Preview string
+	command string
 }
 
 // Omitted returns the number of matches that were counted but not kept.
@@ -82,7 +84,7 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 		coverage, err := p.o.Messages.FindDelayed(detached(r), s.id, func(d *broker.Delivery, job messages.DelayedJob) {
 			s.Total++
 			if len(s.Delayed) < keptMatches {
-				s.Delayed = append(s.Delayed, delayedMatch{job, preview(d)})
+				s.Delayed = append(s.Delayed, delayedMatch{job, preview(d), commandOf(d, job.Queue)})
 			}
 		})
 		if unreachable(err) {
@@ -104,8 +106,9 @@ func (p *Page) searchDead(ctx context.Context, s *jobSearch, q deadQueue) {
 	coverage, err := p.o.Messages.FindDead(ctx, q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
 		s.Total++
 		if len(s.Dead) < keptMatches {
-			m := deadMatch{*l, q, preview(d)}
+			m := deadMatch{Letter: *l, In: q, Preview: preview(d)}
 			m.Queue = cmp.Or(q.Work, m.Queue)
+			m.command = commandOf(d, m.Queue)
 			s.Dead = append(s.Dead, m)
 		}
 	})

@@ -70,7 +70,7 @@ func TestJobsThatWaitForNoStep(t *testing.T) {
 	for want, r := range map[string]store.Record{
 		"A signal has arrived, but no worker has started the job.": {Steps: []store.Step{{State: store.StepDone}}},
 		"The next step of its chain has not started yet.":          {Task: "order", Step: "other"},
-		"It is due, and continues when a worker is free.":          {Task: "order", Started: afternoon.Add(-time.Hour), Updated: afternoon, Due: afternoon}, // replayed
+		"It is queued, and continues when a worker is free.":       {Task: "order", Started: afternoon.Add(-time.Hour), Updated: afternoon, Due: afternoon}, // replayed
 	} {
 		s := newShop()
 		r.ID, r.State = "order-17", store.Waiting

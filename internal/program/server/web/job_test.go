@@ -1,0 +1,103 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func TestPublishCommandHasAllArgumentsOrIsNotOffered(t *testing.T) {
+	const start = "magne-actors publish --queue q t"
+	for args, want := range map[string]string{
+		`{"args":[],"kwargs":{}}`:                       start,
+		`{"args":["7", "it's"],"kwargs":{"a": [1, 2]}}`: start + ` --kwarg 'a=[1,2]' '"7"' '"it'\''s"'`,
+		`{"args":[-1],"kwargs":{"a":2}}`:                start + ` --kwarg a=2 -- -1`,
+		"{\"args\":[\"\u202e\"]}":                       start + ` '"\u202e"'`,
+		`{"args":["cut off…`:                            "",
+		`{"args":[1],"kwargs":{"a":12`:                  "",
+		`{"args":[],"kwargs":{"a=b":1}}`:                "",
+		`{"args":[],"kwargs":{"":1}}`:                   "",
+		`{"args":[],"kwargs":{"a\nb":1}}`:               "",
+		`(1, 'Celery')`:                                 "",
+		`{}`:                                            "",
+		``:                                              "",
+	} {
+		if got := publishCommand("q", "t", args); got != want {
+			t.Errorf("%s: got %q, want %q", args, got, want)
+		}
+	}
+	if got := publishCommand("q", "t", `{"args":["`+strings.Repeat("'", maxCommand/2)+`"]}`); got != "" {
+		t.Errorf("got a command of %d bytes, want none", len(got))
+	}
+}
+
+func TestTruncatedArgumentsAreCopiedOnlyFromTheMessage(t *testing.T) {
+	s := newShop()
+	s.jobs.records[2].Args = `{"args":["2026-1…`
+	p := s.page(t)
+	instance.Contains(t, text(p, "job?id="+deadID), `Arguments (truncated)"2026-1…`, "There is no publish command to copy")
+	instance.Contains(t, search(p, deadID), `publish --queue invoices create_invoice '"2026-11702"' '{"name":"Example AB","country":"SE"}'`)
+}
+
+func TestOnlyAJobThatWaitsForItsTimeCanBeStarted(t *testing.T) {
+	later := afternoon.Add(time.Hour)
+	for _, c := range []struct {
+		record    store.Record
+		says      string
+		startable bool
+	}{
+		{store.Record{}, "It is queued", false},
+		{store.Record{Due: afternoon}, "It is queued", false},
+		{store.Record{Due: later}, "It is delayed until 15:32:47", true},
+		{store.Record{Due: later, Started: afternoon, Error: &store.Failure{}}, "Its next attempt is due", true},
+		{store.Record{Due: later, Started: afternoon, WaitsFor: []store.StepKey{{Kind: store.StepSleep, Name: "nap"}}}, "Waiting.", false},
+	} {
+		s := newShop()
+		c.record.ID = "a"
+		c.record.Task = "t"
+		c.record.State = store.Waiting
+		s.jobs.records = []store.Record{c.record}
+		page := text(s.page(t), "job?id=a")
+		instance.Contains(t, page, c.says)
+		if got := strings.Contains(page, "Start now"); got != c.startable {
+			t.Errorf("%s: got a button: %v, want %v", c.says, got, c.startable)
+		}
+	}
+}
+
+func TestStartNowChoosesTheJobThatWasShown(t *testing.T) {
+	shown := messages.DelayedJob{Queue: "q", Due: afternoon, Kind: messages.KindLater}
+	replaced := shown
+	replaced.State = "replaced"
+	earlier := shown
+	earlier.Due = afternoon.Add(-time.Hour)
+	others := []messages.DelayedJob{replaced, {Queue: "other", Due: afternoon, Kind: messages.KindLater}, {Queue: "q", Due: afternoon, Kind: messages.KindRetry}}
+	if got := messagesToStart(others, &shown); got != nil {
+		t.Errorf("without the job: got %v, want none", got)
+	}
+	got := messagesToStart(append(others, earlier, shown, shown), &shown)
+	if diff := cmp.Diff([]messages.DelayedJob{shown, replaced}, got); diff != "" {
+		t.Errorf("the messages (-want +got):\n%s", diff)
+	}
+}
+
+func TestOnlyAnOperatorStartsOrDeletesAJob(t *testing.T) {
+	p := newShop().page(t)
+	instance.Contains(t, search(p, deadID)+search(p, "receipt-4711"), "Delete job", "Start now")
+	instance.Contains(t, ask(p, "POST job/start job=gone&due=2026-12-18T15:00:00Z").Body.String(), "Nothing was changed")
+	for _, h := range []http.Handler{new(Gate).Before(p), Mount(p, root, true)} {
+		lacks(t, search(h, deadID)+search(h, "receipt-4711"), "Delete job", "Start now")
+		for _, action := range []string{"job/start", "job/delete"} {
+			if got := ask(h, "POST "+action+" job="+deadID).Code; got != http.StatusForbidden {
+				t.Errorf("%s: got status %d, want 403", action, got)
+			}
+		}
+	}
+}
