@@ -35,9 +35,9 @@ func columns() []column {
 	return []column{
 		{"KIND", 7, 9, false, false, func(l *Line, _ time.Time) string { return clean(l.Kind) }},
 		{"STATE", 13, 0, false, false, func(l *Line, _ time.Time) string { return stateWord(l) }},
-		{"QUEUED", 6, 5, false, true, func(l *Line, _ time.Time) string { return queued(l) }},
+		{"QUEUED", 6, 1, false, true, func(l *Line, _ time.Time) string { return queued(l) }},
 		{"RUN", 5, 4, false, true, func(l *Line, _ time.Time) string { return display.Known(l.Running) }},
-		{"IN-FLIGHT", 11, 1, false, true, func(l *Line, _ time.Time) string { return inFlight(l) }},
+		{"IN-FLIGHT", 11, 5, false, true, func(l *Line, _ time.Time) string { return inFlight(l) }},
 		{"SETTLED/S", 9, 2, false, true, func(l *Line, _ time.Time) string { return rate(l.ended()) }},
 		{"HANDLED/S", 9, 6, false, true, func(l *Line, _ time.Time) string { return rate(l.HandledRate) }},
 		{"RESTARTS", 8, 3, false, true, func(l *Line, _ time.Time) string { return restarts(l) }},

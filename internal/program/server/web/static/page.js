@@ -215,7 +215,8 @@ async function post(form, button) {
   form.ariaBusy = null
   note(form, ok ? '' : text, 'bad')
   if (!ok) return
-  closeQuestion()
+  // A search must not close a confirmation that the user has opened while it ran.
+  if (form.matches('.question')) closeQuestion()
   await refresh()
   if (text) tell(text)
 }
