@@ -78,7 +78,9 @@ func (v visit) jobsThatHaveNotStarted() {
 	v.app.Look(0, "pause", "shop")
 	v.app.Look(0, "publish", "echo")
 	v.app.Look(0, "publish", "--id", "unrecorded", "--in", "1h", "echo")
-	due := magne.At(time.Now().Add(time.Hour))
+	// After boundary, a job with this due time goes to a shorter delay queue.
+	boundary := time.Now().Add(5 * time.Second)
+	due := magne.At(boundary.Add(3584 * time.Second))
 	replace("queued")
 	replace("delayed", due)
 	v.openView("job?id=unrecorded")
@@ -93,7 +95,8 @@ func (v visit) jobsThatHaveNotStarted() {
 	v.lacks("Start now")
 
 	v.app.Look(0, "resume", "shop")
-	replace("delayed", due) // the replaced message has the same time
+	testenv.Eventually(v.t, "the boundary has passed", func() (bool, any) { return time.Since(boundary) > time.Second, boundary })
+	replace("delayed", due) // the replaced message has the same time, in another delay queue
 	for _, id := range []string{"delayed", "unrecorded"} {
 		v.openView("job?id=" + id)
 		v.does("Start now", "Start the job", "The job is in its queue")

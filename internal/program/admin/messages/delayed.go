@@ -107,8 +107,9 @@ func (c *Client) CountDelayed(ctx context.Context, filter *DelayedFilter) (*Dela
 // ListDelayed calls see once for each delayed message that matches filter, and changes nothing.
 func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
 	type identity struct {
-		id  string
-		due int64
+		id       string
+		due      int64
+		revision int64 // a replacement may have the time of the job that it replaces
 	}
 	marked := c.withStates(ctx, see)
 	defer marked.close(ctx)
@@ -116,7 +117,7 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 	s := &DelayedScan{filter: filter, records: marked.records}
 	s.visit = func(_ removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		// A message that moves to the next delay queue during the scan is read a second time there.
-		key := identity{m.ID, m.SortKey()}
+		key := identity{m.ID, m.SortKey(), m.describe(d).Origin.Revision}
 		if queue, seen := seenIn[key]; !seen || queue == m.In {
 			seenIn[key] = m.In
 			marked.add(ctx, d, m)
