@@ -52,7 +52,13 @@ func Describe(queue string, m *task.Message, due time.Time) *Job {
 }
 
 // Arguments returns as much of a job's arguments as its record shows.
-func Arguments(m *task.Message) string { return clip.Text(job.ArgumentsText(m), maxArgs) }
+func Arguments(m *task.Message) string {
+	text := job.ArgumentsText(m)
+	if len(text) > maxArgs {
+		return clip.Prefix(text, maxArgs) + "…" // the store marks a shortened text in the same way
+	}
+	return text
+}
 
 // Call is a request that has been published, such as a *publisher.Call.
 type Call interface {
