@@ -145,8 +145,3 @@ func (s runtime) CountWaiting(ctx context.Context, c *durable.CountCursor) (map[
 	c.Seen = seen
 	return counts, nil
 }
-
-// NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It does not block.
-func (runtime) NoteTraceback(c *Claim, traceback string) {
-	c.history.own.Traceback = clean(traceback, maxTraceback)
-}

@@ -21,7 +21,7 @@ type FailedAttempt struct {
 	Kind    string    `json:"kind"`              // the error's kind, or instance_lost
 	Message string    `json:"message"`
 
-	Traceback string `json:"traceback,omitempty"` // only for a job of Celery or Dramatiq
+	Traceback string `json:"traceback,omitempty"` // only for a panic in Go, and for a job of Celery or Dramatiq
 }
 
 // history is what a Claim knows about the failed attempts of its job.
@@ -72,4 +72,9 @@ func (runtime) NoteFailure(c *Claim, f *Failure, started time.Time) {
 		Attempt: c.job.Attempt, Started: started.UTC().Truncate(time.Millisecond), Node: clean(c.job.Node, MaxID),
 		Seconds: float64(max(time.Since(started).Milliseconds(), 1)) / 1000, Kind: clean(f.Kind, MaxID), Message: clean(f.Message, maxMessage),
 	}
+}
+
+// NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It does not block.
+func (runtime) NoteTraceback(c *Claim, traceback string) {
+	c.history.own.Traceback = clean(traceback, maxTraceback)
 }
