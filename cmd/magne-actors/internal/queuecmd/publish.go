@@ -211,7 +211,7 @@ func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 		}
 	}
 	switch {
-	case len(found) == 1:
+	case len(found) == 1, len(found) > 1 && queue != "": // the pools of one queue take the same messages
 		return found[0], nil
 	case len(found) > 1:
 		return nil, exit.UsageError(fmt.Errorf("several pools know the task %q", name), "choose one with --queue")
