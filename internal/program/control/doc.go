@@ -13,8 +13,9 @@
 // everything, including profiles, and change the instance. ServeTCP gives the same access to clients
 // with a token, and does not start without one.
 //
-// Blocking: a read request never waits for an actor. Source.Tree runs on its own goroutine and only
-// reads atomics. If it hangs anyway, the request gets 503 after two seconds, and no second goroutine
+// Blocking: a read request never waits for an actor. Source.Tree runs on its own goroutine. It
+// reads atomics, and waits briefly for the lengths of the queues.
+// If it hangs anyway, the request gets 503 after two seconds, and no second goroutine
 // is started. A request that changes something returns when the change is done, or after a minute. A
 // long poll for events or logs returns when there is an entry, when its time is up, or when the
 // server stops. At most 64 long polls wait at a time.

@@ -2,6 +2,7 @@ package messages
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -32,6 +33,7 @@ type Selection struct {
 	Work  string // the queue that its messages came from
 	Group string
 	ID    string // one message id, or empty for the whole group
+	Body  string // the BodySum of that message, because several jobs can have one id; may be empty
 	Max   int    // how many the user has confirmed; dead letters that arrived later are not touched
 
 	// Jobs, if not nil, replaces Group and ID. It has the reason of each job's dead letter, by id, because
@@ -40,6 +42,9 @@ type Selection struct {
 
 	Anyway bool // the user has confirmed that the group's jobs are to run although they have not failed
 }
+
+// BodySum returns a hash of a message's body.
+func BodySum(d *broker.Delivery) string { return fmt.Sprintf("%x", sha256.Sum256(d.Body)) }
 
 // DelayedJob is the comparable part of a DelayedMessage that stays the same while the message
 // moves through the delay queues.
@@ -102,8 +107,9 @@ func (sel Selection) restrict(c *Client) *dlq.Filter {
 		}
 		return &dlq.Filter{}
 	}
-	c.only = func(_ *broker.Delivery, l *dlq.Letter) bool {
+	c.only = func(d *broker.Delivery, l *dlq.Letter) bool {
 		selected := sel.Max > 0 && l.Group == sel.Group && (sel.ID == "" || l.HasID(sel.ID))
+		selected = selected && (sel.Body == "" || BodySum(d) == sel.Body)
 		if selected {
 			sel.Max--
 		}

@@ -138,6 +138,7 @@ func (p *Page) changeLetter(w http.ResponseWriter, r *http.Request, do func(mess
 		return "", err
 	}
 	which.ID = r.PostFormValue("job")
+	which.Body = r.PostFormValue("body")
 	which.Max = 1
 	if err := store.CheckID(which.ID); err != nil {
 		return "", err

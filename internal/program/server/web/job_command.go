@@ -24,6 +24,9 @@ func (v *jobView) Command() string {
 	if command := publishCommand(v.Queue, v.Task, v.Args); command != "" {
 		return command
 	}
+	if v.Search.Total > 1 { // each of these messages could belong to another job with the id
+		return ""
+	}
 	if m := v.delayedMessage(); m != nil {
 		return m.command
 	}
@@ -33,7 +36,7 @@ func (v *jobView) Command() string {
 	return ""
 }
 
-// commandOf returns the command for a message, or "". A Celery message has none, because it may hide its arguments.
+// commandOf returns the command for a message, or "". One of Celery's protocol 2 has none, because it may hide its arguments.
 func commandOf(d *broker.Delivery, queue string) string {
 	raw := task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Headers: d.Headers, Body: d.Body, MaxBody: maxCommand}
 	for _, c := range []task.Codec{codec.JSON{}, codec.Dramatiq{}, codec.Magne{}} {

@@ -74,8 +74,11 @@ func (p *Page) startJob(w http.ResponseWriter, r *http.Request) (string, error) 
 		return "", errors.New("the job was not found, but not all delayed jobs could be read: try again, or use `magne-actors delayed reschedule`")
 	}
 	return "", fmt.Errorf("nothing was changed: %s", cmp.Or(coverage.Warning,
-		"the job is not in the delay queues. It may have started, or wait for a limit or in an instance's memory. If it has only just failed, try again"))
+		"the job is not in the delay queues. It may have started or been replaced, or wait for a limit or in an instance's memory. If it has only just failed, try again"))
 }
+
+// dueTolerance is how far the due time in a record may be from that of its message, which another clock has set.
+const dueTolerance = 5 * time.Minute
 
 // messagesToStart chooses among the delayed messages with one id. It takes the one whose time is closest to that
 // of the job which the user has seen. Reschedule cannot tell it from a replaced message with the same time, so
@@ -90,6 +93,9 @@ func messagesToStart(found []messages.DelayedJob, shown *messages.DelayedJob) []
 	closest := slices.MinFunc(candidates, func(a, b messages.DelayedJob) int {
 		return cmp.Compare(a.Due.Sub(shown.Due).Abs(), b.Due.Sub(shown.Due).Abs())
 	})
+	if closest.Due.Sub(shown.Due).Abs() > dueTolerance { // the job has been replaced or rescheduled since it was shown
+		return nil
+	}
 	chosen := []messages.DelayedJob{closest}
 	for _, j := range found {
 		if j.State != "" && j.Queue == closest.Queue && j.Due.Equal(closest.Due) {

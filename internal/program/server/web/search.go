@@ -40,6 +40,7 @@ type delayedMatch struct {
 type deadMatch struct {
 	dlq.Letter
 	In      deadQueue
+	BodySum string
 	Preview string
 	command string
 }
@@ -106,7 +107,7 @@ func (p *Page) searchDead(ctx context.Context, s *jobSearch, q deadQueue) {
 	coverage, err := p.o.Messages.FindDead(ctx, q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
 		s.Total++
 		if len(s.Dead) < keptMatches {
-			m := deadMatch{Letter: *l, In: q, Preview: preview(d)}
+			m := deadMatch{Letter: *l, In: q, BodySum: messages.BodySum(d), Preview: preview(d)}
 			m.Queue = cmp.Or(q.Work, m.Queue)
 			m.command = commandOf(d, m.Queue)
 			s.Dead = append(s.Dead, m)
