@@ -54,9 +54,9 @@ func (r *Recorder) put(next store.Record) {
 }
 
 func (r *Recorder) status(id string) store.Record {
-	for i := len(r.records) - 1; i >= 0; i-- {
-		if r.records[i].ID == id && r.records[i].State != "" {
-			return r.records[i]
+	for _, each := range slices.Backward(r.records) {
+		if each.ID == id && each.State != "" {
+			return each
 		}
 	}
 	return store.Record{ID: id, State: store.Unknown}

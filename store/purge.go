@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
@@ -30,7 +31,11 @@ func (s runtime) Emptied(ctx context.Context, e durable.Emptied) (int, error) {
 		if s.has(jobschema.Steps) {
 			hasNothingToKeep += " AND (SELECT 1 FROM magne_step w WHERE w.job = magne_job.id LIMIT 1) IS NULL"
 		}
-		err = s.write(ctx, true, statement{s.forgetRecord() + s.dueInQueue(hasNothingToKeep), []any{queue, e.Possible.UnixMilli()}, appendTo(&keys)})
+		forget := s.forgetRecord()
+		if s.has(jobschema.Revisions) { // with a later time, a duplicate would take the job for one that has ended; see copies.sharedBy
+			forget = strings.Replace(forget, "-updated", "-COALESCE(revision, updated)", 1)
+		}
+		err = s.write(ctx, true, statement{forget + s.dueInQueue(hasNothingToKeep), []any{queue, e.Possible.UnixMilli()}, appendTo(&keys)})
 	}
 	if err != nil {
 		return 0, fmt.Errorf("store: end the records of the purged queue %s: %w", queue, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
-// This file gives jobs a record while they are queued. Such a record has no digest, so any message with its id may
+// This file gives jobs a record while they are queued. Such a record has no digest, so any new job with its id may
 // claim it. It never decides that a message need not be published or run, so a wrong one loses no job.
 
 // The column claim of a record that has been written before any message of its job was claimed.

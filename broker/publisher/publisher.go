@@ -136,7 +136,9 @@ func New(o Options) (*Publisher, error) {
 		ErrBlocked: ErrBlocked, ErrClosed: ErrClosed, Logger: o.Logger,
 	}
 	p := &Publisher{o: o, tracer: spans.New(o.TracerProvider)}
-	p.records = queued.NewReporter(p.Begin, func(text string) { o.Logger.Warn(text) })
+	p.records = queued.NewReporter(p.Begin, func(cause string) {
+		o.Logger.Warn("jobs are sent, but may have no record while they are queued", "why", cause)
+	})
 	if o.SpoolDir != "" {
 		var err error
 		if p.spool, err = spool.Open(spool.Options{Dir: o.SpoolDir, MaxBytes: o.SpoolMaxBytes, Logger: o.Logger}); err != nil {

@@ -27,7 +27,7 @@ const (
 
 const (
 	replyTimeout = 2 * time.Second
-	// For backoff after a failure, a request waits only for its confirm, and at most confirmTimeout.
+	// During the backoff after a failure, a request waits only for its confirm, and at most confirmTimeout.
 	backoff        = 10 * time.Second
 	confirmTimeout = 200 * time.Millisecond
 	// requestLifetime is short, because the jobs of a late request may have been purged.
@@ -75,7 +75,7 @@ type Reporter struct {
 	warned   map[string]bool
 }
 
-// NewReporter returns a Reporter that publishes its requests with begin, and passes its warnings to warn.
+// NewReporter returns a Reporter that publishes its requests with begin, and passes the causes of failures to warn.
 func NewReporter[C Call](begin func(context.Context, *broker.Publication) (C, error), warn func(string)) *Reporter {
 	return &Reporter{
 		begin: func(ctx context.Context, p *broker.Publication) (Call, error) { return begin(ctx, p) },
@@ -207,7 +207,7 @@ func (r *Reporter) noteFailure(err error) {
 	}
 	r.mu.Unlock()
 	if isFirst {
-		r.warn(warningPrefix + explain(err))
+		r.warn(explain(err))
 	}
 }
 
@@ -217,11 +217,9 @@ func (r *Reporter) warnOnce(cause string) {
 	r.warned[cause] = true
 	r.mu.Unlock()
 	if !warned {
-		r.warn(warningPrefix + cause)
+		r.warn(cause)
 	}
 }
-
-const warningPrefix = "jobs are sent, but may have no record while they are queued: "
 
 func explain(err error) string {
 	switch {

@@ -122,7 +122,8 @@ function unavailable(cause) {
   if (cause instanceof Unroutable) {
     return new StoreUnavailable(
       `no instance with a job store has been started on this broker, so it has no queue ${QUEUE}: ` +
-        'add `store: {}` to magne.yaml and `store: true` to the pool',
+        'add `store: {}` to magne.yaml and `store: true` to the pool. ' +
+        'If you send through an exchange, check that it routes to that queue',
       { cause },
     )
   }

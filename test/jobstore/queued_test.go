@@ -152,8 +152,11 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 	}
 	claim(t, s, message(0), durable.Replaced)
 	claim(t, s, message(2), store.Busy)
-	claim(t, s, message(1), store.Run)
-	claim(t, s, message(2), store.AlreadyDone)
+
+	exec(t, db, "UPDATE magne_job SET updated = updated + 1000") // later than all revisions
+	must(runtime.Emptied(t.Context(), durable.Emptied{Queue: "work", Possible: r.Updated.Add(time.Minute)}))(t)
+	claim(t, s, message(2), store.Run) // the purge may have deleted the job
+	claim(t, s, message(1), durable.Replaced)
 }
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"

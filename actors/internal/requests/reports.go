@@ -36,6 +36,9 @@ func (h *handlers) orReport(next task.HandlerFunc) task.HandlerFunc {
 			out.Versions, err = records.ReusableVersions(ctx, r.Sending)
 		case r.Sent != nil:
 			out, err = h.recordSent(ctx, r.Sent)
+			if _, isCall := ctx.Value(task.ResultKey{}).(Call); !isCall { // the jobs run anyway, so it needs no retry or dead letter
+				return nil
+			}
 		case r.Listed != nil:
 			out.States, err = records.Examine(ctx, h.completed(r.Listed, false))
 		case r.Restore != nil:

@@ -230,3 +230,15 @@ func TestReportBeforeAPurgeSaysWhetherTheQueueHasRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedReportOfSentJobsLeavesNoDeadLetter(t *testing.T) {
+	r := newRig(t)
+	const withoutQueue = `{"sent": [{"id": "a"}]}`
+	if got := r.call(store.TaskStatus, `["-"]`, withoutQueue); !strings.HasPrefix(got, store.KindInvalid) {
+		t.Errorf("got the reply %q, want an error", got)
+	}
+	m := &task.Message{Name: store.TaskStatus, Kwargs: []byte(withoutQueue)}
+	if err := r.mux.Run(t.Context(), m); err != nil {
+		t.Errorf("got %v without a caller, want an ack", err)
+	}
+}

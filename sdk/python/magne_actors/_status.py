@@ -185,7 +185,8 @@ async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
     if isinstance(reply, Unroutable):
         raise StoreUnavailable(
             f"no instance with a job store has been started on this broker, so it has no queue {_QUEUE}: "
-            "add `store: {}` to magne.yaml and `store: true` to the pool"
+            "add `store: {}` to magne.yaml and `store: true` to the pool. "
+            "If you send through an exchange, check that it routes to that queue"
         ) from reply
     if isinstance(reply, SendError):
         cause = str(reply).replace(f"job {job.id}", "the request")  # its id would look like that of another job

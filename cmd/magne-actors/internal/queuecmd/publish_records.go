@@ -31,7 +31,7 @@ func newJobRecorder(ctx context.Context, t *target, warnings io.Writer) (*jobRec
 	if err != nil {
 		return nil, err
 	}
-	warn := func(text string) { fmt.Fprintln(warnings, "warning:", text) }
+	warn := func(cause string) { fmt.Fprintln(warnings, "warning: the queued jobs may have no records:", cause) }
 	const size = publishWindow + queued.MaxJobs
 	r := &jobRecorder{
 		target: t, caller: caller, reporter: queued.NewReporter(caller.Begin, warn),
