@@ -81,7 +81,9 @@ func newSchema(t *testing.T, admin *sql.DB) string {
 	return "&search_path=" + name
 }
 
-func allCases() []testCase { return slices.Concat(storeCases(), queuedCases(), runtimeCases(), stepCases()) }
+func allCases() []testCase {
+	return slices.Concat(storeCases(), queuedCases(), runtimeCases(), stepCases())
+}
 
 func runAll(t *testing.T, cases []testCase, empty func(*testing.T) *sql.DB) {
 	for _, c := range cases {
