@@ -374,8 +374,14 @@ func TestOneshotNotStarted(t *testing.T) {
 // TestOneshotMany runs many tasks concurrently, and checks that nothing leaks and that the counters
 // are right.
 func TestOneshotMany(t *testing.T) {
-	s, _ := oneshot(t, `exit $(($MAGNE_TASK_ID % 2))`)
 	before := descriptors(t)
+	// This runs after the host is closed. Until then, its scan for orphans may have a file in /proc open.
+	t.Cleanup(func() {
+		if after := descriptors(t); after > before {
+			t.Errorf("%d descriptors, before it was %d", after, before)
+		}
+	})
+	s, _ := oneshot(t, `exit $(($MAGNE_TASK_ID % 2))`)
 	var wg sync.WaitGroup
 	for i := range 40 {
 		wg.Go(func() {
@@ -395,9 +401,6 @@ func TestOneshotMany(t *testing.T) {
 	s.Inspect(&n)
 	if len(n.Exits) != 5 {
 		t.Errorf("%d exits, want the last 5", len(n.Exits))
-	}
-	if after := descriptors(t); after > before {
-		t.Errorf("%d descriptors, before it was %d", after, before)
 	}
 }
 
