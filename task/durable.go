@@ -63,6 +63,9 @@ func (h durableHandler) Handle(ctx context.Context, m *Message) error {
 		return d.stop
 	}
 	d.stop = ErrNotRunning // for a goroutine that still waits
+	if errors.Is(err, ErrWaitTimeout) && OutcomeOf(err).Kind == KindFailed {
+		return Discard(err) // another attempt would get the same recorded timeout
+	}
 	return err
 }
 

@@ -22,7 +22,8 @@ var ErrSuspended = Retry(errors.New("the job is suspended until its wait is over
 // KindWaitTimeout is the error kind of ErrWaitTimeout.
 const KindWaitTimeout = "WaitTimeout"
 
-// ErrWaitTimeout is wrapped by the error of [WaitFor] if no signal has arrived in time.
+// ErrWaitTimeout is wrapped by the error of [WaitFor] if no signal has arrived in time. A durable task that
+// returns it is not retried.
 var ErrWaitTimeout = WithKind(errors.New("no signal has arrived in time"), KindWaitTimeout)
 
 // KindStepError is the error kind of a job that uses steps wrongly. It becomes a dead letter at once.
@@ -50,7 +51,7 @@ var ErrStepFailed = errors.New("a step has failed")
 func Step[R any](ctx context.Context, name string, f func(context.Context) (R, error)) (result R, err error) {
 	d := durableOf(ctx)
 	value, err := step(ctx, name, func() (json.RawMessage, error) {
-		result, err := f(context.WithValue(ctx, insideStepKey{}, name))
+		result, err := callStep(ctx, name, f)
 		if err != nil {
 			return nil, err
 		}
@@ -98,6 +99,32 @@ type retryKey struct{}
 // of the policy are taken from that of the task.
 func WithRetry(ctx context.Context, policy RetryPolicy) context.Context {
 	return context.WithValue(ctx, retryKey{}, policy)
+}
+
+type stepTimeoutKey struct{}
+
+// WithStepTimeout returns a context whose steps have a timeout for each attempt. Zero means none.
+//
+// At the timeout, the context of the step's function ends, and its error is a failed attempt of the kind
+// [KindTimeout]. [Step] waits for a function that ignores its context, and records its result if it succeeds.
+func WithStepTimeout(ctx context.Context, timeout time.Duration) context.Context {
+	return context.WithValue(ctx, stepTimeoutKey{}, timeout)
+}
+
+// callStep makes one attempt at a step.
+func callStep[R any](ctx context.Context, name string, f func(context.Context) (R, error)) (R, error) {
+	ctx = context.WithValue(ctx, insideStepKey{}, name)
+	timeout, _ := ctx.Value(stepTimeoutKey{}).(time.Duration)
+	if timeout == 0 {
+		return f(ctx)
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	result, err := f(limited)
+	if OutcomeOf(err).Kind == KindFailed && limited.Err() != nil && ctx.Err() == nil {
+		err = WithKind(fmt.Errorf("the step %q has reached its timeout of %v: %w", name, timeout, err), KindTimeout)
+	}
+	return result, err
 }
 
 func decodeStep[R any](name string, value json.RawMessage) (result R, err error) {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -77,12 +79,17 @@ func signalOf(r Row) (s Signal, ok bool) {
 	switch {
 	case r.Kind == KindInbox:
 		s.Name, s.ID = Unpair(r.Name)
+		if i := strings.LastIndex(s.ID, requeuedAt); i >= 0 {
+			s.Row.At, _ = strconv.ParseInt(s.ID[i+1:], 10, 64) // Requeued has written it
+		}
 	case r.Kind == "signal" && r.Number != Copy && len(r.Value) > 0:
 		s.Name = r.Name
 		s.ID = SignalOptions{Key: "first"}.ID(Pair(r.Name, ""))
 	default:
 		return s, false
 	}
+	s.At = s.Row.At
+	s.Number = r.Number
 	return s, true
 }
 
@@ -132,6 +139,15 @@ func (in *Inbox) Find(names []string, from, until int64) (oldest Signal, found b
 func (in *Inbox) Take(s Signal) {
 	in.unread[s.Name] = slices.DeleteFunc(in.unread[s.Name], func(other Signal) bool { return other.ID == s.ID })
 	in.taken = append(in.taken, s.ID)
+}
+
+// requeuedAt joins the earlier id of a requeued signal and the time of its arrival, which keeps its place in the queue.
+const requeuedAt = "@"
+
+// Requeued returns the row that puts a signal back into its queue. isNew is false if that has happened already.
+func (in *Inbox) Requeued(t Taken) (r Row, isNew bool) {
+	id := t.ID + requeuedAt + strconv.FormatInt(t.At, 10)
+	return Row{Kind: KindInbox, Name: Pair(t.Name, id), Number: t.Number, Value: t.Value}, !in.seen[id] && !in.recorded()[id]
 }
 
 // maxKeys is how many keys of signals a job remembers across a restart.

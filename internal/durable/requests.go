@@ -14,6 +14,7 @@ const (
 	OpFailed  = "failed"  // takes an Attempt; returns a Failure, or suspends the step until its retry
 	OpWait    = "wait"    // takes the names of signals; returns a Taken
 	OpReject  = "reject"  // says that the value of a wait does not fit its type
+	OpRequeue = "requeue" // puts the signal that a wait has taken back into its queue
 	OpSuspend = "suspend" // ends the run, because each of its branches has ended or waits
 	OpRestart = "restart" // takes Arguments, and ends the run
 	OpResults = "results" // in a failure hook; returns the results of the failed job's steps by name
@@ -56,6 +57,7 @@ type Start struct {
 	Open      []string         `json:"open,omitempty"`      // the waits for signals that have begun and not ended
 	Checksums map[string]int64 `json:"checksums,omitempty"` // by step
 	Children  bool             `json:"children,omitempty"`  // an earlier run has sent child jobs; see HeaderAfter
+	Requeues  bool             `json:"requeues,omitempty"`  // the instance has OpRequeue, which release 0.6.0 lacks
 }
 
 // Arguments are the arguments of a task.
@@ -88,6 +90,10 @@ type Taken struct {
 	ID    string          `json:"id,omitempty"`
 	Name  string          `json:"name,omitempty"`
 	Value json.RawMessage `json:"value,omitempty"`
+
+	// At and Number are those of the signal's row, which is deleted. OpRequeue needs them.
+	At     int64 `json:"at,omitempty"`
+	Number int   `json:"number,omitempty"`
 }
 
 // Occurrence returns the name under which the nth use of a name in a run is recorded.

@@ -24,7 +24,7 @@ const MAX_STEPS = 10_000
 /** The state that all jobs of a fake share. */
 class Timeline {
   now = 0
-  /** @type {{id: string, name: string, value: unknown, key?: string, at: number, expires: number, taken?: boolean}[]} */ signals =
+  /** @type {{id: string, name: string, value: unknown, key?: string, at: number, expires: number, taken?: boolean, requeued?: string}[]} */ signals =
     []
 
   /** @param {string[]} steps @param {Map<string, Record<string, any>>} records */
@@ -153,6 +153,8 @@ class DurableJob {
         return this.#failed(name, value, msg, ms / 1000)
       case 'poll':
         return this.#poll(value)
+      case 'requeue':
+        return this.#requeue(this.#start.values[`wait:${name}`].id)
       case 'idle':
         return this.#skipBackoffs() ? ok(0) : ok()
       case 'restart':
@@ -179,7 +181,7 @@ class DurableJob {
     for (const wait of this.#waits.values()) wait.steps = -1
     this.#waits.clear()
     this.#hasUnsentJobs = false
-    return ok({ ...this.#start, children: this.#sent.size > 0 })
+    return ok({ ...this.#start, requeues: true, children: this.#sent.size > 0 })
   }
 
   /** @param {string} kind @param {string} name @param {number} timeout @param {any} value */
@@ -264,12 +266,21 @@ class DurableJob {
     if (wait.kind === 'retry') return
     const signal = this.#findSignal(wait)
     if (signal) signal.taken = true
+    const id = signal && `${this.#timeline.signals.indexOf(signal)}${signal.requeued ?? ''}`
     const left = this.unfinished(wait.members ?? [])
     const records = wait.members?.map((id) => ({
       id,
       ...(left.includes(id) ? { state: 'unknown' } : this.#timeline.records.get(id)),
     }))
-    this.#end(key, `${wait.kind} ${wait.names.join('|')}`, records ?? { name: signal?.name, value: signal?.value })
+    this.#end(key, `${wait.kind} ${wait.names.join('|')}`, records ?? { id, name: signal?.name, value: signal?.value })
+  }
+
+  /** @param {string} id the signal's index, and an @ for each time that it was requeued */
+  #requeue(id) {
+    const signal = this.#timeline.signals[parseInt(id)]
+    const requeued = `${id.replace(/^\d+/, '')}@`
+    if (requeued > (signal.requeued ?? '')) Object.assign(signal, { requeued, taken: false, expires: Infinity })
+    return ok()
   }
 
   /** A short backoff takes no time here. */

@@ -116,7 +116,7 @@ class FakeBroker {
       if (!this.#records.has(step)) this.#records.set(step, { state: 'waiting' })
     }
     const record = this.#records.get(step) ?? { state: step === id ? 'unknown' : 'waiting' }
-    if (task === 'magne.cancel' && !hasEnded(record)) this.#cancel(step, record)
+    if (task === 'magne.cancel' && !hasEnded(record)) await this.#cancel(step, record)
     return { ...record, id, ...(step !== id && { step }) }
   }
 
@@ -127,7 +127,8 @@ class FakeBroker {
   }
 
   /** @param {string} id */
-  #cancel(id, record = this.#records.get(id) ?? {}) {
+  async #cancel(id, record = this.#records.get(id) ?? {}) {
+    const job = this.#unfinished(id)
     this.#records.set(
       id,
       Object.assign(
@@ -136,7 +137,12 @@ class FakeBroker {
         record.state !== 'running' && { state: 'cancelled' },
       ),
     )
-    if (this.#suspended.delete(id)) for (const member of this.#durable.get(id)?.unfinished() ?? []) this.#cancel(member)
+    if (this.#suspended.delete(id)) {
+      for (const member of this.#durable.get(id)?.unfinished() ?? []) await this.#cancel(member)
+    }
+    if (job) {
+      await this.#runFailureHook(job, { kind: 'cancelled', message: 'the job was cancelled', reason: 'cancelled' })
+    }
   }
 
   /** @param {string} id */
@@ -561,7 +567,7 @@ function errorOf(e) {
   return {
     kind: e?.constructor?.name,
     message: e?.message,
-    reason: e?.name === 'Discard' ? 'discarded' : 'max_attempts',
+    reason: e?.name === 'Discard' || e?.isRecorded ? 'discarded' : 'max_attempts',
   }
 }
 

@@ -548,13 +548,19 @@ export interface Context {
   send(task: string, ...args: unknown[]): string
   /** Returns a sender that uses these options. */
   options(options: Omit<Options, 'wait' | 'replace' | 'unlessPending'>): Pick<Context, 'send'>
+  /** A step with `timeout` or `signal`. Its function gets a signal that either of them aborts. */
+  step<R>(
+    name: string,
+    run: (attempt: { signal: AbortSignal }) => R,
+    options: StepOptions & ({ timeout: number | string } | { signal: AbortSignal }),
+  ): Promise<Recorded<Awaited<R>>>
   /**
    * Calls a function and records its result as JSON. If the job has already recorded this step, resolves to that
    * result instead. A function that fails is retried, by the task's policy or by `retry`. An interrupted one is called
    * again.
    * @throws StepFailed
    */
-  step<R>(name: string, run: () => R, options?: Pick<TaskOptions, 'retry'>): Promise<Recorded<Awaited<R>>>
+  step<R>(name: string, run: () => R, options?: StepOptions): Promise<Recorded<Awaited<R>>>
   /**
    * Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name.
    */
@@ -569,8 +575,13 @@ export interface Context {
     names: readonly N[],
     timeout: number,
     schema: S,
+    options?: AbortOptions,
   ): Promise<{ name: N; value: OutputOf<S> }>
-  waitAny<N extends string>(names: readonly N[], timeout: number): Promise<{ name: N; value: unknown }>
+  waitAny<N extends string>(
+    names: readonly N[],
+    timeout: number,
+    options?: AbortOptions,
+  ): Promise<{ name: N; value: unknown }>
   /** Starts the job again with these arguments. It keeps its id and its unread signals, and loses its steps. */
   restart(...args: unknown[]): Promise<never>
   /**
@@ -581,14 +592,14 @@ export interface Context {
   /**
    * Pauses the job for some seconds or until a time, at most 366 days, without occupying a worker.
    */
-  sleep(name: string, time: number | Date): Promise<void>
+  sleep(name: string, time: number | Date, options?: AbortOptions): Promise<void>
   /**
    * Resolves to the value of the job's next signal of this name. A value that does not match the schema makes the job a
    * dead letter.
    * @throws WaitTimeout after `timeout` seconds.
    */
-  waitFor<S extends Schema<any>>(name: string, timeout: number, schema: S): Promise<OutputOf<S>>
-  waitFor<V = unknown>(name: string, timeout: number): Promise<V>
+  waitFor<S extends Schema<any>>(name: string, timeout: number, schema: S, options?: AbortOptions): Promise<OutputOf<S>>
+  waitFor<V = unknown>(name: string, timeout: number, options?: AbortOptions): Promise<V>
   /**
    * Sends up to 1,000 jobs, and resolves to the status of each, also if it has failed. One that has not
    * ended within `timeout` seconds has the state `unknown`.
@@ -598,6 +609,14 @@ export interface Context {
     jobs: S,
     timeout: number,
   ): Promise<{ -readonly [K in keyof S]: S[K] extends Step<infer R> ? Status<R> : never }>
+}
+interface AbortOptions {
+  /** Aborts the step or the wait, which then rejects with an error named `AbortError`, in this run and in later ones. */
+  signal?: AbortSignal
+}
+interface StepOptions extends AbortOptions, Pick<TaskOptions, 'retry'> {
+  /** The seconds that each attempt may take, or a text such as '5m'. The attempt then fails with a `TimeoutError`. */
+  timeout?: number | string
 }
 type Recorded<T> = unknown extends T ? T : T extends undefined | void ? null : Json<T>
 
@@ -615,7 +634,7 @@ export class Discard extends Error {
 }
 /** Ends a task whose job has to wait. Let it pass: the task runs again, from its first line, when the wait is over. */
 export class Suspended extends Retry {}
-/** Thrown by `waitFor` if no signal has arrived in time. */
+/** Thrown by `waitFor` if no signal has arrived in time. A durable task that does not catch it is not retried. */
 export class WaitTimeout extends Error {}
 /** The task uses steps wrongly, so its job becomes a dead letter. */
 export class StepError extends Discard {}

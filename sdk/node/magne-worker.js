@@ -44,6 +44,7 @@ try {
     .createRequire(process.argv[1] ?? process.execPath)
 }
 const { AsyncLocalStorage } = require('node:async_hooks')
+const { setMaxListeners } = require('node:events')
 const fs = require('node:fs')
 const net = require('node:net')
 const { setImmediate: nextTurn } = require('node:timers/promises')
@@ -158,7 +159,12 @@ class Operation {
   state = ''
   turn = 0 // the scheduler's turn in which it began
   consumers = 0 // how many callers wait for it
+  inBackground = false // it is a wait with a `then` callback, and nothing awaits the result
   raced = false // it has been part of a race that is over
+  inLoser = false // it belongs to a function that has lost a race
+  /** @type {AbortSignal | undefined} */ abortSignal
+  abortKey = '' // of the step in which an earlier run has recorded its abort
+  taken = '' // the name of the signal that it has taken
   /** @type {unknown} */ error
   /** @type {() => void} */ wake = () => {}
   /** @type {(error: unknown) => void} */ reject = () => {}
@@ -177,8 +183,20 @@ class Operation {
     return this.raced && !this.consumers
   }
 
+  get isLosingWait() {
+    return this.kind === 'wait' && this.isLoser
+  }
+
   get key() {
-    return `${this.kind}:${this.name}`
+    return this.abortKey || `${this.kind}:${this.name}`
+  }
+
+  get isWait() {
+    return this.kind === 'wait' || this.kind === 'sleep'
+  }
+
+  get isAborted() {
+    return Boolean(this.abortSignal?.aborted)
   }
 }
 
@@ -198,6 +216,7 @@ class History {
     /** @type {Record<string, {kind: string, message: string}>} */ this.failures = start.failures ?? {}
     this.hasOrder = 'order' in start // release 0.5.0 has no order, and ends no wait during a run
     /** @type {string[]} */ this.order = start.order ?? []
+    this.requeues = Boolean(start.requeues) // release 0.6.0 cannot requeue a signal
     this.open = new Set(start.open)
     const keys = this.hasOrder
       ? this.order
@@ -254,6 +273,100 @@ function accepts(signals, earlier, outcome) {
   const isWanted = (/** @type {string} */ name) => signals.includes(name)
   if (!outcome) return earlier.every(isWanted) // it was too large for the start of the run
   return outcome.name ? isWanted(outcome.name) : earlier.some(isWanted)
+}
+
+// losers.js: Decides when a wait that has lost a race may take a signal.
+//
+// A loser without a `then` callback takes none until it is awaited again, because nothing would see it. One with a
+// callback stays open until a new wait for its signal begins. It pauses during the steps directly after the race, so
+// that a loop around the race gets the signals in its next rounds, in their order.
+
+const PAUSE = 1000 // milliseconds after a race, from which a further step ends the pause of its losers
+
+class Loser {
+  lostAt = performance.now()
+  isPaused = true
+  hasUnusedResult = false // its callbacks have only converted the signal for the race, which is over
+  /** @type {Operation | undefined} */ replacement
+
+  /** @param {Operation} wait @param {boolean} hasCallback */
+  constructor(wait, hasCallback) {
+    this.wait = wait
+    this.hasCallback = hasCallback
+  }
+
+  get staysOpen() {
+    return this.hasCallback && !this.replacement
+  }
+
+  get takesSignal() {
+    return this.staysOpen && !this.isPaused
+  }
+}
+
+class LosingWaits {
+  /** @type {Map<Operation, Loser>} */ #losers = new Map()
+  #history
+
+  /** @param {History} history */
+  constructor(history) {
+    this.#history = history
+  }
+
+  /** @param {Operation} wait @param {boolean} hasCallback */
+  add(wait, hasCallback) {
+    const loser = new Loser(wait, hasCallback && this.#history.requeues)
+    this.#losers.set(wait, loser)
+    return loser
+  }
+
+  /** @param {Operation} wait */
+  delete(wait) {
+    this.#losers.delete(wait)
+  }
+
+  get all() {
+    return [...this.#losers.values()]
+  }
+
+  get paused() {
+    return this.all.filter(({ staysOpen, isPaused, wait }) => staysOpen && isPaused && wait.state)
+  }
+
+  /** @param {Operation} operation */
+  onBegin(operation) {
+    for (const [wait, loser] of this.#losers) {
+      const names = wait.state ? wait.signals : [wait.taken]
+      if (names.some((name) => operation.signals.includes(name))) loser.replacement = operation
+      // If the replacement has ended in an earlier run, that run has requeued the signal.
+      const isFinished = !wait.state && (!wait.taken || this.#history.positions.has(loser.replacement?.key ?? ''))
+      if (isFinished || (wait.state === 'lost' && !loser.staysOpen)) this.delete(wait)
+    }
+  }
+
+  /**
+   * Removes and returns a loser that has taken a signal for which the job waits again.
+   * @param {Set<Operation>} pending
+   * @param {boolean} isEnding whether the next round, or the next job of a chain, gets the unread signals now
+   */
+  takeReplaced(pending, isEnding) {
+    for (const [wait, loser] of this.#losers) {
+      if (wait.state || !wait.taken) continue
+      loser.replacement ??= [...pending].find(({ signals }) => signals.includes(wait.taken))
+      if (!loser.replacement && !isEnding) continue
+      this.delete(wait)
+      return loser
+    }
+    return undefined
+  }
+}
+
+/** @param {Loser} loser */
+function lateSignalWarning({ wait, hasUnusedResult }) {
+  const effect = hasUnusedResult
+    ? 'Nothing has used the result of its then callback, so the next wait gets that signal too'
+    : 'Its then callback has consumed that signal, so the next wait does not get it'
+  return `a wait that had lost a race has got the signal "${wait.taken}". ${effect}: use waitAny, or abort the loser with its option signal`
 }
 
 // mistakes.js: Explains mistakes that would otherwise show late, or without saying what to write.
@@ -327,6 +440,7 @@ function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
 
 // stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps
 // and waits. An entry "added LABEL" says instead that a step was added to the code before recorded steps.
+// "aborted LABEL" says that an AbortSignal has stopped it. The task gets that error at the position of the entry.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
 const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
@@ -355,10 +469,11 @@ class StoppedOperations {
   }
 
   /** Called before the job starts anything else, or is suspended. */
-  async save() {
+  async save(beforeRecord = () => {}) {
     while (this.unsaved.length) {
       const name = `${STOPPED_STEP}#${++this.#steps}`
       await this.#request('step', name)
+      beforeRecord()
       await this.#request('record', name, 0, JSON.stringify(this.unsaved.splice(0, ENTRIES_IN_STEP)))
     }
   }
@@ -940,6 +1055,7 @@ const WaitTimeout = shared(
   'WaitTimeout',
   class WaitTimeout extends Error {
     name = 'WaitTimeout'
+    isRecorded = false // by a durable job, which gets it in every attempt
   },
 )
 
@@ -962,6 +1078,22 @@ const StepFailed = shared(
     step = ''
   },
 )
+
+/** Thrown by a step or a wait that its signal has aborted. The abort is recorded, so a retry would not help. */
+class AbortError extends Discard {
+  name = 'AbortError'
+
+  /** @param {{title: string, abortSignal?: AbortSignal}} operation */
+  constructor({ title, abortSignal }) {
+    super(`${title} was aborted`)
+    this.cause = abortSignal?.reason
+  }
+}
+
+/** Whether a retry would not help. @param {any} e */
+function isPermanent(e) {
+  return e instanceof Discard || (e instanceof WaitTimeout && e.isRecorded)
+}
 
 // policies.js: The policies that a task declares: retries, a unique key and limits.
 
@@ -1273,7 +1405,7 @@ function fail(channel, ctx, e) {
     kind: clip(kindOf(e)).slice(0, 256),
     bases: basesOf(e),
     msg: message,
-    permanent: e instanceof Discard,
+    permanent: isPermanent(e),
   }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
@@ -1355,6 +1487,55 @@ function checkOutsideStep(what) {
   }
 }
 
+/** @typedef {{retry?: object, timeout?: number, signal?: AbortSignal}} StepOptions */
+
+/**
+ * Calls a step's function. After the timeout it rejects, even if the function continues. After an abort it waits for
+ * the function, because the task must know whether the step has had its effect.
+ * @param {string} name @param {Function} fn @param {StepOptions} options
+ */
+async function callStep(name, fn, { timeout, signal }) {
+  if (!timeout && !signal) return runningStep.run(name, () => fn())
+  signal?.throwIfAborted()
+  const attempt = new AbortController()
+  const abort = () => attempt.abort(signal?.reason)
+  let timer
+  if (signal) setMaxListeners(0, signal) // any number of parallel steps may share it
+  signal?.addEventListener('abort', abort)
+  try {
+    return await new Promise((resolve, reject) => {
+      const expire = () => {
+        const error = Object.assign(new Error(`the step "${name}" has reached its timeout of ${timeout} s`), {
+          name: 'TimeoutError',
+        })
+        reject(error)
+        attempt.abort(error)
+      }
+      if (timeout) timer = setTimeout(expire, Math.min(timeout * 1000, 2 ** 31 - 1))
+      runningStep.run(name, async () => fn({ signal: attempt.signal })).then(resolve, reject)
+    })
+  } finally {
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', abort)
+  }
+}
+
+/** Returns the option signal. @param {any} options @param {string[]} others the names of the other options */
+function abortSignalOf(options, ...others) {
+  if (options instanceof AbortSignal) throw new TypeError('pass the AbortSignal as an option: { signal }')
+  const { signal } = only(options, [...others, 'signal'])
+  if (signal !== undefined && typeof signal?.aborted !== 'boolean') {
+    throw new TypeError('the option signal takes an AbortSignal, such as controller.signal')
+  }
+  return /** @type {AbortSignal | undefined} */ (signal)
+}
+
+/** Reads the last arguments of a wait, which are both optional. @param {any} schema @param {any} options */
+function waitOptions(schema, options = {}) {
+  const isOptions = schema && !schema['~standard'] && (isPlain(schema) || schema instanceof AbortSignal)
+  return isOptions ? { signal: abortSignalOf(schema) } : { schema, signal: abortSignalOf(options) }
+}
+
 /** Returns the JSON of a step's result. @param {string} name @param {unknown} result */
 function stepValue(name, result) {
   try {
@@ -1391,17 +1572,32 @@ function notDurable(what) {
 // waiting for, so the combinators of Promise are wrapped when the first durable task runs. Outside such a
 // task, and inside its steps, they are the original functions.
 
+const COMBINATORS = ['all', 'allSettled', 'race', 'any']
+
 /** @type {AsyncLocalStorage<Branches>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
 /** @type {WeakMap<object, {operation: Operation, derived: boolean}>} */
 const sources = new WeakMap() // for the promise of an operation, and those that then has made from it
 
-function watchCombinators() {
+/** Throws if this process does not let the SDK see the branches of a task. */
+async function checkPromises() {
+  let seesAwait = false
+  await watchAwait(Promise.resolve(), (_, awaits) => (seesAwait = awaits))
+  const readOnly = COMBINATORS.find((name) => !Reflect.set(Promise, name, Reflect.get(Promise, name)))
+  if (seesAwait && !readOnly) return
+  throw new Error(
+    `durable tasks cannot keep their order on Node.js ${process.version}, because the SDK cannot observe ${readOnly ? `Promise.${readOnly}` : 'await'}: ` +
+      'do not freeze Promise, upgrade the SDK, or use an earlier Node.js',
+  )
+}
+
+async function watchCombinators() {
+  if (!combinators.wrapped) await checkPromises()
   if (combinators.wrapped) return
   combinators.wrapped = true
   const functions = /** @type {any} */ (Promise)
-  for (const name of ['all', 'allSettled', 'race', 'any']) {
+  for (const name of COMBINATORS) {
     const original = functions[name]
     functions[name] = Object.defineProperty(
       /** @this {any} @param {any} values */ function (values) {
@@ -1412,7 +1608,7 @@ function watchCombinators() {
         const given = Array.from(values)
         const branches = given.map((value) => Promise.resolve(value))
         const combined = original.call(this, branches)
-        if (name.startsWith('all')) return run.onBranches(branches, combined)
+        if (name.startsWith('all')) return run.onBranches(given, branches, combined)
         run.onRace(name, given, branches, combined)
         return combined
       },
@@ -1440,6 +1636,10 @@ class Branches {
     return [...this.#groups, ...this.#races].reduce((n, group) => n + group.pending.size - 1, 1 + this.#losers.size)
   }
 
+  get hasLosers() {
+    return this.#losers.size > 0
+  }
+
   get hasGroups() {
     return this.#groups.size + this.#races.size > 0
   }
@@ -1447,13 +1647,13 @@ class Branches {
   /**
    * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them
    * can continue.
-   * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
+   * @param {unknown[]} given @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
    */
-  onBranches(branches, all) {
+  onBranches(given, branches, all) {
     const run = this.#run
     if (run.isEnding) return all
     const group = new BranchGroup(branches, run.notify)
-    for (const branch of branches) this.#losers.delete(branch)
+    for (const value of given) this.#losers.delete(value)
     const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
     const pending = run.pending.size - run.losers()
     group.mustEnd = pending > branches.length || [...run.pending].some(isEarlierWait)
@@ -1492,7 +1692,7 @@ class Branches {
       const isDirect = [...group.pending].some((i) => sources.get(given[i])?.operation.state)
       const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
       if (!run.inOrder && run.turn > turn && losesSteps) {
-        const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
+        const advice = "could lose in the next run: use the step's option timeout, or race against current().sleep"
         if (isDirect) {
           run.refuse(
             new StepError(
@@ -1502,7 +1702,10 @@ class Branches {
         } else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
       }
       if (!run.inOrder && !losesSteps) return
-      for (const operation of begun) operation.raced = true
+      for (const operation of begun) {
+        operation.raced = true
+        operation.inLoser ||= !this.hasGroups // otherwise it may belong to another branch
+      }
       for (const i of group.pending) this.#onLoser(given[i], branches[i])
       run.mayAbandon ||= run.pending.size > 0
     }
@@ -1517,7 +1720,8 @@ class Branches {
   /** @param {any} value @param {Promise<unknown>} branch */
   #onLoser(value, branch) {
     const { operation, derived } = sources.get(value) ?? {}
-    if (operation?.state && (!derived || operation.kind === 'wait')) this.#run.onLost(operation)
+    if (operation?.state && (!derived || operation.kind === 'wait'))
+      this.#run.onLost(operation, branch, Boolean(derived))
     else if (this.#run.pending.size) this.#addLoser(value, branch)
   }
 
@@ -1577,8 +1781,9 @@ class BranchGroup {
 }
 
 /**
- * Calls awaited whenever something waits for the promise. Its argument is the promise that then() returns.
- * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
+ * Calls awaited whenever something waits for the promise. It gets the promise that then() returns, and whether
+ * the caller passes the outcome on, as await does.
+ * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>, awaits: boolean) => void} awaited
  */
 function watchAwait(promise, awaited) {
   return Object.defineProperties(promise, {
@@ -1587,11 +1792,16 @@ function watchAwait(promise, awaited) {
       configurable: true,
       value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
         const next = Promise.prototype.then.call(promise, fulfilled, rejected)
-        awaited(next)
+        awaited(next, Boolean(fulfilled && rejected) || isResolver(fulfilled))
         return next
       },
     },
   })
+}
+
+/** Whether a callback is the resolve function of a promise. @param {any} callback */
+function isResolver(callback) {
+  return callback?.name === '' && String(callback).endsWith('{ [native code] }')
 }
 
 /**
@@ -1604,9 +1814,10 @@ function watchAwait(promise, awaited) {
  */
 function watchOperation(promise, operation, awaited, derived = false) {
   sources.set(promise, { operation, derived })
-  if (derived && operation.kind !== 'wait') return promise
+  if (derived && !operation.isWait) return promise
   let counted = derived
-  return watchAwait(promise, (next) => {
+  return watchAwait(promise, (next, awaits) => {
+    operation.inBackground = operation.isWait && !awaits && (operation.inBackground || !operation.consumers)
     if (!counted) awaited()
     counted = false
     watchOperation(next, operation, awaited, true)
@@ -1630,11 +1841,11 @@ class Scheduler {
     open: new Set(), // their wait or backoff is not over
     ready: new Set(), // the task has not got their outcome yet
     stopped: new Set(), // an earlier run has stopped their branch, and this one has not yet
-    lost: new Set(), // waits for signals that have lost a race, and take none until they are awaited again
+    lost: new Set(), // waits that have lost a race, and take no signal at present
     abandoned: new Set(), // their branch is stopped
   }
 
-  /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
+  /** @type {Set<Operation>} */ pending = new Set() // all but losing waits for signals, and abandoned operations
   // A suspension, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
   /** @type {unknown} */ stop
   /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
@@ -1649,6 +1860,9 @@ class Scheduler {
   /** @type {Set<Operation>} */ #queue = new Set() // those whose new outcome is recorded, or is being recorded
   /** @type {Set<Operation>} */ #failures = new Set() // those of the queue whose function has failed
   /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
+  /** @type {Set<AbortSignal>} */ #abortSignals = new Set()
+  /** @type {Operation | undefined} */ #lastOutcome // the one that the task has got in this turn
+  #losingWaits
   #nextPoll = Infinity
   #active = performance.now()
   // The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
@@ -1665,6 +1879,7 @@ class Scheduler {
     this.warn = warn
     this.#history = history
     this.#request = request
+    this.#losingWaits = new LosingWaits(history)
     this.stopped = new StoppedOperations(history.values, request)
     this.#hasHiddenBranches = this.stopped.recorded.has(HIDDEN_BRANCHES)
   }
@@ -1696,7 +1911,11 @@ class Scheduler {
   async carryOut(operation, attempt) {
     this.#enter(operation)
     try {
-      if (this.stopped.recorded.has(operation.label)) {
+      const abortKey = this.stopped.recorded.get(`aborted ${operation.label}`)
+      if (abortKey) {
+        this.#history.passed.add(operation.key)
+        operation.abortKey = abortKey
+      } else if (this.stopped.recorded.has(operation.label)) {
         this.#history.passed.add(operation.key)
         await this.#park(operation, 'stopped')
       }
@@ -1705,6 +1924,8 @@ class Scheduler {
       if (this.#history.positions.has(operation.key)) this.#insertRecorded(operation)
       else this.#queue.add(operation)
       await this.#park(operation, 'ready')
+      // Several sleeps can end together, and the first may lead to the abort of another.
+      if (abortKey || (operation.kind === 'sleep' && operation.isAborted)) operation.error = new AbortError(operation)
       if (operation.error) throw operation.error
       return /** @type {T} */ (result)
     } finally {
@@ -1717,7 +1938,8 @@ class Scheduler {
   #enter(operation) {
     const { title } = operation
     const other = this.#latest.get(title)
-    if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
+    const isInUse = other && !other.isAborted && ['held', 'running', 'open'].includes(other.state)
+    if (isInUse && !this.#history.positions.has(other.key)) {
       if (!this.#history.hasOrder) {
         throw new Retry(
           `${title} is used by two branches, which this release of magne-actors does not support: upgrade it`,
@@ -1729,13 +1951,17 @@ class Scheduler {
         )
       }
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
-        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
+        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny, or abort that wait with its option signal`
         if (!this.branches.hasGroups) throw new StepError(problem)
         this.warn(problem) // only a warning, because the other wait may belong to another branch
       }
     }
     this.#latest.set(title, operation)
     operation.turn = this.turn
+    operation.inLoser = Boolean(this.#lastOutcome?.inLoser) && this.branches.hasLosers
+    this.#losingWaits.onBegin(operation)
+    if (operation.abortSignal) this.#abortSignals.add(operation.abortSignal)
+    operation.abortSignal?.addEventListener('abort', this.#onAbort)
     this.begun++
     this.lastBegun = operation
     this.#move(operation, 'running')
@@ -1743,7 +1969,7 @@ class Scheduler {
 
   /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt */
   async #untilEnded(operation, attempt) {
-    for (;;) {
+    while (!operation.error && !operation.abortKey) {
       try {
         return await attempt(operation)
       } catch (e) {
@@ -1787,7 +2013,6 @@ class Scheduler {
   /** @param {Operation} operation @param {string} state @returns {Promise<void>} */
   #park(operation, state) {
     this.#move(operation, state)
-    this.#checkLost(operation)
     return new Promise((wake, reject) => Object.assign(operation, { wake, reject }))
   }
 
@@ -1802,7 +2027,7 @@ class Scheduler {
     this.states[operation.state]?.delete(operation)
     this.states[state]?.add(operation)
     operation.state = state
-    if (['', 'lost', 'abandoned'].includes(state)) this.pending.delete(operation)
+    if (['', 'abandoned'].includes(state) || operation.isLosingWait) this.pending.delete(operation)
     else this.pending.add(operation)
     this.notify()
   }
@@ -1817,25 +2042,49 @@ class Scheduler {
   /** @param {Operation} operation */
   onAwait(operation) {
     operation.consumers++
+    this.#losingWaits.delete(operation)
     if (operation.state === 'abandoned') this.#refuseAbandoned()
-    if (operation.state === 'lost') {
-      this.#withdrawn.delete(operation.key)
-      this.#move(operation, 'held')
+    if (operation.state === 'lost') this.#reopen(operation)
+    if (operation.state && operation.state !== 'abandoned') this.pending.add(operation)
+    this.notify()
+  }
+
+  /** @param {Operation} wait */
+  #reopen(wait) {
+    this.#withdrawn.delete(wait.key)
+    this.#move(wait, 'held')
+  }
+
+  /**
+   * Called when an operation has lost a race.
+   * @param {Operation} operation @param {Promise<unknown>} branch its result for the race @param {boolean} hasCallback
+   */
+  onLost(operation, branch, hasCallback) {
+    operation.raced = true
+    operation.consumers--
+    if (!operation.isLosingWait) return
+    this.pending.delete(operation)
+    const loser = this.#losingWaits.add(operation, hasCallback)
+    // A callback that ends in a later turn has done work with the signal.
+    const onResult = (/** @type {unknown} */ result) => {
+      loser.hasUnusedResult = result !== undefined && this.#lastOutcome === operation
+    }
+    branch.then(onResult, onResult)
+  }
+
+  #onAbort = (/** @type {any} */ event) => {
+    const endsRun = event.target.reason instanceof Cancelled // the instance then records nothing
+    if (!this.inOrder && !endsRun && [...this.pending].some(({ isAborted }) => isAborted)) {
+      this.warn(
+        "a timer or other work outside steps has aborted a signal, and may not do so in the next run: use the step's option timeout, or abort after current().sleep",
+      )
     }
     this.notify()
   }
 
-  /** Called when an operation has lost a race. @param {Operation} operation */
-  onLost(operation) {
-    operation.raced = true
-    operation.consumers--
-    this.#checkLost(operation)
-  }
-
-  /** @param {Operation} operation */
-  #checkLost(operation) {
-    const isUnwanted = operation.kind === 'wait' && operation.isLoser
-    if (isUnwanted && ['held', 'open'].includes(operation.state)) this.#withdraw(operation, 'lost')
+  /** A signal may outlive the run. */
+  removeListeners() {
+    for (const signal of this.#abortSignals) signal.removeEventListener('abort', this.#onAbort)
   }
 
   #refuseAbandoned() {
@@ -1849,10 +2098,13 @@ class Scheduler {
   /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
   async takeTurn() {
     await settle()
+    this.#warnOfLosingStep()
+    this.#lastOutcome = undefined
     this.inOrder = false
     this.turn++
     this.#changed = false
     this.#noteHiddenBranches()
+    this.#updateLosers()
     if (this.#handOverNext() || (await this.#startNext())) return true
     const idle = this.states.running.size ? Infinity : await this.#whenIdle()
     if (this.#changed || idle === 0) return true
@@ -1862,6 +2114,33 @@ class Scheduler {
     const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
     await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
     return true
+  }
+
+  #warnOfLosingStep() {
+    const step = this.lastBegun
+    if (step?.turn !== this.turn || step.kind !== 'step' || step.state !== 'held' || step.abortSignal) return
+    // If the task has awaited the loser again, fewer operations than branches are in progress.
+    if (this.#lastOutcome?.isLoser || (step.inLoser && this.branches.hasLosers && this.allWait())) {
+      this.warn(
+        `${step.title} starts in a branch that has lost a race: to stop that branch, pass an AbortSignal to its steps and waits in the option signal`,
+      )
+    }
+  }
+
+  #updateLosers() {
+    for (const loser of this.#losingWaits.paused) loser.isPaused = this.#continuesPause(loser.lostAt)
+    for (const { wait, takesSignal } of this.#losingWaits.all) {
+      if (takesSignal && wait.state === 'lost') this.#reopen(wait)
+      if (!takesSignal && isParked(wait)) this.#withdraw(wait, 'lost')
+    }
+  }
+
+  /** @param {number} lostAt */
+  #continuesPause(lostAt) {
+    // The loser's callback may be what aborts a step.
+    const works = [...this.pending].some((o) => o.kind === 'restart' || (o.kind === 'step' && !o.abortSignal))
+    if (performance.now() < lostAt + PAUSE) return works || !this.allWait()
+    return works && this.lastBegun?.turn !== this.turn - 1
   }
 
   #noteHiddenBranches() {
@@ -1909,6 +2188,8 @@ class Scheduler {
     if (i >= 0) this.#recorded.splice(i, 1)
     if (i >= 0 && movesCursor) this.#history.cursor = this.#position(operation)
     this.#history.passed.add(operation.key)
+    this.#lastOutcome = operation
+    this.mayAbandon ||= operation.isLosingWait // its callback may begin a branch
     this.inOrder = true
     this.#wake(operation)
   }
@@ -1917,12 +2198,17 @@ class Scheduler {
   #startable() {
     if (this.stop || this.#failures.size) return []
     const holdsSteps = this.branches.failedGroup()?.mustEnd === false
-    return [...this.states.held].filter(({ kind }) => kind !== 'step' || !holdsSteps)
+    return [...this.states.held].filter(({ kind, isAborted }) => !isAborted && (kind !== 'step' || !holdsSteps))
   }
 
   /** Asks which waits are over, and starts the new operations. */
   async #startNext() {
     if (!this.#hasCaughtUp()) return false
+    const aborted = this.#aborted()
+    if ((await this.#recordAbort(aborted.find(isParked))) || (await this.#requeueSignal())) return true
+    // A poll could give a signal to an unwanted wait that is not withdrawn yet.
+    const losers = this.#losingWaits.all.flatMap(({ wait, takesSignal }) => (takesSignal ? [] : wait))
+    if ([...aborted, ...losers].some((o) => o.kind === 'wait' && (o.state === 'running' || isParked(o)))) return false
     let polls = this.#history.hasOrder && !this.isEnding && performance.now() >= this.#nextPoll
     if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
     const held = this.#startable()
@@ -1936,6 +2222,40 @@ class Scheduler {
     if (polls) await this.#poll()
     for (const operation of this.#startable()) this.#wake(operation)
     return this.#changed
+  }
+
+  #aborted() {
+    if (!this.#abortSignals.size || this.isEnding) return []
+    const { held, running, open } = this.states
+    return [...open, ...running, ...held].filter(({ isAborted }) => isAborted)
+  }
+
+  /** Makes the abort the outcome of an operation. Resolves to whether there was one. @param {Operation} [operation] */
+  async #recordAbort(operation) {
+    if (!operation) return false
+    this.#withdraw(operation, 'running')
+    operation.error = new AbortError(operation)
+    try {
+      await this.stopped.save() // earlier entries have a position of their own
+      this.stopped.unsaved.push(operation.label, `aborted ${operation.label}`)
+      await this.stopped.save(() => this.joinQueue(operation, true))
+      operation.wake()
+    } catch (e) {
+      operation.reject(e)
+    }
+    return true
+  }
+
+  /** Resolves to whether a loser had a signal for another wait. */
+  async #requeueSignal() {
+    if (!this.#history.requeues || this.stop || !this.#losingWaits.all.length) return false
+    const isEnding = 'result' in (this.outcome ?? {}) || [...this.states.held].some(({ kind }) => kind === 'restart')
+    const loser = this.#losingWaits.takeReplaced(this.pending, isEnding)
+    if (!loser) return false
+    if (loser.hasCallback && loser.replacement) this.warn(lateSignalWarning(loser))
+    if (loser.hasUnusedResult) await this.#request('requeue', loser.wait.name)
+    this.#nextPoll = 0
+    return true
   }
 
   async #poll() {
@@ -1967,7 +2287,7 @@ class Scheduler {
   }
 
   allWait() {
-    return this.awaited().length >= this.branches.count()
+    return this.awaited().filter(({ inBackground }) => !inBackground).length >= this.branches.count()
   }
 
   /**
@@ -1977,7 +2297,7 @@ class Scheduler {
     await nextTurn() // the task may continue from a step that has just ended
     if (this.#changed) return 0
     if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
-    if (!this.pending.size) return Infinity
+    if (!this.pending.size) return this.#losingWaits.paused.length ? PAUSE : Infinity
     const caughtUp = this.#hasCaughtUp()
     const expectsOutcome =
       !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
@@ -2055,6 +2375,11 @@ class Scheduler {
   }
 }
 
+/** Whether an operation has no outcome, and nothing in progress. @param {Operation} operation */
+function isParked({ state }) {
+  return state === 'held' || state === 'open'
+}
+
 /** Resolves when all promise callbacks have run, before any timer or I/O. */
 async function settle() {
   await new Promise((resolve) => nextTick(resolve))
@@ -2105,7 +2430,7 @@ class DurableRun {
    * @param {() => Promise<unknown>} task
    */
   async run(task) {
-    watchCombinators()
+    await watchCombinators()
     const scheduler = this.#scheduler
     const settled = durableRun
       .run(scheduler.branches, task)
@@ -2123,6 +2448,7 @@ class DurableRun {
       continues = await scheduler.takeTurn().catch((error) => Boolean((scheduler.stop ??= error)))
     }
     this.#ended = true
+    scheduler.removeListeners()
     try {
       if (scheduler.stop) throw scheduler.stop
       return scheduler.outcome ? this.#result(scheduler.outcome) : await this.#suspend()
@@ -2134,9 +2460,12 @@ class DurableRun {
   /** @param {{result?: unknown, error?: unknown}} outcome */
   #result(outcome) {
     if ('error' in outcome) throw outcome.error
-    const ignored = this.#failed.find(({ consumers, raced }) => !consumers && !raced)
+    const ignored = this.#failed.find(
+      ({ consumers, raced, error }) => !consumers && !raced && !(error instanceof AbortError),
+    )
     if (ignored) throw ignored.error
-    if (this.#scheduler.pending.size && !this.#scheduler.mayAbandon) {
+    const isForgotten = [...this.#scheduler.pending].some((o) => !o.isAborted && !(o.isWait && o.consumers))
+    if (isForgotten && !this.#scheduler.mayAbandon) {
       throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
     }
     return outcome.result
@@ -2209,10 +2538,12 @@ class DurableRun {
    * @param {string} kind
    * @param {string} name
    * @param {(operation: Operation) => Promise<T>} attempt
+   * @param {AbortSignal} [abortSignal]
    * @param {string[]} signals
    */
-  #perform(kind, name, attempt, signals = []) {
+  #perform(kind, name, attempt, abortSignal, signals = []) {
     const operation = new Operation(kind, name, this.#history.count(`${kind}:${name}`), signals)
+    operation.abortSignal = abortSignal
     const promise = this.#carryOut(operation, attempt)
     promise.catch(() => {}) // the run reports an error that nothing has waited for
     return watchOperation(promise, operation, () => this.#scheduler.onAwait(operation))
@@ -2238,7 +2569,8 @@ class DurableRun {
       else scheduler.stop ??= e
       throw e
     } finally {
-      if (this.#hasChildren && operation.kind !== 'step' && this.#isOutsideBranches()) this.#lastWait = operation.key
+      const hasWaited = operation.kind !== 'step' && !operation.isLosingWait
+      if (this.#hasChildren && hasWaited && this.#isOutsideBranches()) this.#lastWait = operation.key
     }
   }
 
@@ -2251,7 +2583,9 @@ class DurableRun {
     const scheduler = this.#scheduler
     this.#failed.push(operation)
     scheduler.mayAbandon = true
-    const isNew = operation.kind === 'step' && !this.#history.positions.has(operation.key)
+    // The timeout or the abort of a background wait must not end the process.
+    if (!(operation.error instanceof StepFailed)) return void withoutCrash(operation.error, async () => {})
+    const isNew = !this.#history.positions.has(operation.key)
     if (isNew && !scheduler.branches.hasGroups && scheduler.awaited().some(({ raced }) => !raced)) {
       this.#warn(
         'a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all',
@@ -2269,36 +2603,42 @@ class DurableRun {
     return this.#history.positions.has(`step:${occurrence(name, this.#history.nextUse(`step:${name}`))}`)
   }
 
-  /** @param {string} name @param {() => unknown} fn @param {object} [retry] the step's own policy */
-  step(name, fn, retry) {
+  /** @param {string} name @param {() => unknown} fn @param {StepOptions} options */
+  step(name, fn, options) {
     const { failures, values } = this.#history
-    return this.#perform('step', name, async (operation) => {
-      if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
-      if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
-      if (operation.key in values) return values[operation.key]
-      return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, retry)))
-    })
+    return this.#perform(
+      'step',
+      name,
+      async (operation) => {
+        if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
+        if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
+        if (operation.key in values) return values[operation.key]
+        return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, options)))
+      },
+      options.signal,
+    )
   }
 
   /**
    * Calls a step's function, and records its outcome unless it is tried again.
    * @param {Operation} operation
    * @param {() => unknown} fn
-   * @param {object} [retry]
+   * @param {StepOptions} options
    */
-  async #call(operation, fn, retry) {
+  async #call(operation, fn, options) {
     const { name } = operation
     let result
     try {
-      result = await runningStep.run(name, fn)
+      result = await callStep(name, fn, options)
     } catch (e) {
       if (e instanceof StepError) throw e
+      if (operation.isAborted) throw new Suspended('the scheduler records the abort')
       const attempt = {
         kind: clip(kindOf(e)).slice(0, 256),
         bases: basesOf(e),
         permanent: e instanceof Discard,
         snooze: e instanceof Retry,
-        retry,
+        retry: options.retry,
       }
       const after = e instanceof Retry ? milliseconds(e.after) / 1000 : 0
       this.#scheduler.joinQueue(operation, true)
@@ -2315,18 +2655,23 @@ class DurableRun {
     return this.#request('record', name, 0, stepValue(name, result))
   }
 
-  /** @param {string} name @param {number} seconds */
-  sleep(name, seconds) {
-    return this.#perform('sleep', name, async (operation) => {
-      if (!(operation.key in this.#history.values)) await this.#begin(operation, seconds)
-    })
+  /** @param {string} name @param {number} seconds @param {AbortSignal} [signal] */
+  sleep(name, seconds, signal) {
+    return this.#perform(
+      'sleep',
+      name,
+      async (operation) => {
+        if (!(operation.key in this.#history.values)) await this.#begin(operation, seconds)
+      },
+      signal,
+    )
   }
 
   /**
-   * @template T @param {string[]} names @param {number} timeout @param {Schema | undefined} schema
+   * @template T @param {string[]} names @param {number} timeout @param {{schema?: Schema, signal?: AbortSignal}} options
    * @param {(signal: {name: string, value: unknown}) => T} pick what the caller gets
    */
-  wait(names, timeout, schema, pick) {
+  wait(names, timeout, { schema, signal }, pick) {
     const signals = Array.isArray(names) ? [...names] : []
     const joined = signals.join('|')
     return this.#perform(
@@ -2339,7 +2684,12 @@ class DurableRun {
         const { name, value } =
           this.#history.values[operation.key] ??
           JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
-        if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
+        if (!name) {
+          throw Object.assign(new WaitTimeout(`signal "${joined}": no signal has arrived in time`), {
+            isRecorded: true,
+          })
+        }
+        operation.taken = name
         try {
           return pick({ name, value: await signalValue(name, value, schema) })
         } catch (e) {
@@ -2347,6 +2697,7 @@ class DurableRun {
           throw e
         }
       },
+      signal,
       signals,
     )
   }
@@ -2553,12 +2904,17 @@ class Context {
   /**
    * Calls fn and records its result as JSON. If the job has already recorded this step, resolves to that
    * result instead. In a durable task, fn is retried if it fails, and its last error is thrown as StepFailed.
-   * @param {string} name @param {() => unknown} fn @param {{retry?: any}} [options] retry replaces the task's policy
+   * @param {string} name @param {() => unknown} fn
+   * @param {{retry?: any, timeout?: number | string, signal?: AbortSignal}} [options] retry replaces the task's policy,
+   *   and timeout limits each attempt
    */
   step(name, fn, options = {}) {
-    const { retry } = only(options, ['retry'])
-    if (this.#durable) return this.#durable.step(name, fn, retry === undefined ? undefined : retryJSON(retry))
-    if (retry !== undefined) return notDurable('the option retry')
+    const signal = abortSignalOf(options, 'retry', 'timeout')
+    const retry = options.retry === undefined ? undefined : retryJSON(options.retry)
+    const timeout = secondsOf('timeout', options.timeout)
+    if (timeout === 0) throw new RangeError('timeout 0: want more than 0 seconds, or no timeout')
+    if (this.#durable) return this.#durable.step(name, fn, { retry, timeout, signal })
+    if (retry || timeout || signal) return notDurable('a step with the option retry, timeout or signal')
     return this.#track(async () => {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
       let value = await this.#request('step', name)
@@ -2598,11 +2954,14 @@ class Context {
    * Pauses the job without occupying a worker.
    * @param {string} name
    * @param {number | Date} time seconds, or when it ends
+   * @param {{signal?: AbortSignal}} [options]
    */
-  sleep(name, time) {
+  sleep(name, time, options = {}) {
+    const signal = abortSignalOf(options)
+    if (signal && !this.#durable) return notDurable('the option signal')
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
     return (
-      this.#durable?.sleep(name, seconds) ??
+      this.#durable?.sleep(name, seconds, signal) ??
       this.#track(async () => {
         await this.#request('sleep', name, seconds)
       })
@@ -2612,22 +2971,28 @@ class Context {
   /**
    * Resolves to the value of the job's next signal of this name, or rejects with WaitTimeout.
    * @param {string} name @param {number} timeout seconds @param {Schema} [schema] parses the value
+   * @param {{signal?: AbortSignal}} [options] may take the place of the schema
    */
-  waitFor(name, timeout, schema) {
+  waitFor(name, timeout, schema, options) {
+    const given = waitOptions(schema, options)
+    if (given.signal && !this.#durable) return notDurable('the option signal')
     return (
-      this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
+      this.#durable?.wait([name], timeout ?? NaN, given, ({ value }) => value) ??
       this.#track(async () =>
-        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema),
+        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), given.schema),
       )
     )
   }
 
   /**
    * Like waitFor, for whichever of several signals comes first. Resolves to its name and its value.
-   * @param {string[]} names @param {number} timeout seconds @param {Schema} [schema]
+   * @param {string[]} names @param {number} timeout seconds @param {Schema} [schema] @param {object} [options]
    */
-  waitAny(names, timeout, schema) {
-    return this.#durable?.wait(names, timeout ?? NaN, schema, (signal) => signal) ?? notDurable('waitAny')
+  waitAny(names, timeout, schema, options) {
+    return (
+      this.#durable?.wait(names, timeout ?? NaN, waitOptions(schema, options), (signal) => signal) ??
+      notDurable('waitAny')
+    )
   }
 
   /**

@@ -212,3 +212,22 @@ test('members run, and are cancelled with their parent', async () => {
   await jobs.cancel(id)
   assert.equal((await jobs.status(`${id}/g/2`)).state, 'cancelled')
 })
+
+test('the failure hook of a cancelled job runs once', async () => {
+  const { worker, jobs, calls } = setUp()
+  worker.task(
+    'order',
+    () =>
+      current()
+        .step('charge', () => 5)
+        .then(() => current().sleep('z', DAY)),
+    { durable: true },
+  )
+  worker.onFailure('order', async () => calls.push(current().failure.reason, await current().results()))
+  const id = await jobs.send('order')
+  await jobs.advance()
+  await jobs.cancel(id)
+  await jobs.cancel(id)
+  await jobs.drain()
+  assert.deepEqual(calls, ['cancelled', { charge: 5 }])
+})

@@ -1,9 +1,11 @@
 'use strict'
 // The constructs of JavaScript, and code changes, for which sdk/testdata/durable.json has no operation.
 const assert = require('node:assert/strict')
+const { execFileSync } = require('node:child_process')
+const { once } = require('node:events')
 const test = require('node:test')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { Discard, Jobs, Suspended, Worker, current } = require('.')
+const { Discard, Jobs, Suspended, Worker, current, job } = require('.')
 
 const DAY = 86400
 
@@ -136,4 +138,210 @@ test('a sleep that has lost a race does not keep a later Promise.all from stoppi
     ]).catch(() => calls.push('failed'))
   })
   assert.deepEqual(calls, ['failed'])
+})
+
+/** @type {Record<string, (t: any, name: string, got: unknown[]) => unknown>} */
+const contenders = {
+  'no callback': (t, name) => t.waitFor(name, DAY),
+  'a callback that converts': (t, name) => t.waitFor(name, DAY).then((/** @type {any} */ v) => `${v}`),
+  'an async callback': (t, name) => t.waitFor(name, DAY).then(async (/** @type {any} */ v) => v),
+  'a callback with an effect': (t, name, got) => t.waitFor(name, DAY).then((/** @type {any} */ v) => void got.push(v)),
+  'a callback with an effect and a result': (t, name, got) =>
+    t.waitFor(name, DAY).then((/** @type {any} */ v) => got.push(v)),
+}
+for (const [what, contender] of Object.entries(contenders)) {
+  for (const between of ['step', 'sleep']) {
+    if (between === 'sleep' && what.includes('effect')) continue // such a loser does not wait for the next round
+    test(`a loop of a ${between} and a race of waits with ${what} gets each signal once, in order`, async (context) => {
+      context.mock.method(performance, 'now', () => 0)
+      const { jobs, id, calls } = await start(async (t) => {
+        /** @type {unknown[]} */
+        const got = []
+        for (let i = 0; i < 4; i++) {
+          const winner = await Promise.race([contender(t, 'a', got), contender(t, 'b', got)])
+          if (typeof winner === 'string') got.push(winner)
+          await t.step('save', () => 1)
+          await (between === 'step' ? t.step('mail', () => 1) : t.sleep('z', 1))
+        }
+        return got
+      })
+      for (const value of ['a1', 'a2', 'b1', 'b2']) await jobs.signal(id, value[0], value)
+      assert.deepEqual(await jobs.wait(id), ['a1', 'a2', 'b1', 'b2'])
+      assert.equal(calls.includes('warning'), between === 'sleep' && what !== 'no callback')
+    })
+  }
+}
+
+/** @type {Record<string, [(t: any) => unknown, unknown]>} */
+const losers = {
+  'catches its timeout': [(t) => t.waitFor('s', DAY).catch(() => 'timeout'), null],
+  'throws for the race': [(t) => t.waitFor('s', DAY).then(() => Promise.reject(new Error('cancelled'))), null],
+  'runs a step': [(t) => t.waitFor('s', DAY).then(() => t.step('handle', () => 'handled')), 'second'],
+}
+for (const [what, [loser, want]] of Object.entries(losers)) {
+  test(`the next wait after a loser that ${what} gets ${want ? 'the next' : 'its'} signal`, async () => {
+    const { jobs, id } = await start(async (t) => {
+      await Promise.race([loser(t), t.step('a', () => 1)])
+      await t.sleep('z', 1)
+      return t.waitFor('s', DAY)
+    })
+    await jobs.signal(id, 's')
+    await jobs.signal(id, 's', 'second')
+    assert.equal(await jobs.wait(id), want)
+  })
+}
+
+test('a loser gets its signal during a long series of steps', async (context) => {
+  let now = 0
+  context.mock.method(performance, 'now', () => now)
+  const { jobs, id, calls } = await start(async (t) => {
+    const customer = { cancelled: false, charges: 0 }
+    await Promise.race([t.waitFor('cancel', DAY).then(() => (customer.cancelled = true)), t.waitFor('start', DAY)])
+    for (; customer.charges < 100 && !customer.cancelled; customer.charges++)
+      await t.step('charge', () => (now += 2000))
+    return customer.charges
+  })
+  await jobs.signal(id, 'start')
+  await jobs.signal(id, 'cancel')
+  const charges = await jobs.wait(id)
+  assert.ok(charges <= 3, `${charges} charges`)
+  assert.deepEqual(calls, [])
+})
+
+test('a signal that the callback of a loser has handled does not reach the next wait', async () => {
+  const { jobs, id } = await start(async (t) => {
+    let first
+    await Promise.race([
+      t.waitFor('s', DAY).then((/** @type {any} */ v) => {
+        first = v
+      }),
+      t.step('a', () => 1),
+    ])
+    await t.sleep('z', 1)
+    return [first, await t.waitFor('s', DAY)]
+  })
+  for (const value of [1, 2]) await jobs.signal(id, 's', value)
+  assert.deepEqual(await jobs.wait(id), [1, 2])
+})
+
+test('a signal that a loser has only converted is kept across a restart', async () => {
+  const { jobs, id } = await start(async (t) => {
+    if (t.arguments().length) return t.waitFor('s', DAY)
+    await Promise.race([t.waitFor('s', DAY).then(String), t.step('a', () => 1)])
+    await t.sleep('z', 1)
+    return t.restart('again')
+  })
+  await jobs.signal(id, 's', 7)
+  assert.equal(await jobs.wait(id), 7)
+})
+
+test('a signal that a loser has only converted goes to the next job of its chain', async () => {
+  const worker = new Worker()
+  const jobs = Jobs.fake({ queue: 'q', worker })
+  const first = async () => {
+    await Promise.race([current().waitFor('s', DAY).then(String), current().step('a', () => 1)])
+    await current().sleep('z', 1)
+  }
+  worker.task('first', first, { durable: true })
+  worker.task('second', () => current().waitFor('s', DAY), { durable: true })
+  const id = await jobs.chain(job('first'), job('second')).send()
+  await jobs.signal(id, 's', 7)
+  assert.equal(await jobs.wait(id), 7)
+})
+
+test('a background wait does not suspend a task that works outside steps', async () => {
+  const { jobs, id, calls } = await start(async (t) => {
+    t.waitFor('stop', DAY).then(() => {})
+    t.sleep('deadline', DAY).then(() => {})
+    await sleep(30)
+    await t.step('a', () => 1)
+  })
+  assert.deepEqual([(await jobs.status(id)).state, calls], ['done', []])
+})
+
+for (const [then, want] of Object.entries({ continues: ['warning', 'ship'], aborts: [], awaits: ['ship'] })) {
+  test(`a function has lost a race, and the task ${then}`, async () => {
+    const { jobs, id, calls } = await start(async (t, calls) => {
+      const controller = new AbortController()
+      const fulfil = async () => {
+        await t.waitFor('packed', 7 * DAY, { signal: controller.signal })
+        await t.step('ship', () => calls.push('ship'))
+      }
+      await t.sleep('start', 1)
+      const work = fulfil()
+      await Promise.race([work, t.step('winner', () => 1)])
+      if (then === 'aborts') controller.abort()
+      if (then === 'awaits') await work
+      await t.sleep('survey', DAY)
+      await t.step('end', () => 1)
+    })
+    await jobs.signal(id, 'packed')
+    await jobs.wait(id)
+    assert.deepEqual(calls, want)
+  })
+}
+
+test('an aborted step keeps its result if its function succeeds, and no later step starts', async () => {
+  const { jobs, id, calls } = await start(async (t, calls) => {
+    const controller = new AbortController()
+    const { signal } = controller
+    const ship = t.step('ship', (/** @type {any} */ attempt) => once(attempt.signal, 'abort').then(() => 'shipped'), {
+      signal,
+    })
+    await t.step('other', () => 1)
+    controller.abort()
+    calls.push(await ship)
+    await t.step('mail', () => calls.push('mail'), { signal }).catch((/** @type {any} */ e) => calls.push(e.name))
+    await t.sleep('z', 1)
+  })
+  await jobs.wait(id)
+  assert.deepEqual(calls, ['shipped', 'AbortError', 'shipped', 'AbortError'])
+})
+
+test('a sleep that has ended together with the winner can still be aborted', async () => {
+  const { jobs, id } = await start(async (t) => {
+    const controller = new AbortController()
+    t.sleep('first', 1).then(() => controller.abort())
+    return t.sleep('second', 1, { signal: controller.signal }).catch((/** @type {any} */ e) => e.name)
+  })
+  assert.equal(await jobs.wait(id), 'AbortError')
+})
+
+test('a timeout fails the attempt of a function that ignores its signal', async () => {
+  const { calls } = await start((t, calls) =>
+    t
+      .step('ask', () => new Promise(() => calls.push('ask')), { timeout: 0.01, retry: 2 })
+      .catch((/** @type {any} */ e) => calls.push(e.name)),
+  )
+  assert.deepEqual(calls, ['ask', 'ask', 'TimeoutError'])
+})
+
+test('wrong options are refused, and a function without options gets no argument', async () => {
+  await start(async (t) => {
+    const controller = new AbortController()
+    assert.throws(() => t.sleep('z', 1, controller.signal), /as an option/)
+    assert.throws(() => t.waitFor('s', 1, controller.signal), /as an option/)
+    assert.throws(() => t.waitFor('s', 1, { signal: controller }), /controller.signal/)
+    assert.throws(() => t.step('a', String, { timeout: 0 }), /more than 0/)
+    assert.equal(await t.step('a', (value = 'default') => value), 'default')
+  })
+})
+
+/** Calls a durable task twice in a new process, and returns the outcomes. @param {string} setup @param {string} body */
+function callInProcess(setup, body) {
+  const script = `${setup}
+    const { Jobs, Worker, current } = require('.')
+    const worker = new Worker()
+    worker.task('task', async () => { const t = current(); ${body} }, { durable: true })
+    const call = () => Jobs.fake({ queue: 'q', worker }).call('task').then(console.log, (e) => console.log(e.message))
+    call().then(call)`
+  return execFileSync(process.execPath, ['-e', script], { cwd: __dirname, encoding: 'utf8' })
+}
+
+test('the timeout of a background wait does not end the process', () => {
+  assert.equal(callInProcess('', "t.waitFor('s', 1).then(() => {}); await t.sleep('z', 2); return 'ok'"), 'ok\nok\n')
+})
+
+test('no durable task runs if the combinators cannot be wrapped', () => {
+  assert.match(callInProcess('Object.freeze(Promise)', ''), /^(.*cannot observe Promise.all.*\n){2}$/)
 })

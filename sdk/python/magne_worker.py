@@ -592,7 +592,9 @@ class Suspended(BaseException):
 
 
 class WaitTimeout(TimeoutError):
-    """Raised by Context.wait_for if no signal has arrived in time."""
+    """Raised by Context.wait_for if no signal has arrived in time. A durable task that does not catch it is not retried."""
+
+    _is_recorded = False  # by a durable job, which gets it in every attempt
 
 
 class StepError(Discard):
@@ -617,6 +619,17 @@ class StepFailed(Discard):
         return f"{type(self).__name__}({str(self)!r})"
 
 
+def _is_permanent(error: BaseException) -> bool:
+    """Whether a retry would not help."""
+    return isinstance(error, Discard) or _is_recorded_timeout(error)
+
+
+def _is_recorded_timeout(error: object) -> bool:
+    if type(error).__name__ == "ExceptionGroup":  # from a TaskGroup
+        return all(map(_is_recorded_timeout, getattr(error, "exceptions", [None])))
+    return isinstance(error, WaitTimeout) and error._is_recorded
+
+
 def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:
     """Yield an exception, and those that it was raised from or during."""
     for _ in range(16):  # causes can form a cycle
@@ -631,6 +644,60 @@ def _text(error: BaseException) -> str:
         return str(error)[:_TEXT]
     except Exception:
         return "an error whose message cannot be read"
+
+
+# timeouts.py: The timeout of a step.
+#
+# A coroutine is cancelled. A plain function cannot be interrupted, so it runs in a thread that the step stops waiting for.
+
+def _call_with_timeout(name: str, function: Callable[[], Any], seconds: float, blocking: bool) -> Any:
+    """Return the function's result, or without blocking a coroutine for it."""
+    _import_asyncio()
+    expired = TimeoutError(f"the step {name!r} has reached its timeout of {seconds:g} s")
+    if not blocking:
+        return _await_with_timeout(function, seconds, expired)
+    outcome = _start_thread(function)
+    if not concurrent.futures.wait([outcome], seconds).done:
+        raise expired
+    return _unpack(outcome.result())
+
+
+async def _await_with_timeout(function: Callable[[], Any], seconds: float, expired: Exception) -> Any:
+    async def call() -> Any:
+        is_async = inspect.iscoroutinefunction(function)
+        result = function() if is_async else _unpack(await asyncio.wrap_future(_start_thread(function)))
+        while inspect.isawaitable(result):
+            result = await result
+        return result
+
+    attempt = asyncio.ensure_future(_outcome(call()))
+    try:
+        done, _ = await asyncio.wait([attempt], timeout=seconds)
+    finally:
+        attempt.cancel()
+    if not done:
+        await asyncio.wait(
+            [attempt], timeout=seconds
+        )  # its cleanup comes before the next attempt, unless that hangs too
+        raise expired
+    return _unpack(attempt.result())
+
+
+def _start_thread(function: Callable[[], Any]) -> concurrent.futures.Future[Any]:
+    """A thread of a pool would keep the process from exiting while the function hangs."""
+    outcome: concurrent.futures.Future[Any] = concurrent.futures.Future()
+    outcome.set_running_or_notify_cancel()
+
+    def call() -> None:
+        try:
+            outcome.set_result((function(), None))
+        except BaseException as e:
+            outcome.set_result((None, e))
+        if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
+            sys.modules["django.db"].connections.close_all()
+
+    threading.Thread(target=contextvars.copy_context().run, args=(call,), name="step", daemon=True).start()
+    return outcome
 
 
 # policies.py: The policies that a task declares: retries, a unique key and limits.
@@ -1270,10 +1337,11 @@ class _Steps:
         kwargs: Dict[str, Any],
         blocking: bool,
         retry: Any = None,
+        timeout: Optional[float] = None,
     ) -> Any:
         _check_function(name, function)
-        if retry is not None:
-            raise _not_durable("with_retry")
+        if retry is not None or timeout is not None:
+            raise _not_durable("with_timeout" if timeout else "with_retry")
         hint = self.task.result_type(function)
         with self.running():
             value = await self.request("step", name, blocking)
@@ -1431,7 +1499,7 @@ def _reply(
         return
     message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}
-    if isinstance(error, Discard):
+    if _is_permanent(error):
         head["permanent"] = True
     elif any(getattr(type(cause), "_unconfirmed", False) for cause in _causes(error)):
         head["unconfirmed"] = True
@@ -1587,7 +1655,7 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
 #
 # asyncio has no public way to ask that, so this module reads a few of its attributes and local variables.
 # A future that it does not recognize counts as busy, which only delays the suspension of the job.
-# It also lets a durable run delay the failure of asyncio.gather.
+# It also lets a durable run delay the failure of asyncio.gather. asyncio_check.py checks that all this works.
 
 # Set only in a durable task.
 _branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)
@@ -1621,6 +1689,7 @@ class _Branches:
         self.with_steps: Set[Any] = set()
         self.failing: Dict[Any, None] = {}  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
+        self.skipped: Dict[Any, float] = {}  # by timer, the seconds that skip_to_timeout has not waited
 
     def start(self, coroutine: Any) -> Any:
         _watch_gather()
@@ -1687,19 +1756,38 @@ class _Branches:
     def timers(self) -> List[Any]:
         return list(filter(self.owns, getattr(self.loop, "_scheduled", ())))
 
-    def deadlines(self, tasks: List[Any]) -> List[float]:
-        """Return for each task when the first timeout around it expires, by the loop's clock."""
-        times: Dict[Any, float] = {}  # by the task that a timeout cancels, or the future that it completes
-        for timer in sorted(self.timers(), reverse=True):
+    def timeouts(self, tasks: List[Any]) -> List[List[Any]]:
+        """Return for each task the timers of the timeouts around it."""
+        timers: Dict[Any, List[Any]] = {}  # by the task that a timeout cancels, or the future that it completes
+        for timer in self.timers():
             if getattr(timer._callback, "__module__", "") in _COMBINATORS:
                 scope = getattr(timer._callback, "__self__", None)
-                times[
-                    timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
-                ] = timer.when()
+                target = timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
+                timers.setdefault(target, []).append(timer)
         paths = (
             [*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks)
         )
-        return [min(times.get(future, math.inf) for future in path) for path in paths]
+        return [[timer for future in path for timer in timers.get(future, ())] for path in paths]
+
+    def deadlines(self, tasks: List[Any]) -> List[float]:
+        """Return for each task when the first timeout around it expires, by the loop's clock."""
+        return [min((timer.when() for timer in timers), default=math.inf) for timers in self.timeouts(tasks)]
+
+    def skip_to_timeout(self, tasks: List[Any], others: List[Any]) -> bool:
+        """Let the first timeout around the tasks expire now, unless it is also around one of the others.
+
+        The skipped time counts for the other timers too, so nested timeouts expire in the same order as before.
+        """
+        due = {timer: timer.when() - self.skipped.get(timer, 0) for timer in self.timers()}
+        first = min((timer for timers in self.timeouts(tasks) for timer in timers), key=due.__getitem__)
+        reads_clock = first._callback.__module__.startswith("anyio")
+        if reads_clock or any(first in timers for timers in self.timeouts(others)):
+            return False
+        seconds = max(0, due[first] - self.loop.time())
+        self.skipped = {timer: self.skipped.get(timer, 0) + seconds for timer in due}
+        self.loop.call_soon(first._callback, *first._args, context=first._context)
+        first.cancel()
+        return True
 
     def all_wait_for(self, futures: Collection[Any], locks: Collection[Any]) -> bool:
         """Whether no branch can continue before one of the futures. locks has the methods at which only this run can
@@ -2313,6 +2401,74 @@ def _is_loading() -> bool:
     return False
 
 
+# asyncio_check.py: Checks that this version of asyncio has the private parts that branches.py relies on.
+
+_checked_loops: Set[type] = set()
+
+
+async def _check_asyncio() -> None:
+    """Raise RuntimeError if the SDK cannot follow a small task through each construct that it knows."""
+    loop = type(asyncio.get_running_loop())
+    if loop in _checked_loops:
+        return
+    for name in ("gather", "wait", "as_completed", "wait_for", "timeout", "TaskGroup"):
+        try:
+            if hasattr(asyncio, name) and not await _can_follow(name):
+                raise LookupError("its branches or its timer are not visible")
+        except Exception as e:
+            raise RuntimeError(
+                f"async durable tasks cannot keep their order on Python {sys.version.split()[0]}, because the SDK cannot follow "
+                f"asyncio.{name} ({e}): upgrade the SDK, or use an earlier Python"
+            ) from e
+    _checked_loops.add(loop)
+
+
+async def _can_follow(name: str) -> bool:
+    _watch_gather()
+    branches = _Branches(lambda: None, lambda _: None)
+    end = branches.loop.create_future()
+    shows_callbacks = isinstance(branches.loop, asyncio.BaseEventLoop)  # uvloop does not
+
+    async def branch() -> None:
+        await end
+
+    root = branches.start(_use_construct(name, branch))
+    try:
+        for _ in range(20):
+            await asyncio.sleep(0)
+        branches.find(root)
+        checks = [root in branches.path(end), bool(_wakeups(root))]
+        if shows_callbacks:
+            has_timer = branches.deadlines([end])[0] < math.inf
+            checks += [branches.is_settled(), has_timer == (name in ("wait", "wait_for", "timeout"))]
+        if name == "wait":
+            checks.append(any(race.timer for race in branches.races_of(end)))
+        if name == "gather":
+            checks += ["set_exception" in vars(type(root._fut_waiter)), not root._fut_waiter._cancel_requested]
+        return all(checks)
+    finally:
+        end.set_result(None)
+        await root
+
+
+async def _use_construct(name: str, branch: Any) -> None:
+    construct = getattr(asyncio, name)
+    if name == "gather":
+        await construct(branch())
+    elif name == "wait":
+        await construct([asyncio.ensure_future(branch())], timeout=3600)
+    elif name == "as_completed":
+        await next(iter(construct([branch()])))
+    elif name == "wait_for":
+        await construct(branch(), 3600)
+    elif name == "timeout":
+        async with construct(3600):
+            await branch()
+    else:
+        async with construct() as group:
+            group.create_task(branch())
+
+
 # threads.py: Carries out the steps and waits that block their thread. Their order is not repeated in later runs.
 
 _RECHECK = 0.05  # seconds between the requests of a thread that waits. The others have as long to begin their next step
@@ -2385,6 +2541,7 @@ class _Threads:
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
 _LONGEST_RECHECK = 0.05  # seconds between two checks of those branches
+_NOTICEABLE = 0.5  # seconds for which a run waits for a timer again without a warning
 
 # The states of an operation.
 _HELD = "held"  # it is new, and has not started
@@ -2529,6 +2686,8 @@ class _Scheduler:
 
     def on_cancel(self, operation: _Operation) -> None:
         if not self.branches.ended and self.steps.stop is None:  # otherwise the end of the run has caused it
+            if operation.state == _STOPPED and not self.in_order:
+                self.warn_of_repeated_timer(operation)
             self.note(operation.label)
             self.cancelled.add(operation.title)
             self.history.passed.add(operation.key)
@@ -2548,6 +2707,15 @@ class _Scheduler:
         waiters = [race.waiter for race in self.branches.races_of(operation.task)]
         if waiters:
             await asyncio.wait(waiters, timeout=self.patience(), return_when=asyncio.FIRST_COMPLETED)
+            self.warn_of_repeated_timer(operation)
+
+    def warn_of_repeated_timer(self, operation: _Operation) -> None:
+        if self.loop.time() - self.active > _NOTICEABLE:
+            logging.getLogger("magne_worker").warning(
+                "each run waits again for the timer that has expired around %s: give the step its own timeout with "
+                "current().with_timeout(seconds), or use the timeout of the wait",
+                operation.title,
+            )
 
     def note(self, entry: str) -> None:
         seconds = math.ceil(self.loop.time() - self.began)
@@ -2605,7 +2773,8 @@ class _Scheduler:
         root = self.branches.root
         if root.done():
             forgotten = any(
-                operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED)
+                operation.kind not in ("wait", "sleep") and operation.task not in self.branches.parents
+                for operation in self.operations(_HELD, _OPEN, _STOPPED)
             )
             if forgotten and root.result()[1] is None and not self.has_failed:
                 return StepError(
@@ -2793,6 +2962,12 @@ class _Scheduler:
                 return True
         return False
 
+    def skip_timeout(self) -> bool:
+        """Repeat a timeout that has expired in an earlier run, without waiting for it."""
+        stopped = [operation.task for operation in self.states[_STOPPED]]
+        others = [operation.task for operation in self.operations(_HELD, _OPEN, _READY)]
+        return self.all_wait() and self.branches.skip_to_timeout(stopped, others)
+
     async def when_idle(self) -> Optional[float]:
         """Called while no step is running. Return the seconds until the next turn, or None to end the run."""
         waits = any(self.states.values()) or bool(self.branches.failing)
@@ -2812,6 +2987,8 @@ class _Scheduler:
         if self.stop_branches() or self.pass_stopped_step():
             return 0
         repeats_timeout = self.time_left(self.operations(_STOPPED)) <= self.patience()
+        if repeats_timeout and self.skip_timeout():
+            return 0
         if not self.has_caught_up():
             if repeats_timeout:
                 self.hand_over_urgent()
@@ -2909,6 +3086,11 @@ class _DurableSteps(_Steps):
         return self.run_async(result) if inspect.isawaitable(result) else _block(self.end((result, None), True))
 
     async def run_async(self, awaitable: Awaitable[Any]) -> Any:
+        try:
+            await _check_asyncio()
+        except BaseException:
+            getattr(awaitable, "close", lambda: None)()  # Python would report a missing await
+            raise
         self.scheduler = _Scheduler(self)
         return await self.end(await self.scheduler.run(awaitable), False)
 
@@ -2981,6 +3163,7 @@ class _DurableSteps(_Steps):
         kwargs: Dict[str, Any],
         blocking: bool,
         retry: Any = None,
+        timeout: Optional[float] = None,
     ) -> Any:
         async def attempt(operation: _Operation) -> Any:
             _check_function(name, function)
@@ -2993,9 +3176,10 @@ class _DurableSteps(_Steps):
                 return self.convert(operation.name, hint, self.history.values[operation.key])
             value = await self.begin(operation, blocking)
             if not value:
-                value, problem = await self.call_step(
-                    operation, functools.partial(function, *args, **kwargs), hint, blocking, retry
-                )
+                call = functools.partial(function, *args, **kwargs)
+                if timeout is not None:
+                    call = functools.partial(_call_with_timeout, operation.name, call, timeout, blocking)
+                value, problem = await self.call_step(operation, call, hint, blocking, retry)
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
             return self.decode(operation.name, hint, value)
 
@@ -3051,7 +3235,9 @@ class _DurableSteps(_Steps):
             if taken is None:
                 taken = json.loads(await self.begin(operation, blocking, timeout, _encode_job(list(names)).encode()))
             if not taken:
-                raise WaitTimeout(f"signal {joined!r}: no signal has arrived in time")
+                error = WaitTimeout(f"signal {joined!r}: no signal has arrived in time")
+                error._is_recorded = True
+                raise error
             try:
                 return taken["name"], self.convert(taken["name"], hint, taken.get("value"))
             except StepError:
@@ -3270,11 +3456,18 @@ class Context:
         """
         return self._durable().is_recorded(name)
 
-    def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
+    def with_retry(self, retry: Union[int, RetryPolicy]) -> _StepOptions:
         """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the
         task's.
         """
-        return _Retrying(self, _retry_json(retry))
+        return _StepOptions(self).with_retry(retry)
+
+    def with_timeout(self, timeout: Seconds) -> _StepOptions:
+        """Return an object whose methods step and astep fail an attempt with TimeoutError after this time.
+
+        An async function is then cancelled. A plain function runs in its own thread, which continues after the timeout.
+        """
+        return _StepOptions(self).with_timeout(timeout)
 
     def sleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
         """Pause the job for a duration or until a time, at most 366 days, without occupying a worker.
@@ -3419,16 +3612,30 @@ class Context:
         return args, kwargs
 
 
-class _Retrying:
-    """See Context.with_retry."""
+class _StepOptions:
+    """See Context.with_retry and Context.with_timeout."""
 
-    def __init__(self, context: Context, retry: Dict[str, Any]) -> None:
+    def __init__(self, context: Context, retry: Any = None, timeout: Optional[float] = None) -> None:
         self._context = context
         self._retry = retry
+        self._timeout = timeout
+
+    def with_retry(self, retry: Union[int, RetryPolicy]) -> _StepOptions:
+        """See Context.with_retry."""
+        return _StepOptions(self._context, _retry_json(retry), self._timeout)
+
+    def with_timeout(self, timeout: Seconds) -> _StepOptions:
+        """See Context.with_timeout."""
+        seconds = _seconds("timeout", timeout)
+        if not seconds:
+            raise ValueError("timeout 0: want more than 0 seconds, or no timeout")
+        return _StepOptions(self._context, self._retry, seconds)
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See Context.step."""
-        return cast(T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry)))
+        return cast(
+            T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry, self._timeout))
+        )
 
     @overload
     def astep(
@@ -3445,7 +3652,7 @@ class _Retrying:
         return _Unstarted(
             self._context,
             "astep",
-            self._context._durable().step(name, function, args, kwargs, False, self._retry),
+            self._context._durable().step(name, function, args, kwargs, False, self._retry, self._timeout),
             name,
         )
 

@@ -3,10 +3,11 @@
 import asyncio
 import contextlib
 import sys
+import threading
 import unittest
 from unittest import mock
 
-from magne_actors import JobFailed, Retry, WaitTimeout, current, job
+from magne_actors import JobFailed, Retry, StepFailed, WaitTimeout, current, job
 from test_branches import DAY, Case, discard
 
 
@@ -235,6 +236,86 @@ class Order(Case):
 
         self.finish(order)
         self.assertEqual(self.calls, [False, "old", True])
+
+    def test_a_later_run_does_not_wait_for_an_expired_timeout_and_nested_ones_keep_their_order(self):
+        async def hang(seconds):
+            loop = asyncio.get_running_loop()
+            now = loop.time
+            loop.time = lambda: now() + seconds
+            await asyncio.Event().wait()
+
+        async def ask(t):
+            for seconds in (1800, 1200):
+                with contextlib.suppress(asyncio.TimeoutError):
+                    await asyncio.wait_for(t.astep("ask", hang, seconds), 1800)
+
+        async def order(t):
+            try:
+                await asyncio.wait_for(ask(t), 3000)
+            except asyncio.TimeoutError:
+                self.calls.append("outer")
+
+        self.finish(order)
+        self.assertEqual(self.calls, ["outer", "outer"])
+
+    def test_a_timer_that_each_run_waits_for_is_reported(self):
+        async def order(t):
+            step = asyncio.ensure_future(t.astep("slower", asyncio.Event().wait))
+            await asyncio.sleep(0.02)
+            step.cancel()
+
+        with mock.patch("magne_worker._NOTICEABLE", -1), self.assertLogs("magne_worker") as logs:
+            self.finish(order)
+        self.assertIn("with_timeout", logs.output[0])
+
+    def test_the_timeout_of_a_step_applies_to_a_plain_function_in_an_async_task(self):
+        end = threading.Event()
+        self.addCleanup(end.set)
+
+        async def order(t):
+            try:
+                await t.with_timeout(0.01).with_retry(2).astep("ask", end.wait)
+            except TimeoutError as e:
+                self.calls.append(isinstance(e, StepFailed))
+            self.assertRaises(ValueError, t.with_timeout, 0)
+            return await t.with_timeout(DAY).astep("quick", lambda: asyncio.sleep(0, "ok"))
+
+        self.assertEqual((self.finish(order), self.calls), ("ok", [True, True]))
+
+    def test_a_task_cannot_return_while_a_background_step_waits_for_its_retry(self):
+        def later():
+            raise Retry(after=2 * DAY)
+
+        async def order(t):
+            asyncio.ensure_future(t.astep("mail", later))
+
+        self.assertRaisesRegex(JobFailed, "still waits", self.finish, order)
+
+    def test_no_task_runs_if_a_private_part_of_asyncio_has_changed(self):
+        async def order():
+            await self.step("ship")
+
+        task = self.worker.add(order, durable=True)
+        for change in (
+            mock.patch.object(asyncio.tasks, "_GatheringFuture", None),
+            mock.patch("magne_worker._COMBINATORS", ()),
+            mock.patch("magne_worker._reports_to", lambda *_: False),
+        ):
+            with change, mock.patch("magne_worker._checked_loops", set()):
+                self.assertRaisesRegex(JobFailed, "cannot follow asyncio", self.jobs.call, task)
+        self.assertEqual(self.calls, [])
+
+    def test_the_failure_hook_of_a_cancelled_job_runs_once(self):
+        async def order():
+            await current().astep("charge", int)
+            await current().asleep("z", DAY)
+
+        self.worker.on_failure("order")(lambda: self.calls.append((current().failure.reason, current().results())))
+        id = self.start(order)
+        self.jobs.cancel(id)
+        self.jobs.cancel(id)
+        self.jobs.drain()
+        self.assertEqual(self.calls, [("cancelled", {"charge": 0})])
 
     def warnings_for(self, *runs):
         items = iter(runs)

@@ -24,8 +24,13 @@ type testCase struct {
 	Log      string             `json:"log"`                 // the file to which the job's events are appended
 }
 
-// op is a step, sleep, wait, send, gather, loop, try, all or race. Its token in the log is the path of the ids or
-// names around it.
+// op is a step, sleep, wait, send, gather, loop, try, all, race, or one of these:
+//
+//   - listen waits for a signal in the background, and races that wait against Body if there is one
+//   - select races one wait for each of Names and then runs Body, N times
+//   - deadline cancels Body after a sleep and then runs Catch, and timer does that after an ordinary timer
+//
+// Its token in the log is the path of the ids or names around it.
 type op struct {
 	Op       string   `json:"op"`
 	Name     string   `json:"name,omitempty"`
@@ -33,7 +38,10 @@ type op struct {
 	Names    []string `json:"names,omitempty"`    // of signals
 	MS       int      `json:"ms,omitempty"`       // a duration or a timeout
 	N        int      `json:"n,omitempty"`        // rounds or members
-	Until    string   `json:"until,omitempty"`    // the step lasts until this one has begun
+	Until    string   `json:"until,omitempty"`    // a step lasts until this one has begun, a loop until listen has this signal
+	Timeout  int      `json:"timeout,omitempty"`  // of a step, in milliseconds
+	Hangs    int      `json:"hangs,omitempty"`    // how many attempts never end by themselves
+	Raises   bool     `json:"raises,omitempty"`   // try raises the error again after Catch
 	Fails    int      `json:"fails,omitempty"`    // how many attempts fail
 	Attempts int      `json:"attempts,omitempty"` // 0 means the default
 	Slow     bool     `json:"slow,omitempty"`     // its backoff is above retry.hold
@@ -44,11 +52,12 @@ type op struct {
 	Branches [][]op   `json:"branches,omitempty"`
 }
 
-// signal is sent before the job, unless it has a time or a step to wait for. Its value is its index.
+// signal is sent before the job, unless it has a time, a step or a listen to wait for. Its value is its index.
 type signal struct {
-	Name string `json:"name"`
-	On   string `json:"on,omitempty"`
-	MS   int    `json:"ms,omitempty"`
+	Name     string `json:"name"`
+	On       string `json:"on,omitempty"`
+	MS       int    `json:"ms,omitempty"`
+	Required bool   `json:"required,omitempty"` // the task must get it
 }
 
 type outcome struct {
@@ -152,6 +161,12 @@ func (c *testCase) checkHistory(kills int) error {
 		}
 		if i := strings.LastIndex(token, "!/"); i >= 0 {
 			handled = append(handled, token[:i])
+		}
+	}
+	for i, s := range c.Signals {
+		isTaken := slices.ContainsFunc(last.Trace, func(token string) bool { return strings.HasSuffix(token, fmt.Sprint("=", i)) })
+		if s.Required && !isTaken {
+			return fmt.Errorf("no wait has got the signal %d", i)
 		}
 	}
 	return last.checkTrace(effects)

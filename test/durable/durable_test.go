@@ -77,7 +77,7 @@ func check(t *testing.T, cases []*testCase, kills int) {
 
 func TestFakes(t *testing.T) {
 	forStyles(t, func(t *testing.T, s style) {
-		cases := append(writtenCases(t, s, "fake"), randomCases(0, *random, s.isOrdered())...)
+		cases := append(writtenCases(t, s, "fake"), randomCases(0, *random, s, currentSDK)...)
 		runOnFake(t, s, cases)
 		check(t, cases, 0)
 	})
@@ -92,7 +92,7 @@ func TestInstance(t *testing.T) {
 		d.run(cases)
 		check(t, cases, 0)
 		for first := 0; first < *random; first += batch {
-			cases = randomCases(first, batch, s.isOrdered())
+			cases = randomCases(first, batch, s, currentSDK)
 			d.run(cases, d.startCurrent, d.killWorker)
 			check(t, cases, 1)
 		}
@@ -113,7 +113,7 @@ func TestUpgrade(t *testing.T) {
 			func() { d.start(instance.Program(t), sdk) },
 			func() { d.start(program, testenv.File(t, "sdk")) },
 		} {
-			cases := randomCases(i*batch, batch, s.isOrdered())
+			cases := randomCases(i*batch, batch, s, releasedSDK)
 			d.start(program, sdk)
 			d.run(cases, upgradeOne, d.startCurrent, func() { d.start(program, sdk) }, d.startCurrent)
 			check(t, cases, 0)

@@ -85,7 +85,10 @@ func (r *goRun) do(ctx context.Context, o op, token string) (err error) {
 		}
 	case "try":
 		if err = r.sequence(ctx, o.Body, token+"?/"); errors.Is(err, task.ErrStepFailed) || errors.Is(err, task.ErrWaitTimeout) {
-			err = r.sequence(ctx, o.Catch, token+"!/")
+			if !o.Raises {
+				err = nil
+			}
+			err = errors.Join(err, r.sequence(ctx, o.Catch, token+"!/"))
 		}
 	case "all":
 		group, ctx := errgroup.WithContext(ctx)
@@ -111,8 +114,12 @@ func (r *goRun) step(ctx context.Context, o op, token string) error {
 	r.Calls[token] = 0
 	r.mu.Unlock()
 	ctx = task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: o.Attempts, Initial: backoff, Max: backoff})
+	ctx = task.WithStepTimeout(ctx, milliseconds(o.Timeout))
 	got, err := task.Step(ctx, o.Name, func(ctx context.Context) (string, error) {
 		log(r.Log, "attempt", token)
+		if o.Hangs > 0 && r.count("attempt "+token+"\n") <= o.Hangs {
+			<-ctx.Done()
+		}
 		<-time.After(milliseconds(o.MS))
 		for o.Until != "" && r.count("/"+o.Until+"\n") == 0 && ctx.Err() == nil {
 			<-time.After(10 * time.Millisecond)

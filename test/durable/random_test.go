@@ -2,6 +2,7 @@ package durable
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -11,17 +12,60 @@ import (
 type generator struct {
 	*rand.Rand
 	c            testCase
+	sdk          sdkVersion
 	ids          int
 	races, loops int // those around the current operation
 }
 
-func randomCases(first, n int, ordered bool) (cases []*testCase) {
+// sdkVersion is the oldest SDK that has to run a case.
+type sdkVersion int
+
+const (
+	releasedSDK sdkVersion = iota // 0.6.0 has no timeouts of steps, no aborts and no background waits
+	currentSDK
+)
+
+func randomCases(first, n int, s style, sdk sdkVersion) (cases []*testCase) {
 	for i := first; i < first+n; i++ {
-		g := &generator{Rand: rand.New(rand.NewPCG(testenv.Seed(), uint64(i))), c: testCase{Name: fmt.Sprint("random case ", i), Ordered: ordered}}
-		g.c.Ops = []op{g.try(3, ""), g.try(2, ""), {Op: "sleep", Name: "end"}}
+		g := &generator{Rand: rand.New(rand.NewPCG(testenv.Seed(), uint64(i))), sdk: sdk, c: testCase{Name: fmt.Sprint("random case ", i), Ordered: s.isOrdered()}}
+		g.c.Ops = []op{g.try(3, ""), g.try(2, "")}
+		if g.c.Ordered && sdk == currentSDK {
+			g.c.Ops = g.withOpenWaits(g.c.Ops[0], g.c.Ops[1])
+		}
+		g.c.Ops = append(g.c.Ops, op{Op: "sleep", Name: "end"})
 		cases = append(cases, &g.c)
 	}
 	return cases
+}
+
+// withOpenWaits may add waits that outlive a race, or that stay open beside the two operations.
+func (g *generator) withOpenWaits(first, second op) []op {
+	listen := op{Op: "listen", Name: "stop"}
+	if g.IntN(3) > 0 {
+		listen.Body = []op{{Op: []string{"step", "sleep"}[g.IntN(2)], Name: "trial"}}
+	}
+	switch g.IntN(8) {
+	case 0: // its signal never arrives
+		return []op{listen, first, second}
+	case 1, 2:
+		g.require("stop")
+		return []op{listen, first, second, {Op: "loop", ID: g.id(), N: 500, Until: "stop", Body: []op{{Op: "sleep", Name: "poll", MS: 300}}}}
+	case 3:
+		g.loops++
+		o := op{Op: "select", ID: g.id(), Names: []string{"x", "y", "z"}, N: g.oneOf(2, 3, 4), Body: []op{g.try(0, "")}}
+		for range o.N {
+			g.require(o.Names[g.IntN(len(o.Names))])
+		}
+		return []op{first, o, second}
+	case 4, 5:
+		deadline := op{Op: "deadline", Name: "deadline", MS: g.oneOf(0, 20, 100, 5000), Body: []op{first}, Catch: []op{{Op: "step", Name: "refund"}}}
+		return []op{deadline, second}
+	}
+	return []op{first, second}
+}
+
+func (g *generator) require(name string) {
+	g.c.Signals = append(g.c.Signals, signal{Name: name, MS: g.oneOf(0, 20, 200, 1000), Required: true})
 }
 
 func (g *generator) id() string {
@@ -99,6 +143,12 @@ func (g *generator) leaf(branch string) op {
 	case 9:
 		o.Op = []string{"send", "gather"}[g.IntN(2)]
 		o.N = g.oneOf(1, 2)
+	case 10:
+		if g.sdk == currentSDK && g.IntN(2) == 0 {
+			o.Timeout = 10
+			o.Hangs = math.MaxInt32 // on a busy machine, an attempt that ends could have its effect after the timeout
+			o.Attempts = g.oneOf(1, 2)
+		}
 	}
 	return o
 }

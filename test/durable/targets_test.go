@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -213,7 +214,10 @@ func (d *deployment) runCase(c *testCase) {
 
 func (d *deployment) signal(ctx context.Context, c *testCase, i int) {
 	s := c.Signals[i]
-	until(ctx, func() bool { return s.On == "" || c.count("/"+s.On+"\n") > 1 }) // it has begun and ended
+	until(ctx, func() bool {
+		hasEnded := c.count("/"+s.On+"\n") > 1 // a step is logged when it begins and when it ends
+		return s.On == "" || hasEnded || slices.Contains(c.events("heard"), s.On)
+	})
 	<-time.After(milliseconds(s.MS))
 	until(ctx, func() bool {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -108,7 +108,7 @@ func (s *Run) check(r request) error {
 		return nil
 	case !s.durable.Load() || len(r.Name) > maxRecordedName:
 		return store.CheckStepName(r.Name)
-	case r.Op == durable.OpWait, r.Op == durable.OpReject:
+	case r.Op == durable.OpWait, r.Op == durable.OpReject, r.Op == durable.OpRequeue:
 		return checkStepNames(durable.SignalNames(r.Name))
 	}
 	return store.CheckStepName(occurrenceNumber.ReplaceAllString(r.Name, "$1"))

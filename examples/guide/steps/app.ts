@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { Jobs } from 'magne-actors'
 
 const jobs = new Jobs({ queue: 'work' })
@@ -6,4 +7,8 @@ const id = await jobs.send('order', 17)
 await jobs.signal(id, 'approved', 'ada')
 console.log(await jobs.wait(id))
 console.log(...((await jobs.call('thumbnails', [64, 128])) as string[]))
+
+const fulfilment = await jobs.send('fulfil', 18, 'payment-18')
+await jobs.signal(fulfilment, 'packed')
+assert.equal(await jobs.wait(fulfilment), 'shipped')
 await jobs.close()

@@ -60,7 +60,16 @@ def subscription(customer: int) -> None:
         t.restart(customer)
 
 
+async def ship_in_thread(order_id: int) -> None:
+    await asyncio.to_thread(ship, order_id)
+
+
 @worker.task(durable=True)
 async def ship_all(orders: list[int]) -> None:
     t = current()
-    await asyncio.gather(*(t.astep(f"ship {n}", ship, n) for n in orders))
+    await asyncio.gather(*(t.astep(f"ship {n}", ship_in_thread, n) for n in orders))
+
+
+@worker.task(durable=True)
+def pay(order_id: int) -> str:
+    return current().with_timeout(30).step("charge", charge, order_id)

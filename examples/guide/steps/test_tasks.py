@@ -1,8 +1,10 @@
+import threading
 import unittest
 from datetime import timedelta
+from unittest import mock
 
 from magne_actors import Jobs, Wait, WaitTimeout
-from tasks import order, subscription, worker
+from tasks import order, pay, ship_all, subscription, worker
 
 
 class DurableTasks(unittest.TestCase):
@@ -27,3 +29,12 @@ class DurableTasks(unittest.TestCase):
         fake.send(subscription, 7)
         fake.advance(timedelta(days=70))
         assert fake.steps.count("step charge") == 3
+
+    def test_a_step_with_a_timeout_returns_its_result(self) -> None:
+        assert Jobs.fake("work", worker=worker).call(pay, 17) == "payment-17"
+
+    def test_orders_are_shipped_in_parallel(self) -> None:
+        all_have_begun = threading.Barrier(4, timeout=60)
+        with mock.patch("tasks.ship", lambda _: all_have_begun.wait()):
+            Jobs.fake("work", worker=worker).call(ship_all, [1, 2, 3, 4])
+        assert not all_have_begun.broken

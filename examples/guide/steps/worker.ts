@@ -55,4 +55,24 @@ worker.task(
   { durable: true },
 )
 
+worker.task(
+  'fulfil',
+  async (orderId: number, payment: string) => {
+    const t = current()
+    const deadline = new AbortController()
+    const { signal } = deadline
+    void t.sleep('deadline', 2 * 86400).then(() => deadline.abort())
+    try {
+      await t.waitFor('packed', 7 * 86400, { signal })
+      await t.step('ship', () => ship(orderId), { signal })
+      return 'shipped'
+    } catch (error) {
+      if (!signal.aborted) throw error
+      await t.step('refund', () => refund(payment))
+      return 'refunded'
+    }
+  },
+  { durable: true },
+)
+
 await worker.run()

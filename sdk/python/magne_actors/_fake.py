@@ -13,7 +13,6 @@ from typing import Any, Callable, Dict, List, Optional, Sequence, Set, Tuple, Ty
 import magne_worker
 from magne_worker import (
     Context,
-    Discard,
     Frame,
     Retry,
     Seconds,
@@ -268,7 +267,8 @@ class BaseFake(BaseJobs):
             (sent for sent in self.sent if sent.id == id and self._pending(sent)), None
         )
 
-    def _cancel(self, id: str) -> None:
+    async def _cancel(self, id: str, blocking: bool) -> None:
+        sent = self._unfinished(id)
         self._records[id] = {
             **self._records.get(id, {}),
             "state": "cancelled",
@@ -277,14 +277,20 @@ class BaseFake(BaseJobs):
         }
         if self._suspended.pop(id, None):
             for member in self._durable[id].unfinished():
-                self._cancel(member)
+                await self._cancel(member, blocking)
+        worker = self._worker_of(sent.task + magne_worker._HOOK) if sent else None
+        if sent and worker:
+            async with _Runner(self, blocking, lifespan=not self._runners) as runner:
+                await self._run_failure_hook(runner, worker, sent, None)
 
-    async def _run_failure_hook(self, runner: _Runner, worker: Worker, failed: Sent, error: Exception) -> None:
+    async def _run_failure_hook(
+        self, runner: _Runner, worker: Worker, failed: Sent, error: Optional[Exception]
+    ) -> None:
         """Run the failure hook of a job's task, if it has one. The fake does not retry, so every failure is final."""
         name = failed.task + magne_worker._HOOK
         if name not in worker._tasks:
             return
-        reason = "discarded" if isinstance(error, Discard) else "max_attempts"
+        reason = "discarded" if error is not None and magne_worker._is_permanent(error) else "max_attempts"
         failure = {
             "id": failed.id,
             "reason": reason,
@@ -292,6 +298,8 @@ class BaseFake(BaseJobs):
             "message": str(error),
             "attempt": "1",
         }
+        if error is None:
+            failure.update(reason="cancelled", kind="cancelled", message="the job was cancelled")
         headers = {**failed.headers, **{f"magne-failed-{key}": value for key, value in failure.items()}}
         hook = _FakeTask(
             self, failed.queue, Sent(failed.queue, name, failed.args, failed.kwargs, str(uuid.uuid4()), headers=headers)
@@ -316,7 +324,7 @@ class BaseFake(BaseJobs):
                 self._records[step] = {"state": "waiting"}
         record = self._records.get(step) or {"state": "unknown" if step == id else "waiting"}
         if task == "magne.cancel" and record["state"] in ("unknown", "waiting"):
-            self._cancel(step)
+            await self._cancel(step, blocking)
             record = self._records[step]
         if task == "magne.cancel" and record["state"] == "running":
             record["cancel_requested"] = True  # the task is not interrupted

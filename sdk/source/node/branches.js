@@ -9,17 +9,32 @@ const { runningStep } = require('./steps')
 /** @import { Operation } from './history' */
 /** @import { Scheduler } from './scheduler' */
 
+const COMBINATORS = ['all', 'allSettled', 'race', 'any']
+
 /** @type {AsyncLocalStorage<Branches>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
 /** @type {WeakMap<object, {operation: Operation, derived: boolean}>} */
 const sources = new WeakMap() // for the promise of an operation, and those that then has made from it
 
-function watchCombinators() {
+/** Throws if this process does not let the SDK see the branches of a task. */
+async function checkPromises() {
+  let seesAwait = false
+  await watchAwait(Promise.resolve(), (_, awaits) => (seesAwait = awaits))
+  const readOnly = COMBINATORS.find((name) => !Reflect.set(Promise, name, Reflect.get(Promise, name)))
+  if (seesAwait && !readOnly) return
+  throw new Error(
+    `durable tasks cannot keep their order on Node.js ${process.version}, because the SDK cannot observe ${readOnly ? `Promise.${readOnly}` : 'await'}: ` +
+      'do not freeze Promise, upgrade the SDK, or use an earlier Node.js',
+  )
+}
+
+async function watchCombinators() {
+  if (!combinators.wrapped) await checkPromises()
   if (combinators.wrapped) return
   combinators.wrapped = true
   const functions = /** @type {any} */ (Promise)
-  for (const name of ['all', 'allSettled', 'race', 'any']) {
+  for (const name of COMBINATORS) {
     const original = functions[name]
     functions[name] = Object.defineProperty(
       /** @this {any} @param {any} values */ function (values) {
@@ -30,7 +45,7 @@ function watchCombinators() {
         const given = Array.from(values)
         const branches = given.map((value) => Promise.resolve(value))
         const combined = original.call(this, branches)
-        if (name.startsWith('all')) return run.onBranches(branches, combined)
+        if (name.startsWith('all')) return run.onBranches(given, branches, combined)
         run.onRace(name, given, branches, combined)
         return combined
       },
@@ -58,6 +73,10 @@ class Branches {
     return [...this.#groups, ...this.#races].reduce((n, group) => n + group.pending.size - 1, 1 + this.#losers.size)
   }
 
+  get hasLosers() {
+    return this.#losers.size > 0
+  }
+
   get hasGroups() {
     return this.#groups.size + this.#races.size > 0
   }
@@ -65,13 +84,13 @@ class Branches {
   /**
    * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them
    * can continue.
-   * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
+   * @param {unknown[]} given @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
    */
-  onBranches(branches, all) {
+  onBranches(given, branches, all) {
     const run = this.#run
     if (run.isEnding) return all
     const group = new BranchGroup(branches, run.notify)
-    for (const branch of branches) this.#losers.delete(branch)
+    for (const value of given) this.#losers.delete(value)
     const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
     const pending = run.pending.size - run.losers()
     group.mustEnd = pending > branches.length || [...run.pending].some(isEarlierWait)
@@ -110,7 +129,7 @@ class Branches {
       const isDirect = [...group.pending].some((i) => sources.get(given[i])?.operation.state)
       const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
       if (!run.inOrder && run.turn > turn && losesSteps) {
-        const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
+        const advice = "could lose in the next run: use the step's option timeout, or race against current().sleep"
         if (isDirect) {
           run.refuse(
             new StepError(
@@ -120,7 +139,10 @@ class Branches {
         } else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
       }
       if (!run.inOrder && !losesSteps) return
-      for (const operation of begun) operation.raced = true
+      for (const operation of begun) {
+        operation.raced = true
+        operation.inLoser ||= !this.hasGroups // otherwise it may belong to another branch
+      }
       for (const i of group.pending) this.#onLoser(given[i], branches[i])
       run.mayAbandon ||= run.pending.size > 0
     }
@@ -135,7 +157,8 @@ class Branches {
   /** @param {any} value @param {Promise<unknown>} branch */
   #onLoser(value, branch) {
     const { operation, derived } = sources.get(value) ?? {}
-    if (operation?.state && (!derived || operation.kind === 'wait')) this.#run.onLost(operation)
+    if (operation?.state && (!derived || operation.kind === 'wait'))
+      this.#run.onLost(operation, branch, Boolean(derived))
     else if (this.#run.pending.size) this.#addLoser(value, branch)
   }
 
@@ -195,8 +218,9 @@ class BranchGroup {
 }
 
 /**
- * Calls awaited whenever something waits for the promise. Its argument is the promise that then() returns.
- * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
+ * Calls awaited whenever something waits for the promise. It gets the promise that then() returns, and whether
+ * the caller passes the outcome on, as await does.
+ * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>, awaits: boolean) => void} awaited
  */
 function watchAwait(promise, awaited) {
   return Object.defineProperties(promise, {
@@ -205,11 +229,16 @@ function watchAwait(promise, awaited) {
       configurable: true,
       value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
         const next = Promise.prototype.then.call(promise, fulfilled, rejected)
-        awaited(next)
+        awaited(next, Boolean(fulfilled && rejected) || isResolver(fulfilled))
         return next
       },
     },
   })
+}
+
+/** Whether a callback is the resolve function of a promise. @param {any} callback */
+function isResolver(callback) {
+  return callback?.name === '' && String(callback).endsWith('{ [native code] }')
 }
 
 /**
@@ -222,9 +251,10 @@ function watchAwait(promise, awaited) {
  */
 function watchOperation(promise, operation, awaited, derived = false) {
   sources.set(promise, { operation, derived })
-  if (derived && operation.kind !== 'wait') return promise
+  if (derived && !operation.isWait) return promise
   let counted = derived
-  return watchAwait(promise, (next) => {
+  return watchAwait(promise, (next, awaits) => {
+    operation.inBackground = operation.isWait && !awaits && (operation.inBackground || !operation.consumers)
     if (!counted) awaited()
     counted = false
     watchOperation(next, operation, awaited, true)

@@ -8,9 +8,18 @@ const { DurableRun } = require('./durable')
 const { argument } = require('./encoding')
 const { clip, kindOf } = require('./error-text')
 const { Cancelled, Discard, Retry, StepError } = require('./errors')
-const { checkOptions, delayOf, known, merge, milliseconds, only, sentID, written } = require('./options')
+const { checkOptions, delayOf, known, merge, milliseconds, secondsOf, sentID, written } = require('./options')
 const { retryJSON } = require('./policies')
-const { STEP_ERRORS, checkOutsideStep, notDurable, runningStep, signalValue, stepValue } = require('./steps')
+const {
+  STEP_ERRORS,
+  abortSignalOf,
+  checkOutsideStep,
+  notDurable,
+  runningStep,
+  signalValue,
+  stepValue,
+  waitOptions,
+} = require('./steps')
 const { checkInput, definitionOf } = require('./tasks')
 /** @import { Options } from './options' */
 /** @import { Channel } from './protocol' */
@@ -152,12 +161,17 @@ class Context {
   /**
    * Calls fn and records its result as JSON. If the job has already recorded this step, resolves to that
    * result instead. In a durable task, fn is retried if it fails, and its last error is thrown as StepFailed.
-   * @param {string} name @param {() => unknown} fn @param {{retry?: any}} [options] retry replaces the task's policy
+   * @param {string} name @param {() => unknown} fn
+   * @param {{retry?: any, timeout?: number | string, signal?: AbortSignal}} [options] retry replaces the task's policy,
+   *   and timeout limits each attempt
    */
   step(name, fn, options = {}) {
-    const { retry } = only(options, ['retry'])
-    if (this.#durable) return this.#durable.step(name, fn, retry === undefined ? undefined : retryJSON(retry))
-    if (retry !== undefined) return notDurable('the option retry')
+    const signal = abortSignalOf(options, 'retry', 'timeout')
+    const retry = options.retry === undefined ? undefined : retryJSON(options.retry)
+    const timeout = secondsOf('timeout', options.timeout)
+    if (timeout === 0) throw new RangeError('timeout 0: want more than 0 seconds, or no timeout')
+    if (this.#durable) return this.#durable.step(name, fn, { retry, timeout, signal })
+    if (retry || timeout || signal) return notDurable('a step with the option retry, timeout or signal')
     return this.#track(async () => {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
       let value = await this.#request('step', name)
@@ -197,11 +211,14 @@ class Context {
    * Pauses the job without occupying a worker.
    * @param {string} name
    * @param {number | Date} time seconds, or when it ends
+   * @param {{signal?: AbortSignal}} [options]
    */
-  sleep(name, time) {
+  sleep(name, time, options = {}) {
+    const signal = abortSignalOf(options)
+    if (signal && !this.#durable) return notDurable('the option signal')
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
     return (
-      this.#durable?.sleep(name, seconds) ??
+      this.#durable?.sleep(name, seconds, signal) ??
       this.#track(async () => {
         await this.#request('sleep', name, seconds)
       })
@@ -211,22 +228,28 @@ class Context {
   /**
    * Resolves to the value of the job's next signal of this name, or rejects with WaitTimeout.
    * @param {string} name @param {number} timeout seconds @param {Schema} [schema] parses the value
+   * @param {{signal?: AbortSignal}} [options] may take the place of the schema
    */
-  waitFor(name, timeout, schema) {
+  waitFor(name, timeout, schema, options) {
+    const given = waitOptions(schema, options)
+    if (given.signal && !this.#durable) return notDurable('the option signal')
     return (
-      this.#durable?.wait([name], timeout ?? NaN, schema, ({ value }) => value) ??
+      this.#durable?.wait([name], timeout ?? NaN, given, ({ value }) => value) ??
       this.#track(async () =>
-        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), schema),
+        signalValue(name, JSON.parse(await this.#request('signal', name, timeout ?? NaN)), given.schema),
       )
     )
   }
 
   /**
    * Like waitFor, for whichever of several signals comes first. Resolves to its name and its value.
-   * @param {string[]} names @param {number} timeout seconds @param {Schema} [schema]
+   * @param {string[]} names @param {number} timeout seconds @param {Schema} [schema] @param {object} [options]
    */
-  waitAny(names, timeout, schema) {
-    return this.#durable?.wait(names, timeout ?? NaN, schema, (signal) => signal) ?? notDurable('waitAny')
+  waitAny(names, timeout, schema, options) {
+    return (
+      this.#durable?.wait(names, timeout ?? NaN, waitOptions(schema, options), (signal) => signal) ??
+      notDurable('waitAny')
+    )
   }
 
   /**

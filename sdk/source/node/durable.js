@@ -4,12 +4,13 @@ const { setImmediate: nextTurn } = require('node:timers/promises')
 const { durableRun, watchCombinators, watchOperation } = require('./branches')
 const { TEXT } = require('./constants')
 const { clip, kindOf, messageOf } = require('./error-text')
-const { Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
+const { AbortError, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
 const { History, Operation, occurrence } = require('./history')
 const { milliseconds, sentID } = require('./options')
 const { basesOf } = require('./policies')
 const { GRACE, Scheduler } = require('./scheduler')
-const { checkOutsideStep, runningStep, signalValue, stepValue } = require('./steps')
+const { callStep, checkOutsideStep, signalValue, stepValue } = require('./steps')
+/** @import { StepOptions } from './steps' */
 /** @import { Schema } from './tasks' */
 
 const AFTER = 'x-magne-after' // the header that names the last wait before a child job
@@ -54,7 +55,7 @@ class DurableRun {
    * @param {() => Promise<unknown>} task
    */
   async run(task) {
-    watchCombinators()
+    await watchCombinators()
     const scheduler = this.#scheduler
     const settled = durableRun
       .run(scheduler.branches, task)
@@ -72,6 +73,7 @@ class DurableRun {
       continues = await scheduler.takeTurn().catch((error) => Boolean((scheduler.stop ??= error)))
     }
     this.#ended = true
+    scheduler.removeListeners()
     try {
       if (scheduler.stop) throw scheduler.stop
       return scheduler.outcome ? this.#result(scheduler.outcome) : await this.#suspend()
@@ -83,9 +85,12 @@ class DurableRun {
   /** @param {{result?: unknown, error?: unknown}} outcome */
   #result(outcome) {
     if ('error' in outcome) throw outcome.error
-    const ignored = this.#failed.find(({ consumers, raced }) => !consumers && !raced)
+    const ignored = this.#failed.find(
+      ({ consumers, raced, error }) => !consumers && !raced && !(error instanceof AbortError),
+    )
     if (ignored) throw ignored.error
-    if (this.#scheduler.pending.size && !this.#scheduler.mayAbandon) {
+    const isForgotten = [...this.#scheduler.pending].some((o) => !o.isAborted && !(o.isWait && o.consumers))
+    if (isForgotten && !this.#scheduler.mayAbandon) {
       throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
     }
     return outcome.result
@@ -158,10 +163,12 @@ class DurableRun {
    * @param {string} kind
    * @param {string} name
    * @param {(operation: Operation) => Promise<T>} attempt
+   * @param {AbortSignal} [abortSignal]
    * @param {string[]} signals
    */
-  #perform(kind, name, attempt, signals = []) {
+  #perform(kind, name, attempt, abortSignal, signals = []) {
     const operation = new Operation(kind, name, this.#history.count(`${kind}:${name}`), signals)
+    operation.abortSignal = abortSignal
     const promise = this.#carryOut(operation, attempt)
     promise.catch(() => {}) // the run reports an error that nothing has waited for
     return watchOperation(promise, operation, () => this.#scheduler.onAwait(operation))
@@ -187,7 +194,8 @@ class DurableRun {
       else scheduler.stop ??= e
       throw e
     } finally {
-      if (this.#hasChildren && operation.kind !== 'step' && this.#isOutsideBranches()) this.#lastWait = operation.key
+      const hasWaited = operation.kind !== 'step' && !operation.isLosingWait
+      if (this.#hasChildren && hasWaited && this.#isOutsideBranches()) this.#lastWait = operation.key
     }
   }
 
@@ -200,7 +208,9 @@ class DurableRun {
     const scheduler = this.#scheduler
     this.#failed.push(operation)
     scheduler.mayAbandon = true
-    const isNew = operation.kind === 'step' && !this.#history.positions.has(operation.key)
+    // The timeout or the abort of a background wait must not end the process.
+    if (!(operation.error instanceof StepFailed)) return void withoutCrash(operation.error, async () => {})
+    const isNew = !this.#history.positions.has(operation.key)
     if (isNew && !scheduler.branches.hasGroups && scheduler.awaited().some(({ raced }) => !raced)) {
       this.#warn(
         'a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all',
@@ -218,36 +228,42 @@ class DurableRun {
     return this.#history.positions.has(`step:${occurrence(name, this.#history.nextUse(`step:${name}`))}`)
   }
 
-  /** @param {string} name @param {() => unknown} fn @param {object} [retry] the step's own policy */
-  step(name, fn, retry) {
+  /** @param {string} name @param {() => unknown} fn @param {StepOptions} options */
+  step(name, fn, options) {
     const { failures, values } = this.#history
-    return this.#perform('step', name, async (operation) => {
-      if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
-      if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
-      if (operation.key in values) return values[operation.key]
-      return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, retry)))
-    })
+    return this.#perform(
+      'step',
+      name,
+      async (operation) => {
+        if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
+        if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
+        if (operation.key in values) return values[operation.key]
+        return JSON.parse((await this.#begin(operation)) || (await this.#call(operation, fn, options)))
+      },
+      options.signal,
+    )
   }
 
   /**
    * Calls a step's function, and records its outcome unless it is tried again.
    * @param {Operation} operation
    * @param {() => unknown} fn
-   * @param {object} [retry]
+   * @param {StepOptions} options
    */
-  async #call(operation, fn, retry) {
+  async #call(operation, fn, options) {
     const { name } = operation
     let result
     try {
-      result = await runningStep.run(name, fn)
+      result = await callStep(name, fn, options)
     } catch (e) {
       if (e instanceof StepError) throw e
+      if (operation.isAborted) throw new Suspended('the scheduler records the abort')
       const attempt = {
         kind: clip(kindOf(e)).slice(0, 256),
         bases: basesOf(e),
         permanent: e instanceof Discard,
         snooze: e instanceof Retry,
-        retry,
+        retry: options.retry,
       }
       const after = e instanceof Retry ? milliseconds(e.after) / 1000 : 0
       this.#scheduler.joinQueue(operation, true)
@@ -264,18 +280,23 @@ class DurableRun {
     return this.#request('record', name, 0, stepValue(name, result))
   }
 
-  /** @param {string} name @param {number} seconds */
-  sleep(name, seconds) {
-    return this.#perform('sleep', name, async (operation) => {
-      if (!(operation.key in this.#history.values)) await this.#begin(operation, seconds)
-    })
+  /** @param {string} name @param {number} seconds @param {AbortSignal} [signal] */
+  sleep(name, seconds, signal) {
+    return this.#perform(
+      'sleep',
+      name,
+      async (operation) => {
+        if (!(operation.key in this.#history.values)) await this.#begin(operation, seconds)
+      },
+      signal,
+    )
   }
 
   /**
-   * @template T @param {string[]} names @param {number} timeout @param {Schema | undefined} schema
+   * @template T @param {string[]} names @param {number} timeout @param {{schema?: Schema, signal?: AbortSignal}} options
    * @param {(signal: {name: string, value: unknown}) => T} pick what the caller gets
    */
-  wait(names, timeout, schema, pick) {
+  wait(names, timeout, { schema, signal }, pick) {
     const signals = Array.isArray(names) ? [...names] : []
     const joined = signals.join('|')
     return this.#perform(
@@ -288,7 +309,12 @@ class DurableRun {
         const { name, value } =
           this.#history.values[operation.key] ??
           JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
-        if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
+        if (!name) {
+          throw Object.assign(new WaitTimeout(`signal "${joined}": no signal has arrived in time`), {
+            isRecorded: true,
+          })
+        }
+        operation.taken = name
         try {
           return pick({ name, value: await signalValue(name, value, schema) })
         } catch (e) {
@@ -296,6 +322,7 @@ class DurableRun {
           throw e
         }
       },
+      signal,
       signals,
     )
   }

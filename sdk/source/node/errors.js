@@ -58,6 +58,7 @@ const WaitTimeout = shared(
   'WaitTimeout',
   class WaitTimeout extends Error {
     name = 'WaitTimeout'
+    isRecorded = false // by a durable job, which gets it in every attempt
   },
 )
 
@@ -81,4 +82,20 @@ const StepFailed = shared(
   },
 )
 
-module.exports = { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout }
+/** Thrown by a step or a wait that its signal has aborted. The abort is recorded, so a retry would not help. */
+class AbortError extends Discard {
+  name = 'AbortError'
+
+  /** @param {{title: string, abortSignal?: AbortSignal}} operation */
+  constructor({ title, abortSignal }) {
+    super(`${title} was aborted`)
+    this.cause = abortSignal?.reason
+  }
+}
+
+/** Whether a retry would not help. @param {any} e */
+function isPermanent(e) {
+  return e instanceof Discard || (e instanceof WaitTimeout && e.isRecorded)
+}
+
+module.exports = { AbortError, Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, isPermanent }

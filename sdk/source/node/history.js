@@ -6,7 +6,12 @@ class Operation {
   state = ''
   turn = 0 // the scheduler's turn in which it began
   consumers = 0 // how many callers wait for it
+  inBackground = false // it is a wait with a `then` callback, and nothing awaits the result
   raced = false // it has been part of a race that is over
+  inLoser = false // it belongs to a function that has lost a race
+  /** @type {AbortSignal | undefined} */ abortSignal
+  abortKey = '' // of the step in which an earlier run has recorded its abort
+  taken = '' // the name of the signal that it has taken
   /** @type {unknown} */ error
   /** @type {() => void} */ wake = () => {}
   /** @type {(error: unknown) => void} */ reject = () => {}
@@ -25,8 +30,20 @@ class Operation {
     return this.raced && !this.consumers
   }
 
+  get isLosingWait() {
+    return this.kind === 'wait' && this.isLoser
+  }
+
   get key() {
-    return `${this.kind}:${this.name}`
+    return this.abortKey || `${this.kind}:${this.name}`
+  }
+
+  get isWait() {
+    return this.kind === 'wait' || this.kind === 'sleep'
+  }
+
+  get isAborted() {
+    return Boolean(this.abortSignal?.aborted)
   }
 }
 
@@ -46,6 +63,7 @@ class History {
     /** @type {Record<string, {kind: string, message: string}>} */ this.failures = start.failures ?? {}
     this.hasOrder = 'order' in start // release 0.5.0 has no order, and ends no wait during a run
     /** @type {string[]} */ this.order = start.order ?? []
+    this.requeues = Boolean(start.requeues) // release 0.6.0 cannot requeue a signal
     this.open = new Set(start.open)
     const keys = this.hasOrder
       ? this.order

@@ -3,7 +3,7 @@
 const { UNCONFIRMED } = require('./constants')
 const { encode } = require('./encoding')
 const { clip, kindOf, messageOf, traceOf } = require('./error-text')
-const { Discard, Retry } = require('./errors')
+const { Retry, isPermanent } = require('./errors')
 const { milliseconds } = require('./options')
 const { basesOf } = require('./policies')
 /** @import { Context } from './context' */
@@ -40,7 +40,7 @@ function fail(channel, ctx, e) {
     kind: clip(kindOf(e)).slice(0, 256),
     bases: basesOf(e),
     msg: message,
-    permanent: e instanceof Discard,
+    permanent: isPermanent(e),
   }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))

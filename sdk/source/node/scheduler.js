@@ -5,7 +5,8 @@
 // code change.
 const { setImmediate: nextTurn } = require('node:timers/promises')
 const { Branches, watchAwait } = require('./branches')
-const { Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
+const { AbortError, Cancelled, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
+const { LosingWaits, PAUSE, lateSignalWarning } = require('./losers')
 const { STOPPED_STEP, StoppedOperations } = require('./stopped')
 /** @import { Request } from './durable' */
 /** @import { History, Operation } from './history' */
@@ -22,11 +23,11 @@ class Scheduler {
     open: new Set(), // their wait or backoff is not over
     ready: new Set(), // the task has not got their outcome yet
     stopped: new Set(), // an earlier run has stopped their branch, and this one has not yet
-    lost: new Set(), // waits for signals that have lost a race, and take none until they are awaited again
+    lost: new Set(), // waits that have lost a race, and take no signal at present
     abandoned: new Set(), // their branch is stopped
   }
 
-  /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
+  /** @type {Set<Operation>} */ pending = new Set() // all but losing waits for signals, and abandoned operations
   // A suspension, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
   /** @type {unknown} */ stop
   /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
@@ -41,6 +42,9 @@ class Scheduler {
   /** @type {Set<Operation>} */ #queue = new Set() // those whose new outcome is recorded, or is being recorded
   /** @type {Set<Operation>} */ #failures = new Set() // those of the queue whose function has failed
   /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
+  /** @type {Set<AbortSignal>} */ #abortSignals = new Set()
+  /** @type {Operation | undefined} */ #lastOutcome // the one that the task has got in this turn
+  #losingWaits
   #nextPoll = Infinity
   #active = performance.now()
   // The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
@@ -57,6 +61,7 @@ class Scheduler {
     this.warn = warn
     this.#history = history
     this.#request = request
+    this.#losingWaits = new LosingWaits(history)
     this.stopped = new StoppedOperations(history.values, request)
     this.#hasHiddenBranches = this.stopped.recorded.has(HIDDEN_BRANCHES)
   }
@@ -88,7 +93,11 @@ class Scheduler {
   async carryOut(operation, attempt) {
     this.#enter(operation)
     try {
-      if (this.stopped.recorded.has(operation.label)) {
+      const abortKey = this.stopped.recorded.get(`aborted ${operation.label}`)
+      if (abortKey) {
+        this.#history.passed.add(operation.key)
+        operation.abortKey = abortKey
+      } else if (this.stopped.recorded.has(operation.label)) {
         this.#history.passed.add(operation.key)
         await this.#park(operation, 'stopped')
       }
@@ -97,6 +106,8 @@ class Scheduler {
       if (this.#history.positions.has(operation.key)) this.#insertRecorded(operation)
       else this.#queue.add(operation)
       await this.#park(operation, 'ready')
+      // Several sleeps can end together, and the first may lead to the abort of another.
+      if (abortKey || (operation.kind === 'sleep' && operation.isAborted)) operation.error = new AbortError(operation)
       if (operation.error) throw operation.error
       return /** @type {T} */ (result)
     } finally {
@@ -109,7 +120,8 @@ class Scheduler {
   #enter(operation) {
     const { title } = operation
     const other = this.#latest.get(title)
-    if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
+    const isInUse = other && !other.isAborted && ['held', 'running', 'open'].includes(other.state)
+    if (isInUse && !this.#history.positions.has(other.key)) {
       if (!this.#history.hasOrder) {
         throw new Retry(
           `${title} is used by two branches, which this release of magne-actors does not support: upgrade it`,
@@ -121,13 +133,17 @@ class Scheduler {
         )
       }
       if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
-        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
+        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny, or abort that wait with its option signal`
         if (!this.branches.hasGroups) throw new StepError(problem)
         this.warn(problem) // only a warning, because the other wait may belong to another branch
       }
     }
     this.#latest.set(title, operation)
     operation.turn = this.turn
+    operation.inLoser = Boolean(this.#lastOutcome?.inLoser) && this.branches.hasLosers
+    this.#losingWaits.onBegin(operation)
+    if (operation.abortSignal) this.#abortSignals.add(operation.abortSignal)
+    operation.abortSignal?.addEventListener('abort', this.#onAbort)
     this.begun++
     this.lastBegun = operation
     this.#move(operation, 'running')
@@ -135,7 +151,7 @@ class Scheduler {
 
   /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt */
   async #untilEnded(operation, attempt) {
-    for (;;) {
+    while (!operation.error && !operation.abortKey) {
       try {
         return await attempt(operation)
       } catch (e) {
@@ -179,7 +195,6 @@ class Scheduler {
   /** @param {Operation} operation @param {string} state @returns {Promise<void>} */
   #park(operation, state) {
     this.#move(operation, state)
-    this.#checkLost(operation)
     return new Promise((wake, reject) => Object.assign(operation, { wake, reject }))
   }
 
@@ -194,7 +209,7 @@ class Scheduler {
     this.states[operation.state]?.delete(operation)
     this.states[state]?.add(operation)
     operation.state = state
-    if (['', 'lost', 'abandoned'].includes(state)) this.pending.delete(operation)
+    if (['', 'abandoned'].includes(state) || operation.isLosingWait) this.pending.delete(operation)
     else this.pending.add(operation)
     this.notify()
   }
@@ -209,25 +224,49 @@ class Scheduler {
   /** @param {Operation} operation */
   onAwait(operation) {
     operation.consumers++
+    this.#losingWaits.delete(operation)
     if (operation.state === 'abandoned') this.#refuseAbandoned()
-    if (operation.state === 'lost') {
-      this.#withdrawn.delete(operation.key)
-      this.#move(operation, 'held')
+    if (operation.state === 'lost') this.#reopen(operation)
+    if (operation.state && operation.state !== 'abandoned') this.pending.add(operation)
+    this.notify()
+  }
+
+  /** @param {Operation} wait */
+  #reopen(wait) {
+    this.#withdrawn.delete(wait.key)
+    this.#move(wait, 'held')
+  }
+
+  /**
+   * Called when an operation has lost a race.
+   * @param {Operation} operation @param {Promise<unknown>} branch its result for the race @param {boolean} hasCallback
+   */
+  onLost(operation, branch, hasCallback) {
+    operation.raced = true
+    operation.consumers--
+    if (!operation.isLosingWait) return
+    this.pending.delete(operation)
+    const loser = this.#losingWaits.add(operation, hasCallback)
+    // A callback that ends in a later turn has done work with the signal.
+    const onResult = (/** @type {unknown} */ result) => {
+      loser.hasUnusedResult = result !== undefined && this.#lastOutcome === operation
+    }
+    branch.then(onResult, onResult)
+  }
+
+  #onAbort = (/** @type {any} */ event) => {
+    const endsRun = event.target.reason instanceof Cancelled // the instance then records nothing
+    if (!this.inOrder && !endsRun && [...this.pending].some(({ isAborted }) => isAborted)) {
+      this.warn(
+        "a timer or other work outside steps has aborted a signal, and may not do so in the next run: use the step's option timeout, or abort after current().sleep",
+      )
     }
     this.notify()
   }
 
-  /** Called when an operation has lost a race. @param {Operation} operation */
-  onLost(operation) {
-    operation.raced = true
-    operation.consumers--
-    this.#checkLost(operation)
-  }
-
-  /** @param {Operation} operation */
-  #checkLost(operation) {
-    const isUnwanted = operation.kind === 'wait' && operation.isLoser
-    if (isUnwanted && ['held', 'open'].includes(operation.state)) this.#withdraw(operation, 'lost')
+  /** A signal may outlive the run. */
+  removeListeners() {
+    for (const signal of this.#abortSignals) signal.removeEventListener('abort', this.#onAbort)
   }
 
   #refuseAbandoned() {
@@ -241,10 +280,13 @@ class Scheduler {
   /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
   async takeTurn() {
     await settle()
+    this.#warnOfLosingStep()
+    this.#lastOutcome = undefined
     this.inOrder = false
     this.turn++
     this.#changed = false
     this.#noteHiddenBranches()
+    this.#updateLosers()
     if (this.#handOverNext() || (await this.#startNext())) return true
     const idle = this.states.running.size ? Infinity : await this.#whenIdle()
     if (this.#changed || idle === 0) return true
@@ -254,6 +296,33 @@ class Scheduler {
     const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
     await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
     return true
+  }
+
+  #warnOfLosingStep() {
+    const step = this.lastBegun
+    if (step?.turn !== this.turn || step.kind !== 'step' || step.state !== 'held' || step.abortSignal) return
+    // If the task has awaited the loser again, fewer operations than branches are in progress.
+    if (this.#lastOutcome?.isLoser || (step.inLoser && this.branches.hasLosers && this.allWait())) {
+      this.warn(
+        `${step.title} starts in a branch that has lost a race: to stop that branch, pass an AbortSignal to its steps and waits in the option signal`,
+      )
+    }
+  }
+
+  #updateLosers() {
+    for (const loser of this.#losingWaits.paused) loser.isPaused = this.#continuesPause(loser.lostAt)
+    for (const { wait, takesSignal } of this.#losingWaits.all) {
+      if (takesSignal && wait.state === 'lost') this.#reopen(wait)
+      if (!takesSignal && isParked(wait)) this.#withdraw(wait, 'lost')
+    }
+  }
+
+  /** @param {number} lostAt */
+  #continuesPause(lostAt) {
+    // The loser's callback may be what aborts a step.
+    const works = [...this.pending].some((o) => o.kind === 'restart' || (o.kind === 'step' && !o.abortSignal))
+    if (performance.now() < lostAt + PAUSE) return works || !this.allWait()
+    return works && this.lastBegun?.turn !== this.turn - 1
   }
 
   #noteHiddenBranches() {
@@ -301,6 +370,8 @@ class Scheduler {
     if (i >= 0) this.#recorded.splice(i, 1)
     if (i >= 0 && movesCursor) this.#history.cursor = this.#position(operation)
     this.#history.passed.add(operation.key)
+    this.#lastOutcome = operation
+    this.mayAbandon ||= operation.isLosingWait // its callback may begin a branch
     this.inOrder = true
     this.#wake(operation)
   }
@@ -309,12 +380,17 @@ class Scheduler {
   #startable() {
     if (this.stop || this.#failures.size) return []
     const holdsSteps = this.branches.failedGroup()?.mustEnd === false
-    return [...this.states.held].filter(({ kind }) => kind !== 'step' || !holdsSteps)
+    return [...this.states.held].filter(({ kind, isAborted }) => !isAborted && (kind !== 'step' || !holdsSteps))
   }
 
   /** Asks which waits are over, and starts the new operations. */
   async #startNext() {
     if (!this.#hasCaughtUp()) return false
+    const aborted = this.#aborted()
+    if ((await this.#recordAbort(aborted.find(isParked))) || (await this.#requeueSignal())) return true
+    // A poll could give a signal to an unwanted wait that is not withdrawn yet.
+    const losers = this.#losingWaits.all.flatMap(({ wait, takesSignal }) => (takesSignal ? [] : wait))
+    if ([...aborted, ...losers].some((o) => o.kind === 'wait' && (o.state === 'running' || isParked(o)))) return false
     let polls = this.#history.hasOrder && !this.isEnding && performance.now() >= this.#nextPoll
     if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
     const held = this.#startable()
@@ -328,6 +404,40 @@ class Scheduler {
     if (polls) await this.#poll()
     for (const operation of this.#startable()) this.#wake(operation)
     return this.#changed
+  }
+
+  #aborted() {
+    if (!this.#abortSignals.size || this.isEnding) return []
+    const { held, running, open } = this.states
+    return [...open, ...running, ...held].filter(({ isAborted }) => isAborted)
+  }
+
+  /** Makes the abort the outcome of an operation. Resolves to whether there was one. @param {Operation} [operation] */
+  async #recordAbort(operation) {
+    if (!operation) return false
+    this.#withdraw(operation, 'running')
+    operation.error = new AbortError(operation)
+    try {
+      await this.stopped.save() // earlier entries have a position of their own
+      this.stopped.unsaved.push(operation.label, `aborted ${operation.label}`)
+      await this.stopped.save(() => this.joinQueue(operation, true))
+      operation.wake()
+    } catch (e) {
+      operation.reject(e)
+    }
+    return true
+  }
+
+  /** Resolves to whether a loser had a signal for another wait. */
+  async #requeueSignal() {
+    if (!this.#history.requeues || this.stop || !this.#losingWaits.all.length) return false
+    const isEnding = 'result' in (this.outcome ?? {}) || [...this.states.held].some(({ kind }) => kind === 'restart')
+    const loser = this.#losingWaits.takeReplaced(this.pending, isEnding)
+    if (!loser) return false
+    if (loser.hasCallback && loser.replacement) this.warn(lateSignalWarning(loser))
+    if (loser.hasUnusedResult) await this.#request('requeue', loser.wait.name)
+    this.#nextPoll = 0
+    return true
   }
 
   async #poll() {
@@ -359,7 +469,7 @@ class Scheduler {
   }
 
   allWait() {
-    return this.awaited().length >= this.branches.count()
+    return this.awaited().filter(({ inBackground }) => !inBackground).length >= this.branches.count()
   }
 
   /**
@@ -369,7 +479,7 @@ class Scheduler {
     await nextTurn() // the task may continue from a step that has just ended
     if (this.#changed) return 0
     if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
-    if (!this.pending.size) return Infinity
+    if (!this.pending.size) return this.#losingWaits.paused.length ? PAUSE : Infinity
     const caughtUp = this.#hasCaughtUp()
     const expectsOutcome =
       !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
@@ -445,6 +555,11 @@ class Scheduler {
       this.#handOver(recorded)
     }
   }
+}
+
+/** Whether an operation has no outcome, and nothing in progress. @param {Operation} operation */
+function isParked({ state }) {
+  return state === 'held' || state === 'open'
 }
 
 /** Resolves when all promise callbacks have run, before any timer or I/O. */

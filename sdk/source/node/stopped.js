@@ -1,6 +1,7 @@
 'use strict'
 // Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps
 // and waits. An entry "added LABEL" says instead that a step was added to the code before recorded steps.
+// "aborted LABEL" says that an AbortSignal has stopped it. The task gets that error at the position of the entry.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
 const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
@@ -29,10 +30,11 @@ class StoppedOperations {
   }
 
   /** Called before the job starts anything else, or is suspended. */
-  async save() {
+  async save(beforeRecord = () => {}) {
     while (this.unsaved.length) {
       const name = `${STOPPED_STEP}#${++this.#steps}`
       await this.#request('step', name)
+      beforeRecord()
       await this.#request('record', name, 0, JSON.stringify(this.unsaved.splice(0, ENTRIES_IN_STEP)))
     }
   }

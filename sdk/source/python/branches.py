@@ -2,7 +2,7 @@
 
 asyncio has no public way to ask that, so this module reads a few of its attributes and local variables.
 A future that it does not recognize counts as busy, which only delays the suspension of the job.
-It also lets a durable run delay the failure of asyncio.gather.
+It also lets a durable run delay the failure of asyncio.gather. asyncio_check.py checks that all this works.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class _Branches:
         self.with_steps: Set[Any] = set()
         self.failing: Dict[Any, None] = {}  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
+        self.skipped: Dict[Any, float] = {}  # by timer, the seconds that skip_to_timeout has not waited
 
     def start(self, coroutine: Any) -> Any:
         _watch_gather()
@@ -115,19 +116,38 @@ class _Branches:
     def timers(self) -> List[Any]:
         return list(filter(self.owns, getattr(self.loop, "_scheduled", ())))
 
-    def deadlines(self, tasks: List[Any]) -> List[float]:
-        """Return for each task when the first timeout around it expires, by the loop's clock."""
-        times: Dict[Any, float] = {}  # by the task that a timeout cancels, or the future that it completes
-        for timer in sorted(self.timers(), reverse=True):
+    def timeouts(self, tasks: List[Any]) -> List[List[Any]]:
+        """Return for each task the timers of the timeouts around it."""
+        timers: Dict[Any, List[Any]] = {}  # by the task that a timeout cancels, or the future that it completes
+        for timer in self.timers():
             if getattr(timer._callback, "__module__", "") in _COMBINATORS:
                 scope = getattr(timer._callback, "__self__", None)
-                times[
-                    timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
-                ] = timer.when()
+                target = timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))
+                timers.setdefault(target, []).append(timer)
         paths = (
             [*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks)
         )
-        return [min(times.get(future, math.inf) for future in path) for path in paths]
+        return [[timer for future in path for timer in timers.get(future, ())] for path in paths]
+
+    def deadlines(self, tasks: List[Any]) -> List[float]:
+        """Return for each task when the first timeout around it expires, by the loop's clock."""
+        return [min((timer.when() for timer in timers), default=math.inf) for timers in self.timeouts(tasks)]
+
+    def skip_to_timeout(self, tasks: List[Any], others: List[Any]) -> bool:
+        """Let the first timeout around the tasks expire now, unless it is also around one of the others.
+
+        The skipped time counts for the other timers too, so nested timeouts expire in the same order as before.
+        """
+        due = {timer: timer.when() - self.skipped.get(timer, 0) for timer in self.timers()}
+        first = min((timer for timers in self.timeouts(tasks) for timer in timers), key=due.__getitem__)
+        reads_clock = first._callback.__module__.startswith("anyio")
+        if reads_clock or any(first in timers for timers in self.timeouts(others)):
+            return False
+        seconds = max(0, due[first] - self.loop.time())
+        self.skipped = {timer: self.skipped.get(timer, 0) + seconds for timer in due}
+        self.loop.call_soon(first._callback, *first._args, context=first._context)
+        first.cancel()
+        return True
 
     def all_wait_for(self, futures: Collection[Any], locks: Collection[Any]) -> bool:
         """Whether no branch can continue before one of the futures. locks has the methods at which only this run can

@@ -32,7 +32,7 @@ from .constants import _TEXT
 from .durable import _DurableSteps
 from .encoding import _encode_job, _load_json
 from .errors import Discard, Retry, StepError
-from .options import _number, _options, _sent_id, _until
+from .options import _number, _options, _seconds, _sent_id, _until
 from .policies import _refuse_options, RetryPolicy, _retry_json
 from .progress import _Progress
 from .steps import _Member, _Steps, _Unstarted, _block, _check_outside_step, _must_await, _numbering
@@ -183,11 +183,18 @@ class Context:
         """
         return self._durable().is_recorded(name)
 
-    def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
+    def with_retry(self, retry: Union[int, RetryPolicy]) -> _StepOptions:
         """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the
         task's.
         """
-        return _Retrying(self, _retry_json(retry))
+        return _StepOptions(self).with_retry(retry)
+
+    def with_timeout(self, timeout: Seconds) -> _StepOptions:
+        """Return an object whose methods step and astep fail an attempt with TimeoutError after this time.
+
+        An async function is then cancelled. A plain function runs in its own thread, which continues after the timeout.
+        """
+        return _StepOptions(self).with_timeout(timeout)
 
     def sleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
         """Pause the job for a duration or until a time, at most 366 days, without occupying a worker.
@@ -332,16 +339,30 @@ class Context:
         return args, kwargs
 
 
-class _Retrying:
-    """See Context.with_retry."""
+class _StepOptions:
+    """See Context.with_retry and Context.with_timeout."""
 
-    def __init__(self, context: Context, retry: Dict[str, Any]) -> None:
+    def __init__(self, context: Context, retry: Any = None, timeout: Optional[float] = None) -> None:
         self._context = context
         self._retry = retry
+        self._timeout = timeout
+
+    def with_retry(self, retry: Union[int, RetryPolicy]) -> _StepOptions:
+        """See Context.with_retry."""
+        return _StepOptions(self._context, _retry_json(retry), self._timeout)
+
+    def with_timeout(self, timeout: Seconds) -> _StepOptions:
+        """See Context.with_timeout."""
+        seconds = _seconds("timeout", timeout)
+        if not seconds:
+            raise ValueError("timeout 0: want more than 0 seconds, or no timeout")
+        return _StepOptions(self._context, self._retry, seconds)
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See Context.step."""
-        return cast(T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry)))
+        return cast(
+            T, _block(self._context._durable().step(name, function, args, kwargs, True, self._retry, self._timeout))
+        )
 
     @overload
     def astep(
@@ -358,7 +379,7 @@ class _Retrying:
         return _Unstarted(
             self._context,
             "astep",
-            self._context._durable().step(name, function, args, kwargs, False, self._retry),
+            self._context._durable().step(name, function, args, kwargs, False, self._retry, self._timeout),
             name,
         )
 

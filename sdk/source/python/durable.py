@@ -9,6 +9,7 @@ import json
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, List, NoReturn, Optional, Sequence, Tuple
 
 from .aliases import Seconds
+from .asyncio_check import _check_asyncio
 from .constants import _TEXT
 from .encoding import _encode_job
 from .errors import Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, _text
@@ -20,6 +21,7 @@ from .scheduler import _Scheduler
 from .steps import _Steps, _block, _check_function, _check_outside_step
 from .stopped import _StoppedOperations
 from .threads import _Threads
+from .timeouts import _call_with_timeout
 
 if TYPE_CHECKING:
     import asyncio
@@ -51,6 +53,11 @@ class _DurableSteps(_Steps):
         return self.run_async(result) if inspect.isawaitable(result) else _block(self.end((result, None), True))
 
     async def run_async(self, awaitable: Awaitable[Any]) -> Any:
+        try:
+            await _check_asyncio()
+        except BaseException:
+            getattr(awaitable, "close", lambda: None)()  # Python would report a missing await
+            raise
         self.scheduler = _Scheduler(self)
         return await self.end(await self.scheduler.run(awaitable), False)
 
@@ -123,6 +130,7 @@ class _DurableSteps(_Steps):
         kwargs: Dict[str, Any],
         blocking: bool,
         retry: Any = None,
+        timeout: Optional[float] = None,
     ) -> Any:
         async def attempt(operation: _Operation) -> Any:
             _check_function(name, function)
@@ -135,9 +143,10 @@ class _DurableSteps(_Steps):
                 return self.convert(operation.name, hint, self.history.values[operation.key])
             value = await self.begin(operation, blocking)
             if not value:
-                value, problem = await self.call_step(
-                    operation, functools.partial(function, *args, **kwargs), hint, blocking, retry
-                )
+                call = functools.partial(function, *args, **kwargs)
+                if timeout is not None:
+                    call = functools.partial(_call_with_timeout, operation.name, call, timeout, blocking)
+                value, problem = await self.call_step(operation, call, hint, blocking, retry)
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
             return self.decode(operation.name, hint, value)
 
@@ -193,7 +202,9 @@ class _DurableSteps(_Steps):
             if taken is None:
                 taken = json.loads(await self.begin(operation, blocking, timeout, _encode_job(list(names)).encode()))
             if not taken:
-                raise WaitTimeout(f"signal {joined!r}: no signal has arrived in time")
+                error = WaitTimeout(f"signal {joined!r}: no signal has arrived in time")
+                error._is_recorded = True
+                raise error
             try:
                 return taken["name"], self.convert(taken["name"], hint, taken.get("value"))
             except StepError:

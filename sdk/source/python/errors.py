@@ -42,7 +42,9 @@ class Suspended(BaseException):
 
 
 class WaitTimeout(TimeoutError):
-    """Raised by Context.wait_for if no signal has arrived in time."""
+    """Raised by Context.wait_for if no signal has arrived in time. A durable task that does not catch it is not retried."""
+
+    _is_recorded = False  # by a durable job, which gets it in every attempt
 
 
 class StepError(Discard):
@@ -65,6 +67,17 @@ class StepFailed(Discard):
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({str(self)!r})"
+
+
+def _is_permanent(error: BaseException) -> bool:
+    """Whether a retry would not help."""
+    return isinstance(error, Discard) or _is_recorded_timeout(error)
+
+
+def _is_recorded_timeout(error: object) -> bool:
+    if type(error).__name__ == "ExceptionGroup":  # from a TaskGroup
+        return all(map(_is_recorded_timeout, getattr(error, "exceptions", [None])))
+    return isinstance(error, WaitTimeout) and error._is_recorded
 
 
 def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from .constants import _TEXT, _TRACE
 from .encoding import _result_json
-from .errors import Discard, Retry, Suspended, _causes, _text
+from .errors import Retry, Suspended, _causes, _is_permanent, _text
 from .options import _milliseconds
 from .policies import _bases
 
@@ -50,7 +50,7 @@ def _reply(
         return
     message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}
-    if isinstance(error, Discard):
+    if _is_permanent(error):
         head["permanent"] = True
     elif any(getattr(type(cause), "_unconfirmed", False) for cause in _causes(error)):
         head["unconfirmed"] = True

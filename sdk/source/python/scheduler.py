@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
 _LONGEST_RECHECK = 0.05  # seconds between two checks of those branches
+_NOTICEABLE = 0.5  # seconds for which a run waits for a timer again without a warning
 
 # The states of an operation.
 _HELD = "held"  # it is new, and has not started
@@ -170,6 +171,8 @@ class _Scheduler:
 
     def on_cancel(self, operation: _Operation) -> None:
         if not self.branches.ended and self.steps.stop is None:  # otherwise the end of the run has caused it
+            if operation.state == _STOPPED and not self.in_order:
+                self.warn_of_repeated_timer(operation)
             self.note(operation.label)
             self.cancelled.add(operation.title)
             self.history.passed.add(operation.key)
@@ -189,6 +192,15 @@ class _Scheduler:
         waiters = [race.waiter for race in self.branches.races_of(operation.task)]
         if waiters:
             await asyncio.wait(waiters, timeout=self.patience(), return_when=asyncio.FIRST_COMPLETED)
+            self.warn_of_repeated_timer(operation)
+
+    def warn_of_repeated_timer(self, operation: _Operation) -> None:
+        if self.loop.time() - self.active > _NOTICEABLE:
+            logging.getLogger("magne_worker").warning(
+                "each run waits again for the timer that has expired around %s: give the step its own timeout with "
+                "current().with_timeout(seconds), or use the timeout of the wait",
+                operation.title,
+            )
 
     def note(self, entry: str) -> None:
         seconds = math.ceil(self.loop.time() - self.began)
@@ -246,7 +258,8 @@ class _Scheduler:
         root = self.branches.root
         if root.done():
             forgotten = any(
-                operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED)
+                operation.kind not in ("wait", "sleep") and operation.task not in self.branches.parents
+                for operation in self.operations(_HELD, _OPEN, _STOPPED)
             )
             if forgotten and root.result()[1] is None and not self.has_failed:
                 return StepError(
@@ -434,6 +447,12 @@ class _Scheduler:
                 return True
         return False
 
+    def skip_timeout(self) -> bool:
+        """Repeat a timeout that has expired in an earlier run, without waiting for it."""
+        stopped = [operation.task for operation in self.states[_STOPPED]]
+        others = [operation.task for operation in self.operations(_HELD, _OPEN, _READY)]
+        return self.all_wait() and self.branches.skip_to_timeout(stopped, others)
+
     async def when_idle(self) -> Optional[float]:
         """Called while no step is running. Return the seconds until the next turn, or None to end the run."""
         waits = any(self.states.values()) or bool(self.branches.failing)
@@ -453,6 +472,8 @@ class _Scheduler:
         if self.stop_branches() or self.pass_stopped_step():
             return 0
         repeats_timeout = self.time_left(self.operations(_STOPPED)) <= self.patience()
+        if repeats_timeout and self.skip_timeout():
+            return 0
         if not self.has_caught_up():
             if repeats_timeout:
                 self.hand_over_urgent()

@@ -169,10 +169,11 @@ class _Steps:
         kwargs: Dict[str, Any],
         blocking: bool,
         retry: Any = None,
+        timeout: Optional[float] = None,
     ) -> Any:
         _check_function(name, function)
-        if retry is not None:
-            raise _not_durable("with_retry")
+        if retry is not None or timeout is not None:
+            raise _not_durable("with_timeout" if timeout else "with_retry")
         hint = self.task.result_type(function)
         with self.running():
             value = await self.request("step", name, blocking)

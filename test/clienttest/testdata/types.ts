@@ -64,6 +64,7 @@ is<number | null>()(await current().step('a', () => [1].find(Boolean)))
 is<number>()(await current().waitFor('a', 60, z.string().transform(Number)))
 is<'a' | 'b'>()((await current().waitAny(['a', 'b'], 60)).name)
 is<number>()(await current().step('a', () => 1, { retry: { maxAttempts: 3 } }))
+is<boolean>()(await current().step('a', ({ signal }) => signal.aborted, { timeout: 30 }))
 is<Date | undefined>()((await current().gather('a', [job(tick), job(count, '1')], 60))[1].result)
 is<(Date | undefined)[]>()(
   (

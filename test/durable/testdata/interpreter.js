@@ -16,19 +16,21 @@ worker.task(
     const t = current()
     const trace = []
     const calls = {}
+    const heard = new Set()
     const count = (text) => fs.readFileSync(c.log, 'utf8').split(text).length - 1
-    const sequence = async (ops, prefix) => {
-      for (const op of ops) await operations[op.op](op, prefix + (op.id ?? op.name ?? ''))
+    const sequence = async (ops, prefix, signal) => {
+      for (const op of ops) await operations[op.op](op, prefix + (op.id ?? op.name ?? ''), signal)
     }
     const operations = {
-      async step({ name, ms, until, fails, size, slow, attempts }, token) {
+      async step({ name, ms, until, fails, size, slow, attempts, timeout, hangs }, token, signal) {
         const before = [...trace]
         const backoff = slow ? (isFake ? 10 : 0.2) : 0.01
         calls[token] = trace.length
         const result = await t.step(
           name,
-          async () => {
+          async (options) => {
             log(c.log, 'attempt', token)
+            if (hangs && count(`attempt ${token}\n`) <= hangs) await pause(3_600_000, null, options)
             if (ms) await pause(ms)
             while (until && !count(`/${until}\n`)) await pause(10)
             const attempt = count(`attempt ${token}\n`)
@@ -36,32 +38,70 @@ worker.task(
             log(c.log, 'effect', token, ...before)
             return token.padEnd(size)
           },
-          { retry: { maxAttempts: attempts, initial: backoff, max: backoff } },
+          {
+            retry: { maxAttempts: attempts, initial: backoff, max: backoff },
+            ...(timeout && { timeout: timeout / 1000 }),
+            ...(signal && { signal }),
+          },
         )
         if (result.trim() !== token) throw new Discard(`${token} has got the result of ${result.trim()}`)
         log(c.log, 'saw', token)
         trace.push(token)
       },
-      sleep: ({ name, ms = 0 }, token) => t.sleep(name, ms / 1000).then(() => trace.push(token)),
-      wait: ({ names, ms = 0 }, token) =>
-        t.waitAny(names, ms / 1000).then(({ value }) => trace.push(`${token}=${value}`)),
+      sleep: ({ name, ms = 0 }, token, signal) => t.sleep(name, ms / 1000, { signal }).then(() => trace.push(token)),
+      wait: ({ names, ms = 0 }, token, signal) =>
+        t.waitAny(names, ms / 1000, signal && { signal }).then(({ value }) => trace.push(`${token}=${value}`)),
       gather: ({ name, n }, token) =>
         t.gather(name, Array(n).fill(job('child', [c.log, token])), 3600).then(() => trace.push(token)),
       send: ({ random }, token) => t.send('child', [c.log, token, String(random && Math.random())]),
-      async loop({ n, body }, token) {
-        for (let i = 0; i < n; i++) await sequence(body, `${token}-${i}/`)
+      async loop({ n, body, until }, token, signal) {
+        for (let i = 0; i < n && !heard.has(until); i++) await sequence(body, `${token}-${i}/`, signal)
       },
-      async try(op, token) {
+      async try(op, token, signal) {
         try {
-          await sequence(op.body, `${token}?/`)
+          await sequence(op.body, `${token}?/`, signal)
         } catch (e) {
           if (!(e instanceof StepFailed || e instanceof WaitTimeout)) throw e
+          trace.push(token)
+          await sequence(op.catch, `${token}!/`, signal)
+          if (op.raises) throw e
+        }
+      },
+      async listen({ name, body }, token) {
+        const listener = t.waitFor(name, 3600).then((value) => {
+          heard.add(name)
+          trace.push(`${token}=${value}`)
+          log(c.log, 'heard', name)
+        })
+        if (body) await Promise.race([listener, sequence(body, `${token}/`)])
+      },
+      async select({ names, n, body }, token) {
+        for (let i = 0; i < n; i++) {
+          trace.push(
+            await Promise.race(names.map((name) => t.waitFor(name, 3600).then((value) => `${token}=${value}`))),
+          )
+          await sequence(body, `${token}-${i}/`)
+        }
+      },
+      deadline(op, token) {
+        const controller = new AbortController()
+        t.sleep(op.name, (op.ms ?? 0) / 1000).then(() => controller.abort())
+        return this.untilAborted(op, token, controller.signal)
+      },
+      timer(op, token) {
+        return this.untilAborted(op, token, AbortSignal.timeout(op.ms))
+      },
+      async untilAborted(op, token, signal) {
+        try {
+          await sequence(op.body, `${token}?/`, signal)
+        } catch (e) {
+          if (e.name !== 'AbortError') throw e
           trace.push(token)
           await sequence(op.catch, `${token}!/`)
         }
       },
-      all: ({ branches }, token) => Promise.all(branches.map((ops) => sequence(ops, `${token}/`))),
-      race: ({ branches }, token) => Promise.race(branches.map((ops) => sequence(ops, `${token}/`))),
+      all: ({ branches }, token, signal) => Promise.all(branches.map((ops) => sequence(ops, `${token}/`, signal))),
+      race: ({ branches }, token, signal) => Promise.race(branches.map((ops) => sequence(ops, `${token}/`, signal))),
     }
     log(c.log, 'run')
     await sequence(count('effect /deploy') ? c.changed : c.ops, '/')

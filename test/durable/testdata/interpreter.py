@@ -38,6 +38,7 @@ class Run:
         self.t = current()
         self.trace = []
         self.calls = {}
+        self.heard = set()
 
     def count(self, text):
         with open(self.case["log"]) as file:
@@ -54,6 +55,8 @@ class Run:
 
     async def function(self, op, token, trace):
         log(self.case["log"], "attempt", token)
+        if "hangs" in op and self.count(f"attempt {token}\n") <= op["hangs"]:
+            await self.pause(3600)
         await self.pause(op.get("ms", 0) / 1000)
         while "until" in op and not self.count(f"/{op['until']}\n"):
             await self.pause(0.01)
@@ -66,6 +69,8 @@ class Run:
     async def do_step(self, op, token):
         backoff = (10 if IS_FAKE else 0.2) if op.get("slow") else 0.01
         retrying = self.t.with_retry(RetryPolicy(max_attempts=op.get("attempts"), initial=backoff, max=backoff))
+        if "timeout" in op:
+            retrying = retrying.with_timeout(op["timeout"] / 1000)
         self.calls[token] = len(self.trace)
         result = await self.step(retrying, op["name"], op, token, list(self.trace))
         if result.strip() != token:
@@ -90,6 +95,8 @@ class Run:
 
     async def do_loop(self, op, token):
         for i in range(op["n"]):
+            if op.get("until") in self.heard:
+                break
             await self.sequence(op["body"], f"{token}-{i}/")
 
     async def do_try(self, op, token):
@@ -97,6 +104,40 @@ class Run:
             await self.sequence(op["body"], token + "?/")
         except (StepFailed, WaitTimeout):
             self.trace.append(token)
+            await self.sequence(op["catch"], token + "!/")
+            if op.get("raises"):
+                raise
+
+    async def do_listen(self, op, token):
+        async def listen():
+            value = await self.t.await_for(op["name"], 3600)
+            self.heard.add(op["name"])
+            self.trace.append(f"{token}={value}")
+            log(self.case["log"], "heard", op["name"])
+
+        listener = asyncio.ensure_future(listen())
+        if "body" in op:
+            body = asyncio.ensure_future(self.sequence(op["body"], token + "/"))
+            await asyncio.wait([listener, body], return_when=asyncio.FIRST_COMPLETED)
+
+    async def do_select(self, op, token):
+        waits = [[{"op": "wait", "names": [name], "ms": 3600000}] for name in op["names"]]
+        for i in range(op["n"]):
+            await self.do_race({"branches": waits}, token)
+            await self.sequence(op["body"], f"{token}-{i}/")
+
+    async def do_deadline(self, op, token):
+        body = asyncio.ensure_future(self.sequence(op["body"], token + "?/"))
+        deadline = asyncio.ensure_future(self.t.asleep(op["name"], op.get("ms", 0) / 1000))
+        await asyncio.wait([body, deadline], return_when=asyncio.FIRST_COMPLETED)
+        if body.cancel():
+            self.trace.append(token)
+            await self.sequence(op["catch"], token + "!/")
+
+    async def do_timer(self, op, token):
+        try:
+            await asyncio.wait_for(self.sequence(op["body"], token + "?/"), op["ms"] / 1000)
+        except asyncio.TimeoutError:
             await self.sequence(op["catch"], token + "!/")
 
     async def do_all(self, op, token):
