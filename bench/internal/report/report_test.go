@@ -82,7 +82,7 @@ func TestPublishedTables(t *testing.T) {
 	}
 	for name, wants := range map[string][]string{
 		"README.md":                {"| **Ours** | 2,000 | 5,000 | 0.50 | 150 | 3.00 |\n| B & B | 2,000 | 50.0 | 0.50 | 150 | 3.00 |\n"},
-		"docs/benchmarks.md":       {"commit `abc1234`", "| **Ours** | 2,000 | 5,000 |", "**100**"},
+		"docs/benchmarks.md":       {"`go run ./bench compare` on ", "| **Ours** | 2,000 | 5,000 |", "**100**"},
 		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (live)"},
 	} {
 		for _, want := range wants {
@@ -172,7 +172,7 @@ func TestPublishNamesTheBuildOfEachWorkload(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "for `empty` at commit `build-empty`, on a laptop; for `latency` at commit `build-latency`, on a laptop;"
-	if got := read("docs/benchmarks.md"); !strings.Contains(got, want) {
+	if got := read("bench/results/compare.md"); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant %s", got, want)
 	}
 }
