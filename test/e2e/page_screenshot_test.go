@@ -3,6 +3,8 @@ package e2e_test
 import (
 	"flag"
 	"fmt"
+	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,7 +22,7 @@ func TestPageScreenshot(t *testing.T) {
 		t.Skip("scripts/screenshot.sh runs it")
 	}
 	pool := func(name, dir, worker string) string {
-		return fmt.Sprintf("%s: {store: true, mode: process, workers: 1, shutdown: 1s, retry: {initial: 5m, max: 1h}, "+
+		return fmt.Sprintf("%s: {store: true, mode: process, workers: 1, concurrency: 1, shutdown: 1s, "+
 			"process: {command: [%q, -B, -m, magne_actors, %q], cwd: %q, env: {PYTHONPATH: %q}}}\n",
 			name, testenv.Program(t, "python3"), worker, testenv.File(t, dir), testenv.File(t, "sdk/python"))
 	}
@@ -37,19 +39,29 @@ func TestPageScreenshot(t *testing.T) {
 		queue, id, call string
 		state           store.State
 	}{
-		{"exports", "export-2030", export("2030-01-01", 365), store.Running},
-		{"exports", "export-9999", export("9999-12-30", 7), store.Waiting},
 		{"shop", "price-1041", `price ["tea","cup"]`, store.Done},
-		{"shop", "price-1042", `price ["tea","cake"]`, store.Failed},
 		{"shop", "charge-1041", `charge ada 1150`, store.Done},
+		{"shop", "price-1042", `price ["tea","cake"]`, store.Failed},
 		{"shop", "ship-1041", `ship ada`, store.Done},
-		{"exports", "export-2031-q1", export("2031-01-01", 90), store.Running},
+		{"exports", "export-2030", export("2030-01-01", 365), store.Running},
 	} {
 		v.sendAndAwait(job.id, job.state, append([]string{"--queue", job.queue}, strings.Fields(job.call)...)...)
 	}
-	v.Screen(1200, 842, "light")
+	// These exports stay queued, because the pool's only worker is busy.
+	a.Look(0, append([]string{"publish", "--queue", "exports", "-n", "12"}, strings.Fields(export("2031-01-01", 90))...)...)
+	a.Look(0, "publish", "--queue", "shop", "-n", "3", "--in", "1h", "ship", "bob")
+	v.Screen(1300, 636, "light")
 	v.Click("Jobs")
-	v.Sees("day 6")
+	v.Sees("Queued\n12", "Delayed\n3")
+	testenv.Eventually(t, "the export is half done", func() (bool, any) {
+		text := v.Eval("document.body.innerText")
+		return regexp.MustCompile(`day 2\d\d`).MatchString(text), text
+	})
 	v.Screenshot(*screenshot)
 	ui.Stop()
+	// A palette makes the file less than half as large.
+	shrink := exec.CommandContext(t.Context(), testenv.Program(t, "pngquant"), "--force", "--output", *screenshot, *screenshot)
+	if out, err := shrink.CombinedOutput(); err != nil {
+		t.Fatalf("pngquant: %v\n%s", err, out)
+	}
 }
