@@ -2,14 +2,15 @@
 //
 // The code blocks of docs/publishing.md and docs/delays.md are run in order against
 // the embedded broker, and those of docs/operations.md and docs/rabbitmq.md against a
-// private RabbitMQ. A block's language and the words after it decide how it is checked:
+// private RabbitMQ. They run in a directory that has only the tutorial's tasks.py.
+// A block's language and the words after it decide how it is checked:
 //
 //   - sh: run in a shell, and must exit with status 0. "sh service" starts a program
-//     that runs until the end of the document. "sh make" is not run: its targets
-//     must exist in the Makefile.
+//     that runs until a block stops it, or until the end of the document.
 //   - yaml: must be a valid magne.yaml without warnings; with a file name, must match that file.
+//     "yaml addition" must be valid when it is added to a file with one pool.
 //   - go, python, ts, js, yml: with a file name, must be consecutive lines of that file.
-//   - text tree: the node ids must match the service's supervision tree.
+//   - text tree: the node ids must match the service's supervision tree. "..." stands for further nodes.
 //   - text and others: not checked.
 //
 // scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md, and

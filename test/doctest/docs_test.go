@@ -1,8 +1,7 @@
 package doctest
 
 import (
-	"context"
-	"os/exec"
+	"encoding/json"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,16 +12,15 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// quickstart is the configuration that the documents run.
-const quickstart = "examples/quickstart/magne.yaml"
-
 func TestPublishingDocument(t *testing.T) {
-	r := reader{t: t, w: newEmbeddedWorld(t), settled: 1 + 500 + 1}
-	r.document("docs/publishing.md")
+	r := follow(t, newEmbeddedWorld(t), "docs/publishing.md")
+	r.awaitJobs("done", 1+500+1)
 }
+
+// onePool stands for the reader's magne.yaml, to which a guide adds a section.
+const onePool = "version: 1\npools: {shop: {tasks: {sweep: {builtin: echo}}}}\n"
 
 // The configurations and the excerpts in documents that are not run are right, too.
 func TestYAMLOfDocuments(t *testing.T) {
@@ -33,10 +31,13 @@ func TestYAMLOfDocuments(t *testing.T) {
 			switch {
 			case strings.HasPrefix(f.word, savePrefix): // run by TestTutorial or scripts/newcomer.sh
 			case f.lang == "yaml" && strings.HasPrefix(f.text, "version:"):
-				(&reader{t: t}).yaml(f)
+				checkYAML(t, f)
+				checked++
+			case f.lang == "yaml" && f.word == "addition":
+				checkYAML(t, fence{file: f.file, line: f.line, text: onePool + f.text})
 				checked++
 			case f.isExcerpt():
-				(&reader{t: t}).excerpt(f)
+				checkExcerpt(t, f)
 			}
 		}
 	}
@@ -46,167 +47,121 @@ func TestYAMLOfDocuments(t *testing.T) {
 }
 
 func TestOperations(t *testing.T) {
-	// One job has an unknown task, and becomes a dead letter again after its replay.
-	r := reader{t: t, w: newWorld(t), settled: 2, dead: 1}
-	r.document("docs/operations.md")
-	if got := take(t, r.w, amqp.DeadQueue("work")).Headers["x-reason"]; got != "unknown_task" {
-		t.Errorf("x-reason = %v, want unknown_task", got)
-	}
+	r := follow(t, newRabbitWorld(t), "docs/operations.md")
+	// The instance now runs from the printed magne.yaml, which must have the tasks and keep records.
+	r.command("magne-actors publish order tea 2")
+	r.awaitJobs("done", 1)
 }
 
 func TestRabbitMQDocument(t *testing.T) {
-	r := reader{t: t, w: newWorld(t), settled: 1}
-	r.document("docs/rabbitmq.md")
+	r := follow(t, newRabbitWorld(t), "docs/rabbitmq.md")
+	r.awaitJobs("done", 1)
+	if got := ready(t, r.w, amqp.DeadQueue("shop")); got != 0 { // fails too if the shop never reached RabbitMQ
+		t.Errorf("got %d dead letters, want none", got)
+	}
 }
 
 func TestDelaysDocument(t *testing.T) {
-	r := reader{t: t, w: newEmbeddedWorld(t), settled: 2} // the job that is due in a second, and the late one
-	r.document("docs/delays.md")
+	r := follow(t, newEmbeddedWorld(t), "docs/delays.md")
+	r.awaitJobs("done", 2) // the job that is due in a second, and the late one
+	r.awaitJobs("cancelled", 1)
 }
 
-// reader does what a reader of a document does.
-type reader struct {
-	t       *testing.T
-	w       *world
-	service *instance.Process
-
-	settled int64 // deliveries that the service must have settled in the end
-	dead    int   // dead letters that are there before a dlq command, and in the end
+// newRabbitWorld has the variables with which the tutorial moves to RabbitMQ.
+func newRabbitWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.broker = append(w.broker, "MAGNE_STORE_URL=sqlite:jobs.db")
+	return w
 }
 
-// document goes through the blocks of a file, and stops the service in the end.
-func (r *reader) document(file string) {
-	commands := 0
-	for _, f := range fences(r.t, file) {
-		if !r.block(f) {
-			r.t.Errorf("%s:%d: a block of a kind that nobody checks: %q %q", f.file, f.line, f.lang, f.word)
+// reader follows a guide in the tutorial's project.
+type reader struct{ student }
+
+// follow goes through the blocks of a guide. The guide's instance is stopped when the test ends.
+func follow(t *testing.T, w *world, file string) *reader {
+	t.Helper()
+	r := &reader{student{t: t, w: w, dir: w.tmp, web: instance.FreeAddress(t)}}
+	for _, f := range fences(t, "docs/tutorial.md") {
+		if f.word == savePrefix+"tasks.py" {
+			r.save("tasks.py", f.text)
 		}
-		if f.lang == "sh" {
-			commands++
-		}
 	}
-	if commands == 0 || r.service == nil {
-		r.t.Fatalf("%s has %d blocks of commands, and starts no service: %v", file, commands, r.service)
+	for _, f := range fences(t, file) {
+		r.block(f)
 	}
-	var n *supervisor.Node
-	testenv.Eventually(r.t, "everything is settled", func() (bool, any) {
-		n = instance.Find(r.w.tree(r.t, quickstart), "router:work")
-		return *n.Settled >= r.settled && *n.InFlight == 0, *n.Settled
-	})
-	if *n.Settled != r.settled || ready(r.t, r.w, amqp.DeadQueue("work")) != r.dead {
-		r.t.Errorf("%d settled, %d dead letters, want %d and %d", *n.Settled, ready(r.t, r.w, amqp.DeadQueue("work")), r.settled, r.dead)
+	if r.service == nil {
+		t.Fatalf("%s starts no service", file)
 	}
-	r.service.Stop()
+	t.Cleanup(func() { r.service.Stop() })
+	return r
 }
 
-// block reports whether the block is of a kind that can be checked.
-func (r *reader) block(f fence) bool {
-	switch f.lang + " " + f.word {
-	case "sh ":
-		r.shell(f)
-	case "sh service":
+func (r *reader) block(f fence) {
+	switch kind := f.lang + " " + f.word; {
+	case kind == "sh ":
+		r.mustRun(f)
+	case kind == "sh service":
 		r.serve(f)
-	case "sh make":
-		r.targets(f)
-	case "text tree":
+		r.service.Says("consuming")
+		r.repeat(fence{text: "magne-actors status\n"}, fence{})
+	case kind == "text tree":
 		r.picture(f)
-	case "text ", "ini ", "yml ":
-	default:
-		switch {
-		case f.lang == "yaml":
-			r.yaml(f)
-		case f.isExcerpt():
-			r.excerpt(f)
-		default:
-			return false
+	case f.lang == "yaml":
+		checkYAML(r.t, f)
+	case f.isExcerpt():
+		checkExcerpt(r.t, f)
+	case kind != "text " && kind != "yml ":
+		r.t.Errorf("%s:%d: no test handles a block of the kind %q", f.file, f.line, kind)
+	}
+}
+
+// command runs a command line that is not in the guide, and returns its output.
+func (r *reader) command(line string) string {
+	r.mustRun(fence{file: line, text: line + "\n"})
+	return r.output
+}
+
+// awaitJobs waits until exactly that many jobs are in the state.
+func (r *reader) awaitJobs(state string, want int) {
+	testenv.Eventually(r.t, "the jobs are "+state, func() (bool, any) {
+		var page struct{ Jobs []json.RawMessage }
+		if err := json.Unmarshal([]byte(r.command("magne-actors job list -o json --limit 1000 --state "+state)), &page); err != nil {
+			r.t.Fatal(err)
 		}
-	}
-	return true
-}
-
-func (r *reader) command(name string, args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Timeout)
-	r.t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env = r.w.env()
-	return cmd
-}
-
-// succeed runs a block, and a failure says which.
-func (r *reader) succeed(f fence, cmd *exec.Cmd) {
-	r.t.Helper()
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		r.t.Fatalf("%s:%d: %v\n%s", f.file, f.line, err, out)
-	}
-	r.t.Logf("%s:%d:\n%s", f.file, f.line, out)
-}
-
-func (r *reader) shell(f fence) {
-	if strings.Contains(f.text, "magne-actors dlq") {
-		r.deadLetters()
-	}
-	r.succeed(f, r.command("bash", "-euo", "pipefail", "-c", f.text))
-}
-
-// deadLetters waits for what a block before has caused.
-func (r *reader) deadLetters() {
-	testenv.Eventually(r.t, "the dead letters are there", func() (bool, any) {
-		n := ready(r.t, r.w, amqp.DeadQueue("work"))
-		return n == r.dead, n
+		return len(page.Jobs) == want, len(page.Jobs)
 	})
 }
 
-// serve starts the one command of the block, and waits until it consumes.
-func (r *reader) serve(f fence) {
-	// The same program, built once; and `go run` would not hand on the signals.
-	words := strings.Fields(strings.Replace(f.text, "go run ./cmd/magne-actors", "magne-actors", 1))
-	if r.service != nil || strings.Count(f.text, "\n") != 1 || words[0] != "magne-actors" {
-		r.t.Fatalf("%s:%d: want one command, and only one service in a document", f.file, f.line)
-	}
-	r.service = r.w.start(r.t, words[0], words[1:]...)
-	r.service.Says("consuming")
-}
-
-// targets checks that the Makefile has what `make` is called with.
-func (r *reader) targets(f fence) {
-	makefile := read(r.t, "Makefile")
-	for line := range strings.Lines(f.text) {
-		command, _, _ := strings.Cut(line, "#")
-		words := strings.Fields(command)
-		if len(words) != 2 || words[0] != "make" || !regexp.MustCompile(`(?m)^`+words[1]+`:.*## `).MatchString(makefile) {
-			r.t.Errorf("%s:%d: not a call of a target that the Makefile explains: %s", f.file, f.line, line)
-		}
-	}
-}
-
-func (r *reader) yaml(f fence) {
+func checkYAML(t *testing.T, f fence) {
+	t.Helper()
 	// Parse checks that folders are writable, and an ordinary user may not write to /var/lib.
-	text := strings.ReplaceAll(f.text, "/var/lib/", r.t.TempDir()+"/")
+	text := strings.ReplaceAll(f.text, "/var/lib/", t.TempDir()+"/")
 	c, err := config.Parse(strings.NewReader(text), f.file, nil)
 	if err != nil {
-		r.t.Errorf("%s:%d: %v", f.file, f.line, err)
+		t.Errorf("%s:%d: %v", f.file, f.line, err)
 		return
 	}
 	for _, w := range c.Warnings() {
-		r.t.Errorf("%s:%d: %v", f.file, f.line, w)
+		t.Errorf("%s:%d: %v", f.file, f.line, w)
 	}
 	if f.word == "" {
 		return
 	}
-	if diff := cmp.Diff(read(r.t, f.word), f.text); diff != "" {
-		r.t.Errorf("%s:%d differs from %s (-file +document):\n%s", f.file, f.line, f.word, diff)
+	if diff := cmp.Diff(read(t, f.word), f.text); diff != "" {
+		t.Errorf("%s:%d differs from %s (-file +document):\n%s", f.file, f.line, f.word, diff)
 	}
 }
 
-// excerpt checks that the block is in the file, apart from its indentation. In Python, the lines must
+// checkExcerpt checks that the block is in the file, apart from its indentation. In Python, the lines must
 // also be indented alike relative to each other.
-func (r *reader) excerpt(f fence) {
-	source := read(r.t, f.word)
+func checkExcerpt(t *testing.T, f fence) {
+	t.Helper()
+	source := read(t, f.word)
 	if !strings.Contains("\n"+trim(source), "\n"+trim(f.text)) {
-		r.t.Errorf("%s:%d: these are not lines of %s", f.file, f.line, f.word)
+		t.Errorf("%s:%d: these are not lines of %s", f.file, f.line, f.word)
 	} else if f.lang == "python" && !containsIndented(source, f.text) {
-		r.t.Errorf("%s:%d: these lines are indented differently in %s", f.file, f.line, f.word)
+		t.Errorf("%s:%d: these lines are indented differently in %s", f.file, f.line, f.word)
 	}
 }
 
@@ -245,9 +200,12 @@ func TestLandingPage(t *testing.T) {
 
 // picture compares the node ids in a block with those that `tree` prints, in their order.
 func (r *reader) picture(f fence) {
-	_, printed, _ := strings.Cut(r.w.run(r.t, "magne-actors", "tree", "-c", quickstart), "\nroot ")
-	if diff := cmp.Diff(ids("root "+printed), ids(f.text)); diff != "" {
-		r.t.Errorf("%s:%d is another tree (-running +document):\n%s", f.file, f.line, diff)
+	_, printed, _ := strings.Cut(r.command("magne-actors tree"), "\nroot ")
+	got := strings.Join(ids("root "+printed), " ")
+	want := strings.Join(ids(f.text), " ")
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(want), `\.\.\.`, ".+")
+	if !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
+		r.t.Errorf("%s:%d: got the nodes %s, want %s", f.file, f.line, got, want)
 	}
 }
 

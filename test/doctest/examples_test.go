@@ -45,8 +45,9 @@ func TestExamplesAreValid(t *testing.T) {
 	}
 }
 
-// TestReadme and TestOperations run examples/quickstart; here is what they do not
-// use: the HTTP task, without a server. Its next attempt does not hold up the
+const quickstart = "examples/quickstart/magne.yaml"
+
+// The example's HTTP task fails without a server. Its next attempt does not hold up the
 // stop, and stays in the queue.
 func TestQuickstartStopsWithARetryWaiting(t *testing.T) {
 	w := newWorld(t)

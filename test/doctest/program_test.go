@@ -3,7 +3,6 @@ package doctest
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // bin is the directory of this repository's programs; programs builds them.
@@ -130,15 +128,4 @@ func (w *world) start(t *testing.T, name string, args ...string) *instance.Proce
 	cmd := exec.Command(w.path(name), args...)
 	cmd.Env = w.env()
 	return instance.Follow(t, cmd)
-}
-
-// tree asks the running instance with this configuration.
-func (w *world) tree(t *testing.T, config string) *supervisor.Node {
-	t.Helper()
-	var root supervisor.Node
-	out := w.run(t, "magne-actors", "tree", "-c", config, "-o", "json")
-	if err := json.Unmarshal([]byte(out), &root); err != nil {
-		t.Fatalf("%v in %s", err, out)
-	}
-	return &root
 }
