@@ -211,7 +211,12 @@ func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 		}
 	}
 	switch {
-	case len(found) == 1, len(found) > 1 && queue != "": // the pools of one queue take the same messages
+	case len(found) == 1, len(found) > 1 && queue != "": // any pool of the queue may get the message
+		for _, p := range found {
+			if _, knows := p.Tasks[name]; knows {
+				return p, nil
+			}
+		}
 		return found[0], nil
 	case len(found) > 1:
 		return nil, exit.UsageError(fmt.Errorf("several pools know the task %q", name), "choose one with --queue")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -153,6 +154,18 @@ func TestArgumentsAreUTF8(t *testing.T) {
 	for _, bad := range []string{"Z\xfcrich", "\"Z\xfcrich\""} {
 		if got, err := argList([]string{"1", bad}); err == nil || err.Error() != "argument 2 of the job is not UTF-8" {
 			t.Errorf("%q: got %s, %v", bad, got, err)
+		}
+	}
+}
+
+func TestChoosePoolOfASharedQueue(t *testing.T) {
+	f := &config.File{Pools: []config.Pool{
+		{Name: "first", Queue: "q"},
+		{Name: "second", Queue: "q", Tasks: map[string]config.Task{"mail": {}}},
+	}}
+	for name, want := range map[string]string{"mail": "second", "unlisted": "first"} {
+		if got, err := choosePool(f, "q", name); err != nil || got.Name != want {
+			t.Errorf("%s: got %+v, %v, want the pool %s", name, got, err, want)
 		}
 	}
 }
