@@ -1656,7 +1656,8 @@ class Branches {
     for (const value of given) this.#losers.delete(value)
     const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
     const pending = run.pending.size - run.losers()
-    group.mustEnd = pending > branches.length || [...run.pending].some(isEarlierWait)
+    const foreground = [...run.pending].filter(({ inBackground }) => !inBackground)
+    group.mustEnd = foreground.length - run.losers() > branches.length || foreground.some(isEarlierWait)
     this.#groups.add(group)
     const begunBefore = run.begun - pending
     const reported = all.then(undefined, (error) => {
@@ -2249,10 +2250,10 @@ class Scheduler {
   /** Resolves to whether a loser had a signal for another wait. */
   async #requeueSignal() {
     if (!this.#history.requeues || this.stop || !this.#losingWaits.all.length) return false
-    const isEnding = 'result' in (this.outcome ?? {}) || [...this.states.held].some(({ kind }) => kind === 'restart')
-    const loser = this.#losingWaits.takeReplaced(this.pending, isEnding)
+    const restarts = [...this.states.held].some(({ kind }) => kind === 'restart')
+    const loser = this.#losingWaits.takeReplaced(this.pending, restarts || 'result' in (this.outcome ?? {}))
     if (!loser) return false
-    if (loser.hasCallback && loser.replacement) this.warn(lateSignalWarning(loser))
+    if (loser.hasCallback && (loser.replacement || restarts)) this.warn(lateSignalWarning(loser))
     if (loser.hasUnusedResult) await this.#request('requeue', loser.wait.name)
     this.#nextPoll = 0
     return true
@@ -2329,7 +2330,8 @@ class Scheduler {
   #stopBranches() {
     const group = this.branches.failedGroup()
     if (!group) return false
-    const waits = this.awaited()
+    const awaited = this.awaited()
+    const waits = awaited.length > group.pending.size ? awaited.filter(({ inBackground }) => !inBackground) : awaited
     const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
@@ -2468,6 +2470,10 @@ class DurableRun {
     if (isForgotten && !this.#scheduler.mayAbandon) {
       throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
     }
+    const dropped = this.#scheduler.awaited().find((o) => o.kind === 'sleep' && !o.inBackground && !o.isAborted)
+    if (dropped && !this.#scheduler.mayAbandon) {
+      this.#warn(`the task has returned, so the code after ${dropped.title} never runs: await that branch, or abort it`)
+    }
     return outcome.result
   }
 
@@ -2527,7 +2533,7 @@ class DurableRun {
   #warnIfSuspended() {
     if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
       this.#warn(
-        'a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait',
+        'a task has continued after its job was suspended, which has no effect: put work beside a wait into a step, and in place of a timer such as p-timeout use the timeout of the wait',
       )
     }
   }

@@ -225,14 +225,14 @@ test('a signal that the callback of a loser has handled does not reach the next 
 })
 
 test('a signal that a loser has only converted is kept across a restart', async () => {
-  const { jobs, id } = await start(async (t) => {
+  const { jobs, id, calls } = await start(async (t) => {
     if (t.arguments().length) return t.waitFor('s', DAY)
     await Promise.race([t.waitFor('s', DAY).then(String), t.step('a', () => 1)])
     await t.sleep('z', 1)
     return t.restart('again')
   })
   await jobs.signal(id, 's', 7)
-  assert.equal(await jobs.wait(id), 7)
+  assert.deepEqual([await jobs.wait(id), calls], [7, ['warning']])
 })
 
 test('a signal that a loser has only converted goes to the next job of its chain', async () => {
@@ -247,6 +247,26 @@ test('a signal that a loser has only converted goes to the next job of its chain
   const id = await jobs.chain(job('first'), job('second')).send()
   await jobs.signal(id, 's', 7)
   assert.equal(await jobs.wait(id), 7)
+})
+
+test('Promise.all stops its branches beside a deadline, which stays open', async () => {
+  const { jobs, id, calls } = await start(async (t, calls) => {
+    t.sleep('deadline', 2 * DAY).then(() => t.step('expire', () => calls.push('expire')))
+    await t.step('begin', () => 1)
+    await Promise.all([
+      t.step('pay', () => Promise.reject(new Discard('no'))),
+      t.waitFor('packed', DAY).then(() => t.step('ship', () => calls.push('ship'))),
+    ]).catch(() => t.step('refund', () => calls.push('refund')))
+    await t.sleep('z', 3 * DAY)
+  })
+  await jobs.signal(id, 'packed')
+  await jobs.wait(id)
+  assert.deepEqual(calls, ['refund', 'expire'])
+})
+
+test('a function that still sleeps when the task returns is reported', async () => {
+  const { jobs, id, calls } = await start((t) => ['a', 'b'].forEach(async (name) => await t.sleep(name, 1)))
+  assert.deepEqual([(await jobs.status(id)).state, calls], ['done', ['warning']])
 })
 
 test('a background wait does not suspend a task that works outside steps', async () => {

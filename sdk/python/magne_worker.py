@@ -674,11 +674,10 @@ async def _await_with_timeout(function: Callable[[], Any], seconds: float, expir
     try:
         done, _ = await asyncio.wait([attempt], timeout=seconds)
     finally:
-        attempt.cancel()
+        if attempt.cancel():
+            # Its cleanup comes before a retry or a compensation, unless that hangs too.
+            await asyncio.wait([attempt], timeout=seconds)
     if not done:
-        await asyncio.wait(
-            [attempt], timeout=seconds
-        )  # its cleanup comes before the next attempt, unless that hangs too
         raise expired
     return _unpack(attempt.result())
 
@@ -1694,7 +1693,7 @@ class _Branches:
     def start(self, coroutine: Any) -> Any:
         _watch_gather()
         token = _branches.set(self)
-        self.root = asyncio.ensure_future(coroutine)
+        self.root = asyncio.Task(coroutine)  # an eager task factory would run it before it is known as the root
         _branches.reset(token)
         self.tasks.add(self.root)
         return self.root
@@ -2784,7 +2783,8 @@ class _Scheduler:
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
             return StepError(
-                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`"
+                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`. "
+                "If an asyncio timeout has cancelled it, use current().with_timeout instead"
             )
         log = logging.getLogger("magne_worker")
         if not self.all_wait():

@@ -282,6 +282,36 @@ class Order(Case):
 
         self.assertEqual((self.finish(order), self.calls), ("ok", [True, True]))
 
+    def test_a_cancelled_step_with_a_timeout_cleans_up_before_the_task_continues(self):
+        async def ship(branch):
+            branch.cancel()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                for _ in range(100):
+                    await asyncio.sleep(0)
+                self.calls.append("cleanup")
+
+        async def order():
+            with contextlib.suppress(asyncio.CancelledError):
+                await current().with_timeout(DAY).astep("ship", ship, asyncio.current_task())
+            self.calls.append("refund")
+
+        self.start(order)
+        self.assertEqual(self.calls, ["cleanup", "refund"])
+
+    def test_a_task_runs_with_an_eager_task_factory_where_python_has_one(self):
+        async def order():
+            await self.step("first")
+            await asyncio.gather(self.later("b", 2), self.later("a", 1))
+
+        async def call():
+            asyncio.get_running_loop().set_task_factory(getattr(asyncio, "eager_task_factory", None))
+            await self.jobs.acall(self.worker.add(order, durable=True))
+
+        asyncio.run(call())
+        self.assertEqual(self.calls, ["first", "a", "b"])
+
     def test_a_task_cannot_return_while_a_background_step_waits_for_its_retry(self):
         def later():
             raise Retry(after=2 * DAY)

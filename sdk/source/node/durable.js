@@ -93,6 +93,10 @@ class DurableRun {
     if (isForgotten && !this.#scheduler.mayAbandon) {
       throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
     }
+    const dropped = this.#scheduler.awaited().find((o) => o.kind === 'sleep' && !o.inBackground && !o.isAborted)
+    if (dropped && !this.#scheduler.mayAbandon) {
+      this.#warn(`the task has returned, so the code after ${dropped.title} never runs: await that branch, or abort it`)
+    }
     return outcome.result
   }
 
@@ -152,7 +156,7 @@ class DurableRun {
   #warnIfSuspended() {
     if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
       this.#warn(
-        'a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait',
+        'a task has continued after its job was suspended, which has no effect: put work beside a wait into a step, and in place of a timer such as p-timeout use the timeout of the wait',
       )
     }
   }

@@ -431,10 +431,10 @@ class Scheduler {
   /** Resolves to whether a loser had a signal for another wait. */
   async #requeueSignal() {
     if (!this.#history.requeues || this.stop || !this.#losingWaits.all.length) return false
-    const isEnding = 'result' in (this.outcome ?? {}) || [...this.states.held].some(({ kind }) => kind === 'restart')
-    const loser = this.#losingWaits.takeReplaced(this.pending, isEnding)
+    const restarts = [...this.states.held].some(({ kind }) => kind === 'restart')
+    const loser = this.#losingWaits.takeReplaced(this.pending, restarts || 'result' in (this.outcome ?? {}))
     if (!loser) return false
-    if (loser.hasCallback && loser.replacement) this.warn(lateSignalWarning(loser))
+    if (loser.hasCallback && (loser.replacement || restarts)) this.warn(lateSignalWarning(loser))
     if (loser.hasUnusedResult) await this.#request('requeue', loser.wait.name)
     this.#nextPoll = 0
     return true
@@ -511,7 +511,8 @@ class Scheduler {
   #stopBranches() {
     const group = this.branches.failedGroup()
     if (!group) return false
-    const waits = this.awaited()
+    const awaited = this.awaited()
+    const waits = awaited.length > group.pending.size ? awaited.filter(({ inBackground }) => !inBackground) : awaited
     const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {

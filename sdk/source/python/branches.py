@@ -54,7 +54,7 @@ class _Branches:
     def start(self, coroutine: Any) -> Any:
         _watch_gather()
         token = _branches.set(self)
-        self.root = asyncio.ensure_future(coroutine)
+        self.root = asyncio.Task(coroutine)  # an eager task factory would run it before it is known as the root
         _branches.reset(token)
         self.tasks.add(self.root)
         return self.root

@@ -269,7 +269,8 @@ class _Scheduler:
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
             return StepError(
-                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`"
+                f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`. "
+                "If an asyncio timeout has cancelled it, use current().with_timeout instead"
             )
         log = logging.getLogger("magne_worker")
         if not self.all_wait():

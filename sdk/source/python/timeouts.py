@@ -42,11 +42,10 @@ async def _await_with_timeout(function: Callable[[], Any], seconds: float, expir
     try:
         done, _ = await asyncio.wait([attempt], timeout=seconds)
     finally:
-        attempt.cancel()
+        if attempt.cancel():
+            # Its cleanup comes before a retry or a compensation, unless that hangs too.
+            await asyncio.wait([attempt], timeout=seconds)
     if not done:
-        await asyncio.wait(
-            [attempt], timeout=seconds
-        )  # its cleanup comes before the next attempt, unless that hangs too
         raise expired
     return _unpack(attempt.result())
 
