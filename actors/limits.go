@@ -53,11 +53,6 @@ func (pl *poolLimits) capPrefetch(w *watermarks) int {
 	return w.high
 }
 
-// allowsPipelining is false if a job that waits at a busy worker would begin later than a limit has counted it.
-func (pl *poolLimits) allowsPipelining() bool {
-	return pl.throttle.gate == nil && !pl.pool.hasGroupLimit() && !pl.hasTaskThrottles()
-}
-
 // ordersJobs reports whether a limit promises to start the jobs of a key in the order of their arrival.
 func (pl *poolLimits) ordersJobs() bool {
 	for t := range pl.throttles {

@@ -178,9 +178,9 @@ func (lm *limiter) assignFair() bool {
 		if !lm.hasNext(&l.waitQueue) {
 			continue
 		}
-		i, ok := lm.workers.mailboxes.Acquire(lm.workers.maxQueued())
+		i, ok := lm.workers.mailboxes.Acquire(lm.workers.maxQueued(l.head))
 		if !ok {
-			break
+			break // later runs could wait at a worker, but no slot would then become free for this one
 		}
 		if lm.enter(&l.waitQueue) {
 			lm.workers.quarantine.Assigned()
