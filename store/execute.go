@@ -31,13 +31,18 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 		return err
 	}
 	rows, err := send(ctx, d.text(st), d.arguments(st)...)
+	if err != nil {
+		return queryError(ctx, err)
+	}
+	return scanAll(rows, st)
+}
+
+// queryError prefers the error of ctx, because each driver reports a timeout in its own way.
+func queryError(ctx context.Context, err error) error {
 	if errors.Is(err, pooler.ErrNoConnection) {
 		return err
 	}
-	if err != nil {
-		return cmp.Or(ctx.Err(), err)
-	}
-	return scanAll(rows, st)
+	return cmp.Or(ctx.Err(), err)
 }
 
 // scanAll passes the rows to the statement, and closes them.
@@ -138,12 +143,7 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 		}
 		return s.query(ctx, send, st)
 	}
-	err = s.query(ctx, func(ctx context.Context, text string, args ...any) (*pooler.Rows, error) {
-		if err := s.session.open(ctx, s.db, d.synchronous, durable); err != nil {
-			return nil, err
-		}
-		return pooler.PlainRows(s.session.query(ctx, text, args))
-	}, st)
+	err = s.session.write(ctx, s.db, d, durable, st)
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}

@@ -34,10 +34,16 @@ type session struct {
 
 	conn     *sql.Conn
 	ends     time.Time
-	prepared map[string]*sql.Stmt
+	prepared map[statementKey]*sql.Stmt
 	usual    int  // the connection's own value of PRAGMA synchronous; see dialect.synchronous
 	lowered  bool // it has the value normal instead
 	limited  bool // LimitGrowth has set a limit on it
+}
+
+// statementKey has all that dialect.text depends on, so that a write need not build that text again.
+type statementKey struct {
+	sql       string
+	arguments int
 }
 
 // open takes a connection if necessary, and sets whether its commits wait for the disk.
@@ -47,7 +53,7 @@ func (c *session) open(ctx context.Context, db *pooler.DB, usual int, durable bo
 		if err != nil {
 			return err
 		}
-		*c = session{keep: c.keep, conn: conn, prepared: map[string]*sql.Stmt{}, usual: usual}
+		*c = session{keep: c.keep, conn: conn, prepared: map[statementKey]*sql.Stmt{}, usual: usual}
 		size := db.Stats().MaxOpenConnections
 		hasSpareConnections := size == 0 || size > smallPool
 		if c.keep && hasSpareConnections {
@@ -81,16 +87,29 @@ func (c *session) lower(ctx context.Context, lowered bool) error {
 	return err
 }
 
-func (c *session) query(ctx context.Context, text string, args []any) (*sql.Rows, error) {
-	st := c.prepared[text]
-	if st == nil {
+// write runs a statement in a transaction of its own.
+func (c *session) write(ctx context.Context, db *pooler.DB, d *dialect, durable bool, st statement) error {
+	if err := c.open(ctx, db, d.synchronous, durable); err != nil {
+		return queryError(ctx, err)
+	}
+	rows, err := pooler.PlainRows(c.query(ctx, d, st))
+	if err != nil {
+		return queryError(ctx, err)
+	}
+	return scanAll(rows, st)
+}
+
+func (c *session) query(ctx context.Context, d *dialect, st statement) (*sql.Rows, error) {
+	key := statementKey{st.sql, len(st.args)}
+	prepared := c.prepared[key]
+	if prepared == nil {
 		var err error
-		if st, err = c.conn.PrepareContext(ctx, text); err != nil {
+		if prepared, err = c.conn.PrepareContext(ctx, d.text(st)); err != nil {
 			return nil, err
 		}
-		c.prepared[text] = st
+		c.prepared[key] = prepared
 	}
-	return st.QueryContext(ctx, args...)
+	return prepared.QueryContext(ctx, d.arguments(st)...)
 }
 
 // transact runs write in a durable transaction.
