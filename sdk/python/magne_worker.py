@@ -1627,6 +1627,10 @@ def _copy(name: object, value: Any, task: Optional[_Task]) -> Any:
         return value
     if type(value) is int and value.bit_length() < 64:
         return value
+    if type(value) is float and math.isfinite(value):
+        return value
+    if value is None or type(value) is bool:
+        return value
     return json.loads(_json(name, value, task))
 
 

@@ -9,6 +9,8 @@ from typing import Any, Callable, Dict, List, Tuple
 
 from magne_worker import Discard, _copies, _encode_job, _encode_result, _plain, _Task
 
+_SCALARS = (str, int, float, bool)
+
 
 class DecodingTask(_Task):
     """A task whose arguments are converted to the types of their annotations."""
@@ -40,16 +42,25 @@ class DecodingTask(_Task):
                 ) from None
         return hints
 
+    @functools.cached_property
+    def by_position(self) -> List[inspect.Parameter]:
+        return [p for p in self.signature.parameters.values() if p.kind <= p.VAR_POSITIONAL]
+
+    def _has_one_argument_each(self, args: Any, kwargs: Dict[str, Any]) -> bool:
+        """Whether each parameter gets one positional argument. Such a call does not need the slow Signature.bind."""
+        if kwargs or not len(args) == len(self.by_position) == len(self.signature.parameters):
+            return False
+        return not args or self.by_position[-1].kind is not inspect.Parameter.VAR_POSITIONAL
+
     def check(self, args: Any, kwargs: Dict[str, Any]) -> None:
-        self._bind(args, kwargs)
+        if not self._has_one_argument_each(args, kwargs):
+            self._bind(args, kwargs)
 
     def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
-        self._bind(args, kwargs)
+        self.check(args, kwargs)
         positional, named = _copies(args, kwargs, self)
         parameters = self.signature.parameters
-        by_position = [
-            p for p in parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD, p.VAR_POSITIONAL)
-        ]
+        by_position = self.by_position
         for i, value in enumerate(args):
             if str(i) != placeholder:
                 positional[i] = self._unchanged(by_position[min(i, len(by_position) - 1)], value, positional[i])
@@ -78,7 +89,7 @@ class DecodingTask(_Task):
 
     def encode_result(self, result: Any) -> bytes:
         body = super().encode_result(result)
-        if type(result) in (str, int, float, bool):
+        if result is None or type(result) in _SCALARS:
             return body
         from ._decode import annotation
         from ._roundtrip import result_json
@@ -124,6 +135,8 @@ class DecodingTask(_Task):
             raise TypeError(f"task {self.name}: {e}") from None
 
     def decode(self, args: List[Any], kwargs: Dict[str, Any]) -> Tuple[List[Any], Dict[str, Any]]:
+        if self._has_one_argument_each(args, kwargs):
+            return list(map(self._argument, self.by_position, args)), {}
         try:
             bound = self._bind(args, kwargs)
         except TypeError as e:
@@ -135,10 +148,12 @@ class DecodingTask(_Task):
         return list(bound.args[: len(args)]), {name: named[name] for name in kwargs}
 
     def _argument(self, parameter: inspect.Parameter, value: Any) -> Any:
-        from ._decode import Mismatch, decode
-
         name = parameter.name
         hint = self.hints[name]
+        if type(value) is hint and hint in _SCALARS:
+            return value
+        from ._decode import Mismatch, decode
+
         try:
             if parameter.kind is parameter.VAR_POSITIONAL:
                 return tuple(decode(hint, item, f"{name}[{i}]") for i, item in enumerate(value))

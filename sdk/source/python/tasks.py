@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+import math
 from typing import Any, Callable, Dict, Hashable, List, Optional, Tuple, Union
 
 from .aliases import Seconds
@@ -120,6 +121,10 @@ def _copy(name: object, value: Any, task: Optional[_Task]) -> Any:
     if type(value) is str and value.isascii():
         return value
     if type(value) is int and value.bit_length() < 64:
+        return value
+    if type(value) is float and math.isfinite(value):
+        return value
+    if value is None or type(value) is bool:
         return value
     return json.loads(_json(name, value, task))
 
