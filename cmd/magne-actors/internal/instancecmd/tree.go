@@ -18,7 +18,8 @@ func NewTreeCmd(e *term.Env) *cobra.Command {
 		Short: "Show the supervision tree of a running instance",
 		Long: "tree shows every actor of a running instance, or those below one node: its state, restarts and\n" +
 			"last error, what each worker runs, and how many unsettled deliveries each pool has. It reads counters and\n" +
-			"sends no message to any actor, so it works even if all of them are busy.\n\n" + healthText,
+			"sends no message to any actor, so it works even if all of them are busy.\n\n" +
+			"In a narrow terminal, it hides columns and puts each error below its node. Piped output has everything.\n\n" + healthText,
 		Example: "  magne-actors tree\n  magne-actors tree mail -w\n  magne-actors tree --socket ./magne.sock -o json",
 		Args:    atMostOne,
 	}

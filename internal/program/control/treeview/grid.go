@@ -40,16 +40,17 @@ func (g *grid) write(b *strings.Builder, o Options) {
 	}
 	rows := append([]row{titles}, g.rows...)
 	last := len(g.columns) - 1
-	widths := make([]int, len(g.columns)) // the last is not padded
+	widths := make([]int, len(g.columns)) // text in the last column is not padded
 	before := 0                           // width of everything left of the last column
 	for i := range last {
 		if o.Steady {
 			widths[i] = g.columns[i].usual
 		}
-		for _, r := range rows {
-			widths[i] = max(widths[i], Width(r.cells[i]))
-		}
+		widths[i] = max(widths[i], g.columnWidth(i))
 		before += widths[i] + len(gap)
+	}
+	if g.columns[last].figures {
+		widths[last] = g.columnWidth(last)
 	}
 	for i, r := range rows {
 		if i == 0 && o.Untitled {
@@ -61,6 +62,14 @@ func (g *grid) write(b *strings.Builder, o Options) {
 		b.WriteString(g.line(r, widths, o.Color && i > 0))
 		b.WriteByte('\n')
 	}
+}
+
+func (g *grid) columnWidth(i int) int {
+	width := Width(g.columns[i].title)
+	for _, r := range g.rows {
+		width = max(width, Width(r.cells[i]))
+	}
+	return width
 }
 
 // line pads the cells of a row and joins them, without trailing spaces.

@@ -19,7 +19,7 @@ type Options struct {
 	Version string // shown in the header when not empty
 	Color   bool   // ANSI colours on the health and the state
 	// Width is how many columns the terminal has: the last column is cut to what is
-	// left, but never below 20. 0 means no limit.
+	// left, but never below 20. Render also hides columns, unless Wide is set. 0 means no limit.
 	Width int
 	// Wide adds the optional columns to Render and PS.
 	Wide bool
@@ -32,6 +32,8 @@ type Options struct {
 	Queued *control.QueuedCounter
 }
 
+const inFlightTitle = "IN-FLIGHT(high/low)"
+
 func treeColumns() []column {
 	return []column{
 		{title: "ID"},
@@ -42,7 +44,7 @@ func treeColumns() []column {
 		{title: "RESTARTS", figures: true},
 		{title: "QUEUED", figures: true},
 		{title: "RUNNING", figures: true},
-		{title: "IN-FLIGHT(high/low)"},
+		{title: inFlightTitle},
 		{title: "SETTLED", figures: true},
 		{title: "LAST-ERROR"},
 	}
@@ -60,7 +62,11 @@ func Render(root *supervisor.Node, now time.Time, o Options) string {
 	t := table{now: now, grid: grid{columns: treeColumns()}, more: moreColumns(root, o), queued: cmp.Or(o.Queued, new(control.QueuedCounter))}
 	t.widen(t.more)
 	t.add(root, "", "")
-	t.write(&b, o)
+	if o.Width == 0 || o.Wide || t.fits(o.Width) {
+		t.write(&b, o)
+	} else {
+		t.writeNarrow(&b, o)
+	}
 	return b.String()
 }
 
@@ -82,6 +88,8 @@ type table struct {
 	now    time.Time
 	more   []extra
 	queued *control.QueuedCounter
+	// indents has, for each row, the tree prefix of further lines about its node.
+	indents []string
 }
 
 // add appends rows for n and its descendants. first is the tree prefix of n's own row, and rest is
@@ -89,6 +97,11 @@ type table struct {
 func (t *table) add(n *supervisor.Node, first, rest string) {
 	t.rows = append(t.rows, t.row(n, first))
 	children := Children(n)
+	if len(children) > 0 {
+		t.indents = append(t.indents, rest+"|  ")
+	} else {
+		t.indents = append(t.indents, rest+"   ")
+	}
 	for i, c := range children {
 		if i < len(children)-1 {
 			t.add(c, rest+"|- ", rest+"|  ")

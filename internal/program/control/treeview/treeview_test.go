@@ -186,3 +186,15 @@ func TestWorkersShowTheirMailboxes(t *testing.T) {
 		t.Errorf("inspect shows:\n%s", got)
 	}
 }
+
+func TestWhyRefersOnlyToTheErrorDirectlyAbove(t *testing.T) {
+	const first, second = "exit status 1: no module named smtplib2", "exit status 2: the database is unreachable"
+	var w why
+	for i, tt := range []struct{ err, want string }{{first, first}, {first, above}, {first, above}, {second, second}, {first, first}} {
+		got := w.reason(&supervisor.Node{LastError: tt.err})
+		if got != tt.want {
+			t.Errorf("worker %d: got %q, want %q", i, got, tt.want)
+		}
+		w.addf("worker %d ended with %s.", i, got)
+	}
+}

@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// above replaces an error text that an earlier sentence already contains.
+// above replaces an error text that the previous sentence already contains.
 const above = "the error above"
 
 // because returns the node's last error as a suffix that gives the reason for a sentence.
@@ -28,13 +28,10 @@ func (w *why) before(n *supervisor.Node) string {
 	if n.LastError == "" {
 		return ""
 	}
-	if text := w.reason(n); text != above {
-		return "; its last error was " + text
-	}
-	return "; its last error was the one above"
+	return "; its last error was " + w.reason(n)
 }
 
-// reason returns the node's last error, or "the error above" if it was already printed. Repeats are
+// reason returns the node's last error, or "the error above" if it was just printed. Repeats are
 // common: siblings usually fail in the same way, and a supervisor that gives up reports its child's
 // error.
 func (w *why) reason(n *supervisor.Node) string {
@@ -42,7 +39,7 @@ func (w *why) reason(n *supervisor.Node) string {
 	switch {
 	case text == "":
 		return "no error"
-	case w.repeats(text):
+	case w.isDirectlyAbove(text):
 		return above
 	}
 	return text
@@ -52,10 +49,23 @@ func (w *why) reason(n *supervisor.Node) string {
 // above".
 const short = 24
 
-// repeats reports whether an earlier sentence contains the text, ignoring differences in durations.
-func (w *why) repeats(text string) bool {
+// repeats reports whether an earlier sentence contains the text.
+func (w *why) repeats(text string) bool { return quotes(strings.Join(w.lines, "\n"), text) }
+
+// isDirectlyAbove reports whether a reader would take "the error above" to mean this text.
+func (w *why) isDirectlyAbove(text string) bool {
+	for _, line := range slices.Backward(w.lines) {
+		if !strings.Contains(line, above) {
+			return quotes(line, text)
+		}
+	}
+	return false
+}
+
+// quotes reports whether the sentences contain a text that is not short, ignoring differences in durations.
+func quotes(sentences, text string) bool {
 	text = withoutDurations(clean(text))
-	return len(text) > short && strings.Contains(withoutDurations(strings.Join(w.lines, "\n")), text)
+	return len(text) > short && strings.Contains(withoutDurations(sentences), text)
 }
 
 var durations = regexp.MustCompile(`\b[0-9][0-9.]*(ns|µs|ms|s|m|h)\b`)
