@@ -84,8 +84,9 @@ func nextSocket(path string) string {
 	return fmt.Sprintf("%s-%d.sock", strings.TrimSuffix(path, m[0]), max(n, 1)+1)
 }
 
-// FreeSocket returns the default socket path, or the first numbered one on which nothing listens.
+// FreeSocket returns the result of UsableSocket, or the first numbered path beside it on which nothing listens.
 func FreeSocket(path string) string {
+	path = UsableSocket(path)
 	for {
 		if _, err := stale(path); !errors.Is(err, ErrInUse) {
 			return path
@@ -94,9 +95,10 @@ func FreeSocket(path string) string {
 	}
 }
 
-// sockets returns the socket files that exist for the given default paths, including numbered ones.
+// sockets returns the socket files that exist for the given default paths and their fallbacks, including
+// numbered ones.
 func sockets(defaults []string) (found []string) {
-	for _, path := range defaults {
+	for _, path := range withFallbacks(defaults) {
 		dir := filepath.Dir(path)
 		stem := strings.TrimSuffix(filepath.Base(path), ".sock")
 		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSocket != 0 {
@@ -110,7 +112,7 @@ func sockets(defaults []string) (found []string) {
 		}
 	}
 	var distinct []string
-	for _, path := range found {
+	for _, path := range slices.DeleteFunc(found, isUntrusted) {
 		if !slices.ContainsFunc(distinct, func(other string) bool { return samePath(path, other) }) {
 			distinct = append(distinct, path)
 		}
@@ -160,7 +162,7 @@ func (e *AmbiguousError) Error() string {
 //
 // Find blocks only if there are several sockets, for at most five seconds.
 func Find(ctx context.Context, want Origin, defaults ...string) (Client, error) {
-	c := Client{Socket: defaults[0], Config: want.Config}
+	c := Client{Socket: expectedSocket(defaults[0]), Config: want.Config}
 	all := sockets(defaults)
 	if len(all) == 1 {
 		c.Socket = all[0]
@@ -184,7 +186,7 @@ func Find(ctx context.Context, want Origin, defaults ...string) (Client, error) 
 // dir is the working directory, and project is dir or the parent that has data of its own. If only other
 // instances run, the error wraps ErrOtherInstance.
 func FindInProject(ctx context.Context, dir, project string, defaults ...string) (Client, error) {
-	c := Client{Socket: defaults[0]}
+	c := Client{Socket: expectedSocket(defaults[0])}
 	all := survey(ctx, "", sockets(defaults))
 	ours := slices.DeleteFunc(slices.Clone(all), func(i Instance) bool {
 		return i.known() && !i.Status.isFor(dir) && !i.Status.isFor(project)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -168,7 +169,7 @@ func TestRefusedPaths(t *testing.T) {
 		{"empty", "", "no socket path"},
 		{"abstract", "@magne", "abstract"},
 		{"zero byte", "a\x00b", "zero byte"},
-		{"too long", filepath.Join(dir, strings.Repeat("x", maxPath)), "may have 107"},
+		{"too long", filepath.Join(dir, strings.Repeat("x", maxPath)), "may have " + strconv.Itoa(maxPath)},
 		{"a regular file", file, "not a socket"},
 		{"below a file", filepath.Join(file, "s"), "not a directory"},
 		{"directory missing two levels up", filepath.Join(dir, "a", "b", "s"), "make the directory"},

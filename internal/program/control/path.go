@@ -7,13 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/magne-actors/magne-actors/internal/statedir"
 )
 
-// maxPath is the longest socket path in bytes: sockaddr_un.sun_path has 108 on
-// Linux, the last of which is the terminating zero.
-const maxPath = 107
+// maxPath is the longest socket path in bytes, without the terminating zero: 107 on Linux, and 103 on
+// macOS and the BSDs.
+const maxPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
 // DefaultSocket is where an instance listens, and where a client looks, when
 // neither the configuration nor the command line says so:
@@ -22,8 +23,8 @@ const maxPath = 107
 //	$XDG_RUNTIME_DIR/magne-actors/magne.sock   if XDG_RUNTIME_DIR is an absolute path of a directory
 //	magne.sock                                 in the working directory otherwise
 //
-// Further instances listen on numbered paths beside it; see FreeSocket and Find. getenv is os.Getenv
-// outside tests.
+// Further instances listen on numbered paths beside it; see FreeSocket and Find. UsableSocket replaces a
+// path that cannot be used. getenv is os.Getenv outside tests.
 func DefaultSocket(getenv func(string) string) string {
 	if state := getenv(statedir.Variable); state != "" {
 		return statedir.Dir(state).Socket(statedir.SocketName)
@@ -68,8 +69,14 @@ func prepareDir(path string) error {
 	if !info.IsDir() {
 		return fmt.Errorf("control: socket %q: %s is not a directory", path, dir)
 	}
-	if info.Mode().Perm()&0o002 != 0 && info.Mode()&fs.ModeSticky == 0 {
+	if isReplaceable(path) {
 		return fmt.Errorf("control: socket %q: every user may replace files in %s; chmod o-w it or choose another control.socket", path, dir)
 	}
 	return nil
+}
+
+// isReplaceable reports whether every user may replace the file at path.
+func isReplaceable(path string) bool {
+	dir, err := os.Stat(filepath.Dir(path))
+	return err == nil && dir.Mode().Perm()&0o002 != 0 && dir.Mode()&fs.ModeSticky == 0
 }

@@ -25,6 +25,9 @@ func Serve(ctx context.Context, path string, src Source, log *slog.Logger) error
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
+	if src.SharedSocket {
+		path = UsableSocket(path)
+	}
 	sock, err := listen(ctx, path)
 	for src.SharedSocket && errors.Is(err, ErrInUse) {
 		path = nextSocket(path)

@@ -298,7 +298,7 @@ func userOf(address string) (user string, remote bool) {
 	return u.User.Username(), remote
 }
 
-// controlOf checks the control socket, without creating it or its directory.
+// controlOf checks the control socket, without creating it or its usual directory.
 func controlOf(ctx context.Context, f *config.File) doctor.Control {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -317,6 +317,9 @@ func controlOf(ctx context.Context, f *config.File) doctor.Control {
 	}
 	if _, err := os.Stat(filepath.Dir(c.Socket)); err != nil {
 		return c // `run` will create the directory
+	}
+	if !f.SetsSocket() {
+		c.Socket = control.UsableSocket(c.Socket)
 	}
 	if err := control.Check(c.Socket); err != nil && !errors.Is(err, net.ErrClosed) {
 		c.Err = err.Error()

@@ -6,12 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 
 	"github.com/magne-actors/magne-actors/internal/filelock"
 )
 
 const (
-	maxSocket = 107 // the longest path of a Unix socket, in bytes
+	maxSocket = len(syscall.RawSockaddrUnix{}.Path) - 1 // the longest path of a Unix socket, in bytes
 	dirPrefix = "magne-copies-"
 	lockName  = "lock" // the file that stays locked while the directory is in use
 )
