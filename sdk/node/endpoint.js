@@ -109,15 +109,42 @@ class Endpoint {
 }
 
 /** Returns the URL of the broker that `magne-actors run` uses in this environment. */
-function defaultURL() {
-  // Like the program, this ignores what an env file from Windows leaves in a variable.
-  const [url, listen] = ['MAGNE_BROKER_URL', 'MAGNE_BROKER_EMBEDDED_LISTEN'].map((name) =>
-    process.env[name]?.replace(/^\ufeff|[\r\n]+$/g, ''),
-  )
-  if (url?.startsWith('file:')) return readFileSync(url.slice('file:'.length), 'utf8').trim()
-  return (
-    url || `amqp://guest:guest@${(listen || '127.0.0.1:5672').replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, '127.0.0.1')}/`
-  )
+function defaultURL({ withLogin = true } = {}) {
+  const url = variable('MAGNE_BROKER_URL')
+  if (url.startsWith('file:')) return readFileSync(url.slice('file:'.length), 'utf8').trim()
+  if (url) return url
+  const password = withLogin ? embeddedPassword() : ''
+  const login = password ? `magne:${encodeURIComponent(password)}` : 'guest:guest'
+  const listen = variable('MAGNE_BROKER_EMBEDDED_LISTEN') || '127.0.0.1:5672'
+  return `amqp://${login}@${listen.replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, '127.0.0.1')}/`
+}
+
+/** Reads the embedded broker's password as the program does. It is empty if there is none. */
+function embeddedPassword() {
+  const name = 'MAGNE_BROKER_EMBEDDED_PASSWORD'
+  const value = variable(name)
+  if (!value.startsWith('file:')) return value
+  let data
+  try {
+    data = readFileSync(value.slice('file:'.length))
+  } catch (/** @type {any} */ e) {
+    // Its message has the path, which could be part of a password.
+    throw new Error(`cannot read the file that ${name} names: ${e.code}`)
+  }
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[data.toString('hex', 0, 2)]
+  const password = bare(new TextDecoder(encoding).decode(data))
+  if (!password) throw new RangeError(`the file that ${name} names is empty: it should contain the password`)
+  return password
+}
+
+/** @param {string} name */
+function variable(name) {
+  return bare(process.env[name] ?? '')
+}
+
+/** Removes a byte order mark and trailing line breaks, as the program does. @param {string} text */
+function bare(text) {
+  return text.replace(/^\ufeff|[\r\n]+$/g, '')
 }
 
 module.exports = { Endpoint, defaultURL }

@@ -2,6 +2,7 @@
 // Job encoding, and the errors for sending and calling jobs.
 const { randomUUID } = require('node:crypto')
 const { internal } = require('./magne-worker')
+const { warnIfExceeded } = require('./limits')
 
 const DEFAULT_MAX_BODY = 1 << 20 // bytes; the default of a pool's max_body
 const LARGEST = 16 << 20 // bytes
@@ -133,6 +134,7 @@ function encode(definition, args, options, limits, then = []) {
   const { queue = '', id = randomUUID(), headers } = options
   const list = `[${args.map(internal.argument).join(',')}]`
   const body = bodyOf(task, id, list, headers, then)
+  warnIfExceeded(task, list, headers)
   checkSize(body.length, limits)
   const checked = definition.input && internal.checkInput(definition, JSON.parse(list), args[0])
   checked?.catch(() => {}) // it can fail before it is awaited

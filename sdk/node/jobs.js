@@ -124,7 +124,7 @@ class Jobs {
       default_queue: this.#options.queue ?? queue,
       priorities: limits.priorities,
       max_body: limits.maxBody,
-      other_broker: endpoint?.isSameBroker(new Endpoint(defaultURL())) ? '' : endpoint?.where,
+      other_broker: endpoint?.isSameBroker(new Endpoint(defaultURL({ withLogin: false }))) ? '' : endpoint?.where,
     }
   }
 

@@ -107,9 +107,13 @@ class Link {
       if (/got <ConnectionClose/.test(text)) {
         throw new Refused("the user may not use the URL's virtual host, or there is none")
       }
-      throw /ACCESS.REFUSED|certificate|SASL/.test(text) || /^ERR_(TLS|SSL|OSSL)/.test(e.code)
-        ? new Refused(text)
-        : new Lost(text)
+      if (/ACCESS.REFUSED/.test(text)) {
+        throw new Refused(
+          `${text}. Check the login in MAGNE_BROKER_URL or the URL of Jobs. ` +
+            'Without a URL, give MAGNE_BROKER_EMBEDDED_PASSWORD the same value as for `magne-actors run`',
+        )
+      }
+      throw /certificate|SASL/.test(text) || /^ERR_(TLS|SSL|OSSL)/.test(e.code) ? new Refused(text) : new Lost(text)
     }
   }
 

@@ -54,3 +54,16 @@ test('the default URL follows the environment', () => {
     assert.equal(new URL(defaultURL()).host, want)
   }
 })
+
+test('a job that cannot run is sent with a warning', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+  const nested = (levels) => JSON.parse('['.repeat(levels) + ']'.repeat(levels))
+  const jobs = Jobs.fake({ queue: 'work' })
+  await jobs.send('fine', nested(62), Array(100).fill({}), `"${'['.repeat(100)}\\`, '{'.repeat(100))
+  await jobs.send('deep', nested(63))
+  await jobs.options({ headers: { a: 'x'.repeat(60000) } }).send('fine')
+  await jobs.options({ headers: { a: 'x'.repeat(70000) } }).send('large')
+  const tasks = warn.mock.calls.map((call) => /a job of (\w+)/.exec(call.arguments[0])[1])
+  assert.deepEqual(tasks, ['deep', 'large'])
+  assert.equal(jobs.sent.length, 4)
+})

@@ -1115,10 +1115,15 @@ class _Channel:
 
     def poll(self) -> None:
         """Read the available input without blocking."""
+        while not self._ended and self._is_readable():
+            self.fill()
+
+    def _is_readable(self) -> bool:
+        if not hasattr(select, "poll"):  # some builds for macOS lack it; select fails for high descriptors
+            return bool(select.select([self.fd_in], [], [], 0)[0])
         readable = select.poll()
         readable.register(self.fd_in, select.POLLIN)
-        while not self._ended and readable.poll(0):
-            self.fill()
+        return bool(readable.poll(0))
 
     @property
     def ended(self) -> bool:

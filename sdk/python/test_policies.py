@@ -57,6 +57,23 @@ class Policies(unittest.TestCase):
             s.task("charge", kwargs={"user": 1})
             self.assertLessEqual({"Declined", "__main__.Declined"}, set(s.wait("error")[0]["bases"].split()))
 
+    def test_a_worker_runs_without_select_poll(self):
+        program = """
+            import select
+            del select.poll
+            worker = Worker()
+            @worker.task
+            def plain(): return current().cancelled
+            @worker.task
+            async def awaited(): pass
+            worker.run()
+        """
+        with Supervisor(program) as s:
+            s.wait("hello")
+            for name in "plain", "awaited":
+                s.task(name)
+                self.assertEqual(s.wait("ok")[0]["t"], "ok")
+
     def test_a_wrong_option_says_what_to_write(self):
         def task(user: int, /, *, tenant): ...
 
@@ -154,6 +171,19 @@ class Policies(unittest.TestCase):
         ]:
             with mock.patch.dict(os.environ, MAGNE_BROKER_URL=url, MAGNE_BROKER_EMBEDDED_LISTEN=listen):
                 self.assertEqual(str(_url.parse(_url.default_url())), want)
+
+    def test_a_job_that_cannot_run_is_sent_with_a_warning(self):
+        def nested(levels):
+            return json.loads("[" * levels + "]" * levels)
+
+        jobs = Jobs.fake(queue="work")
+        with self.assertLogs("magne_actors") as logs:
+            jobs.send("fine", nested(62), [{}] * 100, '\\"' + "[" * 100 + "\\", "{" * 100)
+            jobs.send("deep", nested(63))
+            jobs.options(headers={"a": "x" * 60000}).send("fine")
+            jobs.options(headers={"a": "x" * 70000}).send("large")
+        self.assertEqual([record.args for record in logs.records], [("deep",), ("large",)])
+        self.assertEqual(len(jobs.sent), 4)
 
     def test_a_refused_send_says_that_run_is_the_broker(self):
         try:

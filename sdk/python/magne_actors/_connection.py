@@ -20,6 +20,10 @@ from ._direct_socket import DirectSocket
 from ._frames import Publication, frames
 
 REPLIES = "amq.rabbitmq.reply-to"
+_LOGIN_ADVICE = (
+    "Check the login in MAGNE_BROKER_URL or the URL of Jobs. "
+    "Without a URL, give MAGNE_BROKER_EMBEDDED_PASSWORD the same value as for `magne-actors run`"
+)
 _CLOSE_TIMEOUT = 0.1  # seconds for the broker to answer a close
 _WRITE_SIZE = 16384  # bytes; larger writes would save few system calls, and copy more
 
@@ -378,7 +382,9 @@ def _open_error(error: Any) -> Exception:
         error = inner[-1]
     text = str(error) or type(error).__name__
     # pika says "probable authentication error" of any connection that is lost at that point.
-    if "(403)" in text or "(530)" in text or "_ALERT_" in text or isinstance(error, ssl.SSLError):
+    if "(403)" in text:
+        return Refused(f"{text}. {_LOGIN_ADVICE}")
+    if "(530)" in text or "_ALERT_" in text or isinstance(error, ssl.SSLError):
         return Refused(text)
     return NotListening(text) if isinstance(error, ConnectionRefusedError) else Lost(text)
 

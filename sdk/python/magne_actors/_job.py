@@ -12,6 +12,8 @@ from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Union
 
 from magne_worker import Seconds, _encode_job, _find, _headers, _seconds, _short, _until
 
+from ._limits import warn_if_exceeded
+
 _LARGEST = 16 << 20  # bytes; the most that a worker process can receive
 _DEFAULT_MAX_BODY = 1 << 20  # the default of a pool's max_body
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
@@ -195,6 +197,7 @@ def encode(
         "then": then,
     }
     body = _encode_job({key: value for key, value in message.items() if value or key in ("args", "kwargs")}).encode()
+    warn_if_exceeded(fields["task"], body, options.headers)
     if len(body) > (max_body or _LARGEST):
         raise ValueError(
             f"a job of {len(body)} bytes, where the limit is {max_body or _LARGEST}: store the data elsewhere and send a reference"

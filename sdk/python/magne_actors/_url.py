@@ -6,7 +6,7 @@ import dataclasses
 import os
 import re
 from typing import TYPE_CHECKING, Any, Dict, Literal, Optional, TypedDict, Union
-from urllib.parse import parse_qs, unquote
+from urllib.parse import parse_qs, quote, unquote
 
 if TYPE_CHECKING:
     import ssl
@@ -83,14 +83,36 @@ class Address:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-def default_url() -> str:
+def default_url(with_login: bool = True) -> str:
     """Return the URL of the broker that `magne-actors run` uses in this environment."""
     url = _variable("MAGNE_BROKER_URL")
     if url.startswith("file:"):
         with open(url[len("file:") :], encoding="utf-8") as file:
             return file.read().strip()
+    if url:
+        return url
+    password = _embedded_password() if with_login else b""
+    login = f"magne:{quote(password, safe='')}" if password else "guest:guest"
     listen = _variable("MAGNE_BROKER_EMBEDDED_LISTEN") or "127.0.0.1:5672"
-    return url or f"amqp://guest:guest@{re.sub(_ANY_HOST, '127.0.0.1', listen)}/"
+    return f"amqp://{login}@{re.sub(_ANY_HOST, '127.0.0.1', listen)}/"
+
+
+def _embedded_password() -> bytes:
+    """Read the embedded broker's password as the program does. It is empty if there is none."""
+    name = "MAGNE_BROKER_EMBEDDED_PASSWORD"
+    value = _variable(name)
+    if not value.startswith("file:"):
+        return os.fsencode(value)
+    try:
+        with open(value[len("file:") :], "rb") as file:
+            data = file.read()
+    except OSError as e:  # its text has the path, which could be part of a password
+        raise OSError(e.errno, f"cannot read the file that {name} names: {e.strerror}") from None
+    encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
+    password = data.decode(encoding, "replace").rstrip("\r\n")
+    if not password:
+        raise ValueError(f"the file that {name} names is empty: it should contain the password")
+    return password.encode()
 
 
 def _variable(name: str) -> str:

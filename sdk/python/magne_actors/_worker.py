@@ -108,7 +108,9 @@ class Worker(magne_worker.Worker):
             "default_queue": jobs._options.queue or jobs._queue,
             "priorities": jobs._priorities,
             "max_body": jobs._max_body,
-            "other_broker": "" if address.is_same_broker(_url.parse(_url.default_url())) else str(address),
+            "other_broker": ""
+            if address.is_same_broker(_url.parse(_url.default_url(with_login=False)))
+            else str(address),
         }
 
     def run(self) -> None:
