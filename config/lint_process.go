@@ -74,7 +74,7 @@ func (l *linter) process(p *Pool) {
 		r.warn(poolPath(p.Name)+".mode", "mode %s needs Linux, macOS or a BSD, and on this machine `run` would refuse the file: run magne-actors in WSL", p.Mode)
 		return
 	}
-	if err := m.find(o.Command[0], o.CWD); err != nil {
+	if err := m.find(osproc.Program(o.Command), o.CWD); err != nil {
 		where := ""
 		if o.CWD != "" {
 			where = " in " + o.CWD

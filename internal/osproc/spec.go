@@ -158,7 +158,7 @@ func (s *Spec) program() (string, error) {
 	if strings.Contains(s.Command[0], "/") {
 		return s.Command[0], nil
 	}
-	return exec.LookPath(s.Command[0])
+	return exec.LookPath(Program(s.Command))
 }
 
 // CheckProgram returns an error if the program of s is missing or not executable, or if its working

@@ -19,6 +19,7 @@ func NewWorkerCmd(e *term.Env) *cobra.Command {
 	}
 	cmd.AddCommand(newWorkerCheckCmd(e))
 	cmd.AddCommand(workerOps(e)...)
+	cmd.AddCommand(newWorkerExampleCmd())
 	return cmd
 }
 

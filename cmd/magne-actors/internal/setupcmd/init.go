@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,13 +15,18 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
+//go:embed starter.yaml
+var starter string
+
 // NewInitCmd returns the `init` command.
 func NewInitCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init [FILE|FOLDER]",
-		Short: "Write a commented configuration, or a first app, to start from",
-		Long: "init writes a valid configuration that shows every key with its default and what it means.\n" +
-			"FILE is ./magne.yaml by default; - is stdout. A file that exists is not changed without --force.\n\n" +
+		Short: "Write a short configuration, or a first app, to start from",
+		Long: "init writes a short configuration with one pool of example workers, which runs as it is.\n" +
+			"FILE is ./magne.yaml by default. A file that exists is not changed without --force.\n" +
+			"`init -` prints the long form, which shows every key with its default and what it means.\n" +
+			"If you already have a worker, use `magne-actors run tasks:worker --print >magne.yaml` instead.\n\n" +
 			"With a language flag it writes an app into FOLDER (default: .): a short magne.yaml, a worker with\n" +
 			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.\n" +
 			"--python uses the package magne_actors if python3 can import it. Otherwise it copies magne_worker.py,\n" +
@@ -58,7 +64,7 @@ func writeConfig(e *term.Env, file string, force bool) error {
 	if force {
 		flag = os.O_TRUNC
 	}
-	err := write(file, config.Example(), flag, configMode)
+	err := write(file, []byte(starter), flag, configMode)
 	switch {
 	case errors.Is(err, fs.ErrExist):
 		return exit.UsageError(fmt.Errorf("init: %s exists and was not changed", file), "--force overwrites it, or name another FILE")
@@ -66,7 +72,8 @@ func writeConfig(e *term.Env, file string, force bool) error {
 		return fmt.Errorf("init: %w", err)
 	}
 	return e.Print(map[string]string{"file": file},
-		fmt.Sprintf("wrote %s\nnext: edit it, then `magne-actors check -c %s` and `magne-actors run -c %s`\n", file, file, file))
+		fmt.Sprintf("wrote %s\nnext: edit it, then `magne-actors check -c %s` and `magne-actors run -c %s`\n", file, file, file)+
+			"if you already have a worker, `magne-actors run tasks:worker --print` prints the file for it\n")
 }
 
 // configMode lets only the owner read a configuration, because the user may later add a password to it.
