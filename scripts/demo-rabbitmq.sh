@@ -21,7 +21,7 @@ trap cleanup EXIT
 trap 'exit 130' INT TERM
 
 echo "building ..."
-go build -o "$tmp/" ./cmd/magne-actors ./scripts/node
+scripts/compile.sh ./cmd/magne-actors ./scripts/node -- go build -v -o "$tmp/" ./cmd/magne-actors ./scripts/node
 
 echo "starting a private RabbitMQ ..."
 mkfifo "$tmp/alive"

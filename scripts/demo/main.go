@@ -1,6 +1,6 @@
-// Command demo is `make demo`. It builds magne-actors, starts it with the embedded broker and a
-// pool of worker processes, and shows a retry, a worker crash and the supervision tree. It needs
-// only Go, runs in the root of the repository, and removes its files when it ends.
+// Command demo is `make demo`, which builds it and magne-actors into one directory. It starts
+// magne-actors with the embedded broker and a pool of worker processes, and shows a retry, a worker
+// crash and the supervision tree. It removes its files when it ends.
 //
 // The worker processes are this same program; see worker.go.
 package main
@@ -53,8 +53,12 @@ func demo(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	p := project{dir}
-	if err := p.create(ctx); err != nil {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	p := project{dir, self}
+	if err := p.create(); err != nil {
 		return err
 	}
 	fmt.Printf("\n1. Start the embedded broker and a pool of %d worker processes.\n\n$ magne-actors run &\n", workers)
@@ -111,32 +115,24 @@ func printFailures(log io.Reader) string {
 	return all.String()
 }
 
-// project is a directory with the program and its magne.yaml.
-type project struct{ dir string }
+// project is a directory with a magne.yaml.
+type project struct {
+	dir  string
+	self string // the path of this program
+}
 
-func (p project) create(ctx context.Context) error {
-	fmt.Println("Building magne-actors. The first build takes a minute or two.")
-	build := exec.CommandContext(ctx, "go", "build", "-o", p.dir, "./cmd/magne-actors")
-	build.Stdout = os.Stdout
-	build.Stderr = os.Stderr
-	if err := build.Run(); err != nil {
-		return fmt.Errorf("go build ./cmd/magne-actors (run the demo in the root of the repository): %w", err)
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
+func (p project) create() error {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // port 5672 may belong to a RabbitMQ
 	if err != nil {
 		return err
 	}
 	l.Close()
-	return os.WriteFile(filepath.Join(p.dir, "magne.yaml"), fmt.Appendf(nil, configuration, l.Addr().String(), workers, self), 0o600)
+	return os.WriteFile(filepath.Join(p.dir, "magne.yaml"), fmt.Appendf(nil, configuration, l.Addr().String(), workers, p.self), 0o600)
 }
 
 // command leaves out the user's MAGNE_ variables, which could point the demo at a real broker.
 func (p project) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, filepath.Join(p.dir, "magne-actors"), args...)
+	cmd := exec.CommandContext(ctx, filepath.Join(filepath.Dir(p.self), "magne-actors"), args...)
 	cmd.Dir = p.dir
 	for _, variable := range os.Environ() {
 		if !strings.HasPrefix(variable, "MAGNE_") {

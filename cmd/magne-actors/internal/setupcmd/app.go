@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"cmp"
 	"embed"
 	"errors"
 	"fmt"
@@ -127,6 +128,10 @@ func addGoMod(files map[string][]byte, _ string) error {
 	return nil
 }
 
+// checkout is the directory that this program was built from. The Makefile sets it through the linker,
+// because it compiles with -trimpath.
+var checkout string
+
 // module returns the go.mod directive that locates magne-actors: a replace with the checkout that
 // this program was built from, or a require with its version. If neither is known it returns "", and
 // `go run -mod=mod` fetches the latest version.
@@ -134,12 +139,13 @@ func module() string {
 	const path = "github.com/magne-actors/magne-actors"
 	_, file, _, _ := runtime.Caller(0) // the path is relative with -trimpath, and contains "@" after `go install`
 	root, _, _ := strings.Cut(file, "/cmd/magne-actors/")
+	root = cmp.Or(checkout, root)
 	version := "" // the module version in the build info, which is the only one that Go can download
 	if info, ok := debug.ReadBuildInfo(); ok {
 		version = info.Main.Version
 	}
 	switch {
-	case filepath.IsAbs(file) && !strings.Contains(root, "@"):
+	case filepath.IsAbs(root) && !strings.Contains(root, "@"):
 		return fmt.Sprintf("\nreplace %s => %q\n", path, root)
 	case strings.HasPrefix(version, "v") && !strings.Contains(version, "+"):
 		return fmt.Sprintf("\nrequire %s %s\n", path, version)
