@@ -47,6 +47,47 @@ jobs:
       - if: ${{ !cancelled() && (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) }}
         run: make -k check-release
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+      - run: make demo
+      - name: Run the README's first task
+        run: scripts/first-task.sh
+
+  compose:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+        working-directory: test/e2e/testdata/docker
+    env:
+      MAGNE_REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
+      MAGNE_REF: ${{ github.sha }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Prepare the application
+        run: |
+          cp -R "$GITHUB_WORKSPACE/deploy/docker/." .
+          echo uvicorn >requirements.txt
+          echo "BROKER_PASSWORD=$(openssl rand -hex 16)" >.env
+          mkdir magne-data # the build fails if this or .env reaches the image
+      - run: docker compose up --build --wait
+      - name: Send a job through the web container
+        run: curl --fail --retry 10 --retry-all-errors --max-time 30 http://127.0.0.1:8000/ | grep sales.csv
+      - run: docker compose exec -T worker magne-actors status
+      - if: ${{ failure() }}
+        run: docker compose logs
+
   release:
     if: startsWith(github.ref, 'refs/tags/v')
     needs: test

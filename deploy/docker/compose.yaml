@@ -1,16 +1,15 @@
 # An application and its workers in two containers, with the embedded broker and without a magne.yaml.
-# Copy this file and the Dockerfile next to your tasks.py, and run:
+# Copy this file, the Dockerfile and .dockerignore next to your tasks.py. Name your web server in
+# requirements.txt and in the entrypoint below, and run:
 #
-#   echo "MAGNE_IMAGE=magne-actors:VERSION" >>.env
 #   echo "BROKER_PASSWORD=$(openssl rand -hex 16)" >>.env
-#   echo .env >>.dockerignore
 #   docker compose up --build --detach
 #   docker compose exec worker magne-actors status
 services:
   worker:
     build: &build
       context: .
-      args: [MAGNE_IMAGE]
+      args: [MAGNE_REF, MAGNE_REPOSITORY] # optional, in .env; the Dockerfile has the defaults
     command: [run, "tasks:worker"]
     environment:
       MAGNE_STATE_DIR: /var/lib/magne-actors
