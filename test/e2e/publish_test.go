@@ -116,6 +116,8 @@ func TestPublishFrom(t *testing.T) {
 		t.Errorf("stderr: %s", bad.Stderr)
 	}
 	r.Take(queue, 2)
+	indented := instance.Command(t, strings.NewReader("[\n  1\n]\n"), "publish", "--url", r.URL, "--queue", queue, "--from", "-", "hello").Want(t, 2)
+	instance.Contains(t, indented.Stderr, "stdin:1: ", "its whole array on one line")
 }
 
 // TestPublishRefused: a queue that takes no more is worth another try.

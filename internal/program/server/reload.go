@@ -31,6 +31,7 @@ type pools interface {
 	AddPool(ctx context.Context, o actors.Pool) error
 	RemovePool(ctx context.Context, name string) error
 	ReplacePool(ctx context.Context, o actors.Pool) error
+	Restart(ctx context.Context, id string) error
 	Stats() []actors.PoolStats
 }
 
@@ -198,7 +199,7 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 			}
 			continue
 		}
-		c.Text += r.stillParked(c.Pool)
+		c.Text += r.retryIfParked(ctx, c)
 		r.log.Info("reloaded", "pool", c.Pool, "action", c.Action, "change", c.Text)
 		o.changes = append(o.changes, c)
 		running[c.Pool] = next
@@ -350,17 +351,21 @@ func (r *reloader) statsByPool() map[string]*actors.PoolStats {
 	return byName
 }
 
-// stillParked returns a note for a parked pool, because a reload does not start it again.
-func (r *reloader) stillParked(pool string) string {
-	for _, s := range r.system.Stats() {
-		if s.Pool == pool && s.Recovers {
-			return "; it is parked, and its next retry uses the new configuration"
-		}
-		if s.Pool == pool && s.Parked {
-			return fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", pool)
-		}
+// retryIfParked restarts a changed pool that is waiting for its next retry, because the change may have
+// repaired it. It returns a note for a pool that was parked.
+func (r *reloader) retryIfParked(ctx context.Context, c control.Change) string {
+	switch s := r.statsByPool()[c.Pool]; {
+	case s == nil || !s.Parked:
+		return ""
+	case !s.Recovers:
+		return fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", c.Pool)
+	case c.Action == config.ActionLimit: // watermarks cannot repair a worker
+		return "; it is parked, and its next retry uses the new configuration"
 	}
-	return ""
+	if err := r.system.Restart(ctx, "pool:"+c.Pool); err != nil {
+		return fmt.Sprintf("; it is parked, and could not be restarted: %v", err)
+	}
+	return "; it was parked, and is starting again"
 }
 
 // planPool returns the step of a reload for one pool.

@@ -52,6 +52,8 @@ func (f *fakePools) Limit(_ context.Context, pool string, high, low int) error {
 	return f.do("limit %s %d %d", pool, high, low)
 }
 
+func (f *fakePools) Restart(_ context.Context, id string) error { return f.do("restart %s", id) }
+
 func (f *fakePools) Stats() []actors.PoolStats { return f.stats }
 
 func (f *fakePools) AddPool(_ context.Context, o actors.Pool) error { return f.do("add %s", o.Name) }

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 const poolStatus = "Exit status: 0 done, 1 failed, 2 no such pool, 3 no instance answers."
@@ -44,8 +45,12 @@ func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 			return l.poolError(ctx, err, o.On)
 		}
 		done.Pool = o.On
-		if o.Verb == "scale" && l.isAutoscaled(ctx, o.On) {
-			text = newMaximum(o.Workers)
+		if o.Verb == "scale" {
+			root, _ := l.client.Tree(ctx) // the pool has been scaled, even if this request fails
+			if isAutoscaled(root, o.On) {
+				text = newMaximum(o.Workers)
+			}
+			fmt.Fprint(l.Stderr, watermarkWarning(root, o.On, o.Workers))
 		}
 		return l.Print(done, display.Printable(o.On)+" "+text+"\n")
 	})
@@ -81,12 +86,21 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 // newMaximum returns the text of scale for an autoscaled pool.
 func newMaximum(workers int) string { return "may have up to " + display.Count(workers, "worker") }
 
-// isAutoscaled reports whether the pool is autoscaled, in any replica. It returns false if the instance does not answer.
-func (l *runner) isAutoscaled(ctx context.Context, pool string) bool {
-	root, err := l.client.Tree(ctx)
-	if err != nil {
-		return false
+// watermarkWarning returns a warning if the pool's high watermark keeps some of its workers idle, or "".
+func watermarkWarning(root *supervisor.Node, pool string, workers int) string {
+	for _, n := range treeview.Flat(root) {
+		id, _ := control.CutReplica(n.ID)
+		isRouter := id == "router:"+pool || n.ID == "router:"+pool
+		if isRouter && n.High != nil && *n.High < int64(workers) {
+			return fmt.Sprintf("watermarks.high is %d, so the other workers stay idle; raise it with `magne-actors limit %s high=%d` (warning)\n",
+				*n.High, display.ShellWord(pool), workers)
+		}
 	}
+	return ""
+}
+
+// isAutoscaled reports whether the pool is autoscaled, in any replica.
+func isAutoscaled(root *supervisor.Node, pool string) bool {
 	pool, _ = control.CutReplica(pool)
 	for _, n := range treeview.Flat(root) {
 		if id, _ := control.CutReplica(n.ID); id == "pool:"+pool && n.Workers != nil && n.Workers.Max > 0 {

@@ -130,6 +130,9 @@ func (t *target) fromLine(s *source, l line, name string) (*task.Raw, error) {
 		return nil, s.at(l, errors.New(`not a JSON array of arguments, as ["cat.png", 640]`))
 	}
 	raw, err := t.encode(name, l.text)
+	if err != nil && !bytes.HasSuffix(l.text, []byte("]")) {
+		err = fmt.Errorf("%w: each job needs its whole array on one line, as `jq -c` writes it", err)
+	}
 	if err != nil {
 		return nil, s.at(l, err)
 	}

@@ -136,7 +136,11 @@ func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		list := topology.Permissions(want)
-		return e.Print(list, permissionsText(list, q.Vhost(), *prefix))
+		text := permissionsText(list, q.Vhost(), *prefix)
+		if !q.File.InFleet() {
+			text += "# If your code defines schedules or limits, add `fleet: {}` to the configuration and run this again.\n"
+		}
+		return e.Print(list, text)
 	}
 	return cmd
 }
