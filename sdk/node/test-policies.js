@@ -63,7 +63,7 @@ test('a job that cannot run is sent with a warning', async (t) => {
   await jobs.send('deep', nested(63))
   await jobs.options({ headers: { a: 'x'.repeat(60000) } }).send('fine')
   await jobs.options({ headers: { a: 'x'.repeat(70000) } }).send('large')
-  const tasks = warn.mock.calls.map((call) => /a job of (\w+)/.exec(call.arguments[0])[1])
+  const tasks = warn.mock.calls.map((call) => /a job of (\w+)/.exec(String(call.arguments[0]))[1])
   assert.deepEqual(tasks, ['deep', 'large'])
   assert.equal(jobs.sent.length, 4)
 })
