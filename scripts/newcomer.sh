@@ -105,7 +105,7 @@ readme() {
 	grep '^Summary: ' "$home/log"
 	grep -qx 'sales.csv done' "$top/output"
 	local activate='. ~/venv/bin/activate &&'
-	session "$home/hello" "$activate exec $(grep '^magne-actors run -c' "$top/terminal2")" "$activate magne-actors publish report yaml" "attempt failed"
+	session "$home/hello" "$activate exec $(grep '^magne-actors run -c' "$top/terminal2")" "$activate magne-actors publish --wait report yaml" consuming
 }
 
 # apps PLACE LANGUAGE...: creates an application for each language, and runs the commands that init
