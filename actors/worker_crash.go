@@ -66,6 +66,7 @@ func (w *worker) reportPanic(v *verdict) {
 	if w.pool.OnPanic == CrashWorker && w.crash(err) {
 		return
 	}
+	w.pool.outcomes.panics.Add(1)
 	w.pool.outcomes.noteCrash(process.Crash{Exit: errorText(err)})
 	w.pool.restartedLocally(&w.row.restarts, supervisor.Event{ID: w.pool.workerID(w.index), Kind: treenode.Worker, Error: errorText(err), Err: err})
 }

@@ -111,7 +111,7 @@ func (s *state) warnings(name string, now time.Time) (all []supervisor.Warning) 
 // ExplainFailed describes the rows that have an error, and says what to do.
 func (s *Summary) ExplainFailed(name string) (cause, remedy string) {
 	return fmt.Sprintf("%s of the outbox cannot be published. The first has seq %d: %s", display.Count(s.Failed, "row"), s.FirstFailed, s.FirstError),
-		fmt.Sprintf("`magne-actors outbox list %s --failed` shows the rows. Fix the cause, or correct or delete the rows in magne_outbox. They are tried again at least every %v.", name, retryAfter(time.Hour, s.Failed).Round(time.Second))
+		fmt.Sprintf("`magne-actors outbox list %s --failed` shows the rows; for a Go program, query the column error of magne_outbox instead. Fix the cause, or correct or delete the rows in magne_outbox. They are tried again at least every %v.", name, retryAfter(time.Hour, s.Failed).Round(time.Second))
 }
 
 // Explain describes an error of the database as a clause in lower case, and says what to do.

@@ -157,6 +157,10 @@ func (f *facts) crashing() (cause, remedy string) {
 	if crashes < leastCrashes || f.state == Parked {
 		return "", ""
 	}
+	if o := &f.stats.Outcomes; o.Panics > 0 && o.Panics >= o.Crashes {
+		cause = fmt.Sprintf("Handlers have panicked %s in the last %s. Each panic is a failed attempt, and other jobs keep running.", display.Quantity(crashes, "time"), display.Span(failingMinutes*time.Minute))
+		return cause + detail("Last error", f.work.LastCrash), fmt.Sprintf("Fix the handler. `magne-actors logs %s` shows the stack trace.", f.work.Pool)
+	}
 	remedy = fmt.Sprintf("Run `magne-actors logs %s` to see their last output.", f.work.Pool)
 	if f.crashSignal == "SIGKILL" {
 		remedy += " A worker killed by SIGKILL has often run out of memory."

@@ -250,6 +250,7 @@ func TestWarnings(t *testing.T) {
 		{"the first task hangs", 11, func(d *day) { d.oldest = 11 * time.Minute }, "tasks_hanging: 1 job may be hanging. The oldest, resize (id 7), has been running for 11 minutes."},
 		{"two crashes", 1, func(d *day) { d.Outcomes.Crashes++ }, ""},
 		{"three crashes", 2, func(d *day) { d.Outcomes.Crashes++; d.Outcomes.LastCrash = "signal 9" }, "workers_crashing: Workers have crashed 3 times in the last 10 minutes. Last crash: signal 9"},
+		{"three recovered panics", 2, func(d *day) { d.Outcomes.Crashes++; d.Outcomes.Panics++ }, "workers_crashing: Handlers have panicked 3 times in the last 10 minutes. Each panic is a failed attempt, and other jobs keep running."},
 		{"crashes long ago", 10, func(d *day) { d.Outcomes.Crashes = 8 }, ""},
 		{"a reconnection", 3, func(d *day) {
 			if d.minute == 3 {
