@@ -5,9 +5,9 @@
 //		Name string `json:"name"`
 //	}
 //
-//	var hello = magne.Job[Hello]{Name: "hello"}
+//	var hello = magne.Job[Hello]{Name: "hello", Retry: magne.RetryForADay()}
 //
-//	m, err := magne.Start(ctx, magne.Options{}, hello.Do(func(_ context.Context, h Hello) error {
+//	m, err := instance.Start(ctx, magne.Options{}, hello.Do(func(_ context.Context, h Hello) error {
 //		log.Println("hello", h.Name)
 //		return nil
 //	}))
@@ -17,9 +17,9 @@
 //	err = m.Stop(ctx) // running jobs finish first
 //
 // A [Job] defines the queue, the task name and the argument type in one place, which senders and
-// workers share. [Start] returns once every queue exists, so no job is sent to a missing queue.
-// Without a URL, Start runs an embedded broker, and there is nothing to install. A process that only
-// sends passes the Job itself to Start instead of hello.Do(...).
+// workers share. Package [github.com/magne-actors/magne-actors/instance] runs them. It keeps jobs in the
+// directory magne-data, so there is nothing to install, or uses RabbitMQ and PostgreSQL if MAGNE_BROKER_URL
+// and MAGNE_STORE_URL are set. A process that only sends passes the Job itself instead of hello.Do(...).
 //
 // A [Func] is a Job with a result that the sender can wait for. A handler sends child jobs through
 // [OnSuccess], and a [Chain] runs several jobs in sequence. [InTx] sends a job as part of a database
@@ -32,9 +32,10 @@
 //
 // Related packages:
 //
-//   - instance: Start with a data directory, job records, the commands and the web UI
+//   - instance: starts a worker or a sender, with job records, the commands and the web UI
 //   - metrics, control: add Prometheus metrics, the health check, the commands and the web UI to
-//     your own program; magnetest: tests without a broker, or with an in-memory one
+//     a program that uses the low-level [Start]
+//   - magnetest: tests without a broker, or with an in-memory one
 //   - actors: the underlying runtime, with all its options; supervisor: OTP-style supervision trees
 //   - task: messages, handlers, the mux, outcome errors; task/codec: message formats; task/builtin
 //     and task/httptask: handlers that need no code

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/instance"
 )
 
 type Resize struct {
@@ -15,8 +16,17 @@ type Resize struct {
 
 var resize = magne.Job[Resize]{Name: "resize", Queue: "images"}
 
-// A whole program: with Options.URL the broker is RabbitMQ, and the jobs may be run elsewhere.
+// A worker that keeps its jobs in the directory magne-data, and runs until SIGTERM or Ctrl-C.
 func Example() {
+	err := instance.Run(context.Background(), magne.Options{}, resize.Do(func(_ context.Context, r Resize) error {
+		fmt.Println(r.Path, "to", r.Width)
+		return nil
+	}))
+	fmt.Println(err)
+}
+
+// Without Options.URL or Options.Dir, jobs are kept only in memory.
+func ExampleStart() {
 	ctx, done := context.Background(), make(chan bool)
 	m, err := magne.Start(ctx, magne.Options{Logger: slog.New(slog.DiscardHandler)}, resize.Do(func(_ context.Context, r Resize) error {
 		fmt.Println(r.Path, "to", r.Width)

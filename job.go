@@ -36,11 +36,11 @@ type Job[A any] struct {
 	// sender can add one during a rolling deployment. By default such a job is a dead letter.
 	IgnoreUnknownFields bool
 	// Unique selects the unique key of these jobs, such as "kwarg:product" for the field with that
-	// JSON name, or "task" for one key for all. It needs Options.Store; see docs/store.md.
+	// JSON name, or "task" for one key for all. It needs a job store; see docs/store.md.
 	Unique actors.Key
 
 	// Durable makes these jobs continue where they were after a crash, a retry or a wait. It needs
-	// Options.Store; see docs/steps.md.
+	// a job store; see docs/steps.md.
 	Durable bool
 
 	// RecordQueued gives each job a record when it is sent, so that [Status], [List] and [Cancel] find it while it is
@@ -49,7 +49,7 @@ type Job[A any] struct {
 	RecordQueued bool
 
 	// Retry, if not nil, is the retry policy of these jobs. By default a job has 5 attempts within
-	// about 15 seconds; see docs/retries.md.
+	// about 15 seconds; see [RetryForADay] and docs/retries.md.
 	Retry *task.RetryPolicy
 	// RateLimit, such as "10/s", and MaxRunning limit these jobs on all instances together. With Per, a
 	// key like Unique, each value of the key gets the whole limit. With MaxRunning 1 and job records, the
@@ -58,6 +58,10 @@ type Job[A any] struct {
 	Burst, MaxRunning int
 	Per               actors.Key
 }
+
+// RetryForADay returns the retry policy of `magne-actors run PROGRAM`, for Job.Retry: 20 attempts within about
+// a day. The first retry waits for a second, and each further one twice as long, up to 4 hours.
+func RetryForADay() *task.RetryPolicy { return &task.RetryPolicy{MaxAttempts: 20, Max: 4 * time.Hour} }
 
 // Role tells [Start] what this process does with a kind of job: run it ([Job.Do]), only send it (the
 // Job itself), or send it on a schedule ([Job.On]).
@@ -86,6 +90,9 @@ func (j Job[A]) role() role {
 }
 
 func (r role) role() role { return r }
+
+// HasHandler implements startup.Role.
+func (r role) HasHandler() bool { return r.handler != nil }
 
 func (j Job[A]) queue() string { return cmp.Or(j.Queue, j.Name) }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/startup"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -43,7 +45,7 @@ type recorder interface {
 // whatever it has started, also after an error.
 func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Options, sent []broker.Queue) (err error) {
 	if o.URL == "" {
-		if r.broker, err = embedded.Open(embedded.Options{Dir: o.Dir, Logger: o.Logger}); err != nil {
+		if r.broker, err = embedded.Open(embedded.Options{Dir: o.Dir, Users: startup.From(ctx).Users, Logger: o.Logger}); err != nil {
 			return err
 		}
 	}
@@ -185,7 +187,11 @@ func (r *Runtime) Call(ctx context.Context, queue string, m *task.Message, opts 
 	if r.recorder != nil {
 		return r.recorder.Call(ctx, queue, m, opts...)
 	}
-	return r.sender.Call(ctx, queue, m, opts...)
+	result, err := r.sender.Call(ctx, queue, m, opts...)
+	if r.broker != nil && queue == store.Queue && errors.Is(err, broker.ErrUnroutable) {
+		err = fmt.Errorf("%w; %s", err, storeAdvice)
+	}
+	return result, err
 }
 
 // System returns the underlying system, for metrics.New, control.Serve and changes at run time. It

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"runtime"
 	"slices"
 	"time"
@@ -19,14 +20,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/internal/logtap"
+	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// Options configures [Start]. The zero value uses an in-memory embedded broker.
+// Options configures instance.Run, instance.Start and [Start]. Package instance takes the defaults of URL, Dir and
+// Store from the environment, and otherwise uses the directory magne-data.
 type Options struct {
 	URL         string        // RabbitMQ's URL, such as amqps://user:password@host/vhost; empty: the embedded broker
-	Dir         string        // the embedded broker's data directory; empty: messages are kept in memory and lost on exit
+	Dir         string        // the embedded broker's data directory; if it is empty, [Start] keeps jobs only in memory
 	Concurrency int           // how many jobs run concurrently per queue, unless a Job sets it; default: GOMAXPROCS
 	Timeout     time.Duration // the time limit for each attempt, unless a Job sets it; 0: none
 	Logger      *slog.Logger  // default: slog.Default()
@@ -52,6 +55,9 @@ type Options struct {
 	Configure func(*actors.Options)
 }
 
+// Start is the low-level form of instance.Start, which most programs should use. It takes no settings from the
+// environment, and without Options.URL or Options.Dir it keeps jobs only in memory.
+//
 // Start starts running jobs and returns once all their queues are being consumed; jobs can be sent
 // from then on. If the broker is unreachable, Start waits until ctx ends. It fails immediately if the
 // broker refuses the login or a queue. ctx applies only to the start: use [Runtime.Stop] to stop the
@@ -60,7 +66,7 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, runtime.GOMAXPROCS(0))
 	o.Logger = logtap.Wrap(cmp.Or(o.Logger, slog.Default()))
 	r := &Runtime{refused: make(chan error, 1), opened: make(chan struct{})}
-	system, sent, err := o.systemOptions(r, roles)
+	system, sent, err := o.systemOptions(r, roles, startup.From(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("magne: %w", err)
 	}
@@ -69,15 +75,41 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	r.done = running.Done()
 	err = r.open(ctx, running, o, system, sent)
 	close(r.opened)
+	if err != nil && system.Store == nil && slices.ContainsFunc(roles, needsStore) {
+		err = fmt.Errorf("%w; %s", err, storeAdvice)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("magne: start: %w", errors.Join(err, r.Stop(context.WithoutCancel(ctx))))
+	}
+	if o.URL == "" && o.Dir == "" && !startup.From(ctx).IsTest {
+		warnIfInMemory(system.Dialer, o.Logger)
 	}
 	return r, nil
 }
 
+const storeAdvice = "for a job store, use instance.Start, or pass Options.Store to magne.Start or magnetest.StartWith"
+
+func needsStore(of Role) bool {
+	r := of.role()
+	return r.handler != nil && (r.unique != "" || r.policy.Durable)
+}
+
+// warnIfInMemory warns if the environment shows that the user expects jobs to survive a restart.
+func warnIfInMemory(dialer broker.Dialer, log *slog.Logger) {
+	if d, ok := dialer.(amqp.Dialer); !ok || d.NetDial == nil || d.URL != amqp.Local(nil).URL {
+		return // Options.Configure has chosen another broker
+	}
+	for _, name := range []string{"MAGNE_BROKER_URL", "MAGNE_BROKER_URLS", "MAGNE_BROKER_EMBEDDED_DIR", "MAGNE_STATE_DIR"} {
+		if os.Getenv(name) != "" {
+			log.Warn("jobs are kept only in memory, because magne.Start ignores this variable: use instance.Start, or set Options.URL or Options.Dir", "variable", name)
+			return
+		}
+	}
+}
+
 // systemOptions validates o and builds one pool for each queue that this process consumes. sent lists the
 // queues of all jobs, including those that run elsewhere.
-func (o *Options) systemOptions(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
+func (o *Options) systemOptions(to *Runtime, roles []Role, internal startup.Options) (system actors.Options, sent []broker.Queue, err error) {
 	var errs []error
 	system.Schedules, errs = schedulesOf(roles)
 	check := func(ok bool, format string, args ...any) {
@@ -127,6 +159,11 @@ func (o *Options) systemOptions(to *Runtime, roles []Role) (system actors.Option
 		o.Configure(&system)
 	}
 	enableAdaptivePrefetch(system.Pools)
+	if internal.Check != nil && errors.Join(errs...) == nil {
+		if err := internal.Check(&system, sent); err != nil {
+			return system, sent, err
+		}
+	}
 	check(len(system.Pools) > 0 || len(sent) > 0, "there is no job: give Start one to run, as job.Do(f), or one to send")
 	check(len(system.Pools) > 0 || o.URL != "", "this process runs no jobs, and no other process can reach its embedded broker: Options.URL is missing")
 	check(len(system.Pools) > 0 || len(system.Outboxes) == 0, "this process runs no jobs, so it cannot publish an outbox: set Options.Outbox in a process that runs jobs")

@@ -21,22 +21,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server/library"
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 // Instance is a [magne.Runtime] with a job store, a control socket and the web UI.
 type Instance struct {
 	*magne.Runtime
-	server  *library.Server
+	server  backend
 	cleanup []func() // Stop calls them in reverse order
 }
 
+// backend is a library.Server, or a library.Sender in a process that only sends jobs.
+type backend interface {
+	http.Handler
+	Metrics() prometheus.Collector
+}
+
 // Run is [Start], followed by a graceful shutdown at SIGTERM, SIGINT or the end of ctx. It blocks until
-// that is complete. A second signal ends the program immediately.
+// that is complete. A second signal ends the program immediately. At least one role must have a handler.
 func Run(ctx context.Context, o magne.Options, roles ...magne.Role) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	in, err := Start(ctx, o, roles...)
+	in, err := start(ctx, &setup{options: o, roles: roles, mustRunJobs: true})
 	if err != nil {
 		return err
 	}
@@ -48,25 +55,32 @@ func Run(ctx context.Context, o magne.Options, roles ...magne.Role) error {
 	return in.Stop(context.WithoutCancel(ctx))
 }
 
-// Start blocks like [magne.Start]. The fields URL, Dir and Store of o take precedence over the environment
-// and the defaults. Start does not handle signals.
+// Start returns once all queues exist and jobs can be sent. If the broker is unreachable, it waits until ctx
+// ends. The fields URL, Dir and Store of o take precedence over the environment and the defaults. Start does
+// not handle signals.
+//
+// If no role has a handler, the process only sends jobs. It then needs the workers' broker and job store. It
+// listens on no socket or port, and [Instance.UI] shows the workers' queues.
 func Start(ctx context.Context, o magne.Options, roles ...magne.Role) (*Instance, error) {
-	o.Logger = logtap.Wrap(cmp.Or(o.Logger, slog.Default()))
+	return start(ctx, &setup{options: o, roles: roles})
+}
+
+func start(ctx context.Context, s *setup) (*Instance, error) {
+	s.options.Logger = logtap.Wrap(cmp.Or(s.options.Logger, slog.Default()))
 	in := &Instance{}
-	if err := in.start(ctx, &o, roles); err != nil {
+	in.cleanup = append(in.cleanup, s.release)
+	if err := in.open(ctx, s); err != nil {
 		return nil, fmt.Errorf("instance: %w", errors.Join(err, in.Stop(context.WithoutCancel(ctx))))
 	}
 	return in, nil
 }
 
-func (in *Instance) start(ctx context.Context, o *magne.Options, roles []magne.Role) error {
-	f, err := in.settings(ctx, o)
-	if err != nil {
+func (in *Instance) open(ctx context.Context, s *setup) (err error) {
+	if err := s.prepare(); err != nil {
 		return err
 	}
-	if err := errors.Join(chooseBroker(f, o), apply(f, o), checkAddresses(ctx, f)); err != nil {
-		return err
-	}
+	f := s.file
+	o := &s.options
 	with := library.Options{StuckAfter: f.Control.StuckAfter, ProbeInterval: f.Control.ProbeInterval}
 	if o.Store == nil {
 		with.StoreURL = f.StoreURL().Reveal()
@@ -74,18 +88,36 @@ func (in *Instance) start(ctx context.Context, o *magne.Options, roles []magne.R
 			return err
 		}
 	}
-	if in.Runtime, err = magne.Start(ctx, *o, roles...); err != nil {
+	if in.Runtime, err = magne.Start(startup.With(ctx, s.internalOptions(ctx)), *o, s.roles...); err != nil {
 		return err
 	}
 	if in.System() == nil {
-		return errors.New("this process runs no jobs: use magne.Start in a program that only sends them")
+		sender := library.NewSender(s.system, s.queues)
+		in.server = sender
+		in.background(ctx, sender.Run)
+		return nil
 	}
 	with.Broker = in.Broker()
-	if in.server, err = library.New(in.System(), with); err != nil {
+	server, err := library.New(in.System(), with)
+	if err != nil {
 		return err
 	}
-	in.serve(ctx, f, o.Logger)
+	in.server = server
+	in.cleanup = append(in.cleanup, server.Close)
+	in.serve(ctx, server, f, o.Logger)
+	if listens(f) {
+		in.listen(ctx, &f.Broker.Embedded, o.Logger)
+	}
 	return nil
+}
+
+// background calls run on a goroutine, with a context that ends when the jobs have stopped.
+func (in *Instance) background(ctx context.Context, run func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	in.cleanup = append(in.cleanup, running.Wait, cancel)
+	// Goroutines: one for each server; Stop ends them and waits.
+	running.Go(func() { run(ctx) })
 }
 
 func (in *Instance) openStore(ctx context.Context, f *config.File, log *slog.Logger) (*store.Store, error) {
@@ -98,19 +130,15 @@ func (in *Instance) openStore(ctx context.Context, f *config.File, log *slog.Log
 }
 
 // serve starts to serve the control socket and the web UI, until the jobs have stopped.
-func (in *Instance) serve(ctx context.Context, f *config.File, log *slog.Logger) {
+func (in *Instance) serve(ctx context.Context, server *library.Server, f *config.File, log *slog.Logger) {
 	var gate *web.Gate
 	if f.Control.WebAddress() != "" {
 		gate = monitor.GateOf(f)
 		gate.Tokens = monitor.Tokens(f, log)
 		log.Info("serving the web UI; to see errors and make changes, run `magne-actors ui`", "url", gate.URL())
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var serving sync.WaitGroup
-	in.cleanup = append(in.cleanup, in.server.Close, serving.Wait, cancel)
-	// Goroutines: the servers; Stop ends them and waits.
-	serving.Go(func() {
-		if err := in.server.Serve(ctx, "", gate); err != nil {
+	in.background(ctx, func(ctx context.Context) {
+		if err := server.Serve(ctx, "", gate); err != nil {
 			log.Error("the control socket, the web UI and the health check have stopped until the program is restarted; jobs still run", "err", err)
 		}
 	})
@@ -131,12 +159,12 @@ func (in *Instance) Stop(ctx context.Context) (err error) {
 // "/admin/jobs/". It does not authenticate, and lets users see and change everything, so put it behind the
 // program's login. It rejects cross-origin posts.
 //
-// The instance also serves a read-only web UI on a local address, unless Options.NoWebServer is set.
+// A process that runs jobs also serves a read-only web UI on a local address, unless Options.NoWebServer is set.
 func (in *Instance) UI(path string) http.Handler { return web.Mount(in.server, path, false) }
 
 // ReadOnlyUI is like [Instance.UI], but refuses all changes.
 func (in *Instance) ReadOnlyUI(path string) http.Handler { return web.Mount(in.server, path, true) }
 
 // Metrics returns a collector to use in place of metrics.New. It also has the queue lengths and the
-// pools' conditions.
+// pools' conditions. It is empty in a process that only sends jobs.
 func (in *Instance) Metrics() prometheus.Collector { return in.server.Metrics() }

@@ -22,10 +22,7 @@ import (
 
 // settings reads the environment with the parser of magne.yaml, so that the variables mean the same as
 // for `magne-actors run`.
-func (in *Instance) settings(ctx context.Context, o *magne.Options) (*config.File, error) {
-	if _, err := os.Stat("magne.yaml"); err == nil {
-		return nil, errors.New("magne.yaml would be ignored, although status and the other commands read it: remove it, or start the program in another directory")
-	}
+func settings(o *magne.Options) (*config.File, error) {
 	environ := environment(o)
 	isSet := func(name string) bool {
 		return slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, name+"=") && v != name+"=" })
@@ -39,9 +36,7 @@ func (in *Instance) settings(ctx context.Context, o *magne.Options) (*config.Fil
 		text += "store: {}\n"
 	}
 	if !o.NoWebServer && !isSet("MAGNE_CONTROL_WEB_LISTEN") {
-		address, release := web.ReserveAddress(ctx, web.FirstPort)
-		in.cleanup = append(in.cleanup, release)
-		text += fmt.Sprintf("control: {web: {listen: %q}}\n", address)
+		text += fmt.Sprintf("control: {web: {listen: %q}}\n", web.LocalAddress(web.FirstPort)) // until chooseAddresses has found a free one
 	}
 	return config.Parse(strings.NewReader(text), "the environment", environ)
 }
@@ -75,9 +70,6 @@ func apply(f *config.File, o *magne.Options) error {
 	if err != nil {
 		return err
 	}
-	if f.Metrics.Listen != "" || f.Control.Listen != "" {
-		o.Logger.Warn("a Go program ignores MAGNE_METRICS_LISTEN and MAGNE_CONTROL_LISTEN: serve Instance.Metrics yourself, and use the control socket")
-	}
 	hasDefaultStore := o.Store == nil && f.Store.URL == ""
 	configure := o.Configure
 	o.Configure = func(system *actors.Options) {
@@ -87,6 +79,9 @@ func apply(f *config.File, o *magne.Options) error {
 		system.Fleet.Version = version.Current()
 		system.Shutdown = f.Shutdown
 		system.HideBodies = f.Control.Web != nil && !f.Control.Web.Bodies
+		if listens(f) && f.Broker.Embedded.NeedsLogin() {
+			trustPasswordUser(system)
+		}
 		if f.Store.Readers != nil {
 			system.StoreReaders = *f.Store.Readers
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/queued"
+	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -111,7 +112,8 @@ func Sent[A any](t testing.TB, r *Recorder, j magne.Job[A]) []A {
 	return list
 }
 
-// Start runs jobs with an in-memory broker until the test ends. It logs to the test's output.
+// Start runs jobs with an in-memory broker until the test ends. It logs to the test's output. It has no job
+// store: for Wait, Status, Unique or Durable, use [StartWith].
 func Start(t testing.TB, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
 	return StartWith(t, magne.Options{}, roles...)
@@ -121,7 +123,7 @@ func Start(t testing.TB, roles ...magne.Role) *magne.Runtime {
 func StartWith(t testing.TB, o magne.Options, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.NewTextHandler(t.Output(), nil)))
-	m, err := magne.Start(t.Context(), o, roles...)
+	m, err := magne.Start(startup.With(t.Context(), startup.Options{IsTest: true}), o, roles...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,6 +53,7 @@ func (c *Client) Close(ctx context.Context) { c.link.close(ctx) }
 type Replies struct {
 	Answers []Answer   `json:"answers"`
 	Silent  []Identity `json:"silent"`
+	Stores  []string   `json:"-"` // the ids of the members' job stores
 }
 
 // All sends a command to every instance and waits for all replies. It waits up to Patience for an
@@ -193,6 +194,11 @@ func (p *poll) replies() *Replies {
 			a.Error = "it received the command but did not report the result"
 		}
 		r.Answers = append(r.Answers, a.Answer)
+	}
+	for _, m := range p.members {
+		if m.Store != "" {
+			r.Stores = append(r.Stores, m.Store)
+		}
 	}
 	slices.SortFunc(r.Answers, func(a, b Answer) int { return a.compare(b.Identity) })
 	slices.SortFunc(r.Silent, Identity.compare)

@@ -42,6 +42,7 @@ type PageOptions struct {
 	Instance   string // the name to display; default: the host name
 	Broker     string // the address to display
 	HideBodies bool
+	OnlySends  bool // as in web.Options
 }
 
 // NewPage returns the web UI of an instance. The caller must run it.
@@ -50,7 +51,7 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	dialer.ConnectionName = "magne-actors page"
 	o := web.Options{
 		Source: src, Messages: messages.Service{Dialer: dialer, WithoutStore: p.Store == nil}, Logger: p.Logger,
-		Broker: p.Broker, HideBodies: p.HideBodies,
+		Broker: p.Broker, HideBodies: p.HideBodies, OnlySends: p.OnlySends,
 		Lengths: health.ProberOptions{Dial: AskerOf(p.Queues, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
 	}
 	host, _ := os.Hostname() // the header then has no name

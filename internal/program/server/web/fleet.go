@@ -25,6 +25,8 @@ type fleetView struct {
 	Members        []member
 	Checked        time.Time // when the members last reported their health; zero if they have not
 	Throttles      []*throttle
+
+	onlySends bool
 }
 
 // member is an instance with its health.
@@ -49,7 +51,7 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	if f.Fleet == nil {
 		return nil
 	}
-	v := &fleetView{Status: f.Fleet, Warnings: listWarnings(r, f.Warnings, warning.onFleetView)}
+	v := &fleetView{Status: f.Fleet, onlySends: f.OnlySends, Warnings: listWarnings(r, f.Warnings, warning.onFleetView)}
 	report := p.peers.latest()
 	if report == nil {
 		f.coming = true
@@ -126,6 +128,8 @@ func (v *fleetView) headline(ownWarnings int) (class, head string) {
 		return "warn", "This instance has no contact with a leader"
 	case unhealthy > 0 && all > 1:
 		return "warn", fmt.Sprintf("%d of %d instances %s attention", unhealthy, all, display.Plural(unhealthy, "needs", "need"))
+	case v.onlySends && unhealthy+int64(ownWarnings) > 0:
+		return "warn", "An instance needs attention"
 	case unhealthy > 0 || ownWarnings > 0:
 		return "warn", "This instance needs attention"
 	case v.FailingSchedule() != nil:

@@ -78,6 +78,9 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 		v.Rows[i].AllQueued = queued.Pool(v.Rows[i].PoolWork)
 	}
 	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
+	if f.OnlySends {
+		v.adaptToSender(&f.Work)
+	}
 	f.Title = v.Headline
 	for _, row := range v.Rows {
 		// If the dead-letter queue is empty, somebody has already handled the dead letters.
@@ -87,6 +90,18 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 		}
 	}
 	return v
+}
+
+// adaptToSender replaces the headlines that are about the pools of this instance.
+func (v *overview) adaptToSender(w *control.Work) {
+	switch {
+	case w.Connected.IsZero():
+		v.Rest = "The state of the workers is unknown."
+	case len(w.Troubles) > 0 && v.Tone != "bad":
+		v.Tone = "warn"
+		v.Headline = display.Plural(int64(len(w.Troubles)), "A problem needs", "Several problems need") + " attention"
+		v.Rest = ""
+	}
 }
 
 // headline describes the least healthy pools. rows must be sorted with those first.

@@ -72,6 +72,10 @@ type Options struct {
 	// SplitWaiting is the job store's method of that name. It is required with CountJobs.
 	SplitWaiting func(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error)
 
+	// OnlySends says that this process has no pools. Source.Work then describes the queues of other instances, and
+	// Source needs no Inspect or Operator.
+	OnlySends bool
+
 	Instance, Broker string // the names to display
 	HideBodies       bool
 	Now              func() time.Time // its time zone is used to display times; nil means time.Now
@@ -106,14 +110,18 @@ func New(o Options) *Page {
 	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
 	p.handle(http.MethodGet, "static/{name}", static)
 	p.show("{$}", "overview", p.overview)
-	p.show("pool", "pool", p.pool)
+	if o.OnlySends {
+		p.show("pool", "overview", p.overview)
+	} else {
+		p.show("pool", "pool", p.pool)
+		p.act("order", operator, p.command)
+	}
 	p.show("jobs", "jobs", p.jobs)
 	p.show("job", "job", p.job)
 	p.show("dead", "dead", p.deadLetters)
 	p.show("delayed", "delayed", p.delayedJobs)
 	p.show("schedules", "schedules", p.schedules)
 	p.show("fleet", "fleet", p.fleet)
-	p.act("order", operator, p.command)
 	p.act("job/search", guest, p.exclusive(p.searchQueues))
 	p.act("job/cancel", operator, p.cancelJob)
 	p.act("job/replay", operator, p.exclusive(p.replayJob))
@@ -176,7 +184,7 @@ type frame struct {
 	Instance, Broker, Version string
 	Now                       time.Time
 	MayChange, Bodies         bool
-	SignedIn                  bool
+	SignedIn, OnlySends       bool
 	HideBodies                bool // nobody may see bodies
 	View                      any
 
@@ -220,7 +228,7 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 		f := &frame{
 			Work: p.o.Source.Work(), Tab: name, Instance: p.o.Instance, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
 			MayChange: who.role >= operator, Bodies: who.role >= reader && !p.o.HideBodies, SignedIn: who.signedIn, status: http.StatusOK,
-			HideBodies: p.o.HideBodies, showsErrors: who.role > guest,
+			HideBodies: p.o.HideBodies, OnlySends: p.o.OnlySends, showsErrors: who.role > guest,
 		}
 		templates := p.templates
 		if !f.showsErrors {

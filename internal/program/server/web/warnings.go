@@ -41,6 +41,9 @@ func (w warning) About() string {
 	return aboutPool
 }
 
+// IsAboutPool reports whether the warning's name is that of a pool.
+func IsAboutPool(w supervisor.Warning) bool { return warning(w).About() == aboutPool }
+
 // Title returns the warning's kind in words, such as "jobs failing", or "overruled" for a schedule.
 func (w warning) Title() string {
 	return strings.NewReplacer("tasks_", "jobs ", "_", " ").Replace(strings.TrimPrefix(w.Kind, w.About()+"_"))
