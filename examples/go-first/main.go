@@ -1,4 +1,4 @@
-// Command go-first runs ten jobs. It needs nothing else: the broker is inside the process.
+// Command go-first runs ten jobs. It needs no server, and keeps its data in the directory magne-data.
 package main
 
 import (
@@ -8,18 +8,19 @@ import (
 	"syscall"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/instance"
 )
 
 type Hello struct {
 	Name string `json:"name"`
 }
 
-var hello = magne.Job[Hello]{Name: "hello"}
+var hello = magne.Job[Hello]{Name: "hello", Retry: magne.RetryForADay()}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	m, err := magne.Start(ctx, magne.Options{}, hello.Do(func(_ context.Context, h Hello) error {
+	m, err := instance.Start(ctx, magne.Options{}, hello.Do(func(_ context.Context, h Hello) error {
 		log.Println("hello", h.Name)
 		return nil
 	}))

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
 func TestMain(m *testing.M) {
@@ -29,7 +31,8 @@ func TestEachStart(t *testing.T) {
 
 func start(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), "GO_FIRST=1")
+	cmd.Dir = t.TempDir()
+	cmd.Env = instance.Environment("GO_FIRST=1", "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t))
 	out, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)

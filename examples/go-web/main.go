@@ -1,80 +1,53 @@
-// Command go-web is a web service that sends a job on request and runs the jobs itself.
+// Command go-web is a shop with a web process and a worker process. README.md says how to run it.
 package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
-	"log/slog"
-	"net/http"
+	"log"
 	"os"
-	"os/signal"
-	"syscall"
-	"time"
+	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	_ "github.com/jackc/pgx/v5/stdlib"
 
 	magne "github.com/magne-actors/magne-actors"
-	"github.com/magne-actors/magne-actors/metrics"
-	"github.com/magne-actors/magne-actors/task"
 )
 
-type Mail struct {
-	To string `json:"to"`
+// Both processes use these definitions.
+var (
+	receipt = magne.Job[Order]{Name: "receipt", Retry: magne.RetryForADay()}
+	// RecordQueued lets the web process show a report's state before a worker has started it.
+	report = magne.Func[string, int]{Name: "report", RecordQueued: true}
+)
+
+type Order struct {
+	ID    int    `json:"id"`
+	Email string `json:"email"`
 }
 
-var mail = magne.Job[Mail]{Name: "mail", Queue: "mails"}
+const schema = `CREATE TABLE IF NOT EXISTS orders (id SERIAL PRIMARY KEY, email TEXT NOT NULL);`
 
-func sendMail(ctx context.Context, m Mail) error {
-	if m.To == "" {
-		return task.Discard(errors.New("nobody to send to"))
-	}
-	slog.InfoContext(ctx, "mail sent", "to", m.To, "id", task.Current(ctx).ID)
-	return nil
-}
-
-func routes(s magne.Sender) *http.ServeMux {
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /mails", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
-		defer cancel()
-		if _, err := mail.Send(ctx, s, Mail{To: r.FormValue("to")}); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		w.WriteHeader(http.StatusAccepted)
-	})
-	return mux
-}
-
-func run(ctx context.Context) error {
-	// Without DATA, jobs are kept only in memory, and those that have not run are lost at the exit.
-	m, err := magne.Start(ctx, magne.Options{Dir: os.Getenv("DATA"), Concurrency: 20, Timeout: 30 * time.Second}, mail.Do(sendMail))
+func run(ctx context.Context, command string) error {
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
 	if err != nil {
 		return err
 	}
-	prometheus.MustRegister(metrics.New(m.System()))
-	web := routes(m)
-	web.Handle("GET /metrics", promhttp.Handler())
-	srv := &http.Server{Addr: os.Getenv("ADDR"), Handler: web, ReadHeaderTimeout: 5 * time.Second}
-	failed := make(chan error, 1)
-	// Goroutines: runs the HTTP server until Shutdown is called.
-	go func() { failed <- srv.ListenAndServe() }()
-	select {
-	case <-ctx.Done():
-	case <-m.Done():
-	case err = <-failed:
+	defer db.Close()
+	switch command {
+	case "migrate":
+		_, err := db.ExecContext(ctx, schema+magne.OutboxSchemaPostgres)
+		return err
+	case "worker":
+		return runWorker(ctx, db)
+	case "web":
+		return runWeb(ctx, db)
 	}
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	return errors.Join(err, srv.Shutdown(closing), m.Stop(closing))
+	return errors.New("usage: go-web migrate | worker | web")
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx); err != nil {
-		slog.Error("go-web", "err", err)
-		os.Exit(1)
+	if err := run(context.Background(), strings.Join(os.Args[1:], " ")); err != nil {
+		log.Fatal(err)
 	}
 }

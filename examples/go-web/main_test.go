@@ -14,15 +14,15 @@ import (
 )
 
 // Without a broker.
-func TestMail(t *testing.T) {
+func TestReportAndReceipt(t *testing.T) {
 	var r magnetest.Recorder
 	w := httptest.NewRecorder()
-	routes(&r).ServeHTTP(w, httptest.NewRequest("POST", "/mails?to=ada", nil))
-	sent := magnetest.Sent(t, &r, mail)
-	if w.Code != 202 || len(sent) != 1 || sendMail(t.Context(), sent[0]) != nil {
+	startReport(&r).ServeHTTP(w, httptest.NewRequest("POST", "/admin/reports?email=ada", nil))
+	sent := magnetest.Sent(t, &r, magne.Job[string](report))
+	if w.Code != 200 || len(sent) != 1 || sent[0] != "ada" {
 		t.Fatal(w.Code, w.Body, sent)
 	}
-	if o := task.OutcomeOf(sendMail(t.Context(), Mail{})); o.Kind != task.KindDiscard {
+	if o := task.OutcomeOf(sendReceipt(t.Context(), Order{})); o.Kind != task.KindDiscard {
 		t.Fatal(o)
 	}
 }
@@ -31,7 +31,7 @@ func TestMail(t *testing.T) {
 func TestLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin, done, tries := time.Now(), make(chan time.Duration), 0
-		m := magnetest.Start(t, mail.Do(func(context.Context, Mail) error {
+		m := magnetest.Start(t, receipt.Do(func(context.Context, Order) error {
 			tries++
 			if tries < 3 {
 				return errors.New("greylisted")
@@ -39,7 +39,7 @@ func TestLater(t *testing.T) {
 			done <- time.Since(begin)
 			return nil
 		}))
-		if _, err := mail.Send(t.Context(), m, Mail{To: "ada"}, magne.In(time.Hour)); err != nil {
+		if _, err := receipt.Send(t.Context(), m, Order{ID: 1}, magne.In(time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 		if took := <-done; took < time.Hour || took > 2*time.Hour {

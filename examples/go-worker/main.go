@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/instance"
 )
 
-var report = magne.Func[string, string]{Name: "report", RateLimit: "10/s"}
+var report = magne.Func[string, string]{Name: "report", Retry: magne.RetryForADay(), RateLimit: "10/s"}
 
 func write(_ context.Context, name string) (string, error) { return name + ".csv", nil }
 

@@ -32,7 +32,7 @@ func Example_steps() {
 		return "approved by " + name, nil
 	}
 
-	// A Recorder needs no database. A program passes order.Do(doOrder) and Options.Store to magne.Start.
+	// A Recorder needs no database. A program passes order.Do(doOrder) to instance.Run.
 	var r magnetest.Recorder
 	magnetest.Stub(&r, order, doOrder)
 	r.Signal("approved", "ada")

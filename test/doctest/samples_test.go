@@ -17,6 +17,8 @@ var runBy = map[string]struct{ file, test string }{
 	"examples/django/mysite/jobs.py":                   {"test/clienttest/python_package_test.go", "TestPythonPackage"},
 	"examples/fastapi/app.py":                          {"test/clienttest/python_package_test.go", "TestPythonPackage"},
 	"examples/go-child/worker.go":                      {"test/e2e/examples_process_test.go", "TestExamplesProcess"},
+	"examples/go-web/web.go":                           {"examples/go-web/processes_test.go", "TestWebAndWorkerOnRabbitMQWithPostgreSQL"},
+	"examples/go-web/worker.go":                        {"examples/go-web/processes_test.go", "TestWebAndWorkerOnRabbitMQWithPostgreSQL"},
 	"examples/go-worker/main.go":                       {"examples/go-worker/main_test.go", "TestJobsAndRecordsSurviveARestart"},
 	"examples/nestjs/src/app.module.ts":                {"test/clienttest/frameworks_test.go", "TestNestJS"},
 	"examples/nestjs/src/worker.ts":                    {"test/clienttest/frameworks_test.go", "TestNestJS"},

@@ -10,6 +10,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/instance"
 )
 
 func order(o Order) magne.Chain[string] {
@@ -17,7 +18,7 @@ func order(o Order) magne.Chain[string] {
 	return magne.Then(paid, ship.With(o.Customer))
 }
 
-func shop(ctx context.Context, m *magne.Runtime) error {
+func shop(ctx context.Context, m *instance.Instance) error {
 	id, err := mail.Send(ctx, m, Mail{"ada", "welcome"}, magne.ID("welcome-ada"))
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func shop(ctx context.Context, m *magne.Runtime) error {
 
 func main() {
 	ctx := context.Background()
-	m, err := magne.Start(ctx, magne.Options{}, price.Do(doPrice), charge.Do(doCharge), ship.Do(doShip), mail.Do(doMail))
+	m, err := instance.Start(ctx, magne.Options{NoWebServer: true}, price.Do(doPrice), charge.Do(doCharge), ship.Do(doShip), mail.Do(doMail))
 	if err == nil {
 		err = errors.Join(shop(ctx, m), m.Stop(ctx))
 	}

@@ -84,7 +84,7 @@ func Project() Rules {
 			// Nobody's program should link these.
 			{Path: "github.com/Shopify/toxiproxy/v2", Packages: []string{"internal/test", testModule}},
 			// Only the program links the database drivers.
-			{Path: "github.com/jackc/pgx/v5", Packages: []string{"internal/database"}},
+			{Path: "github.com/jackc/pgx/v5", Packages: []string{"internal/database", "examples/go-web"}},
 			{Path: "modernc.org/sqlite", Packages: []string{"internal/database"}},
 		},
 		NoMutex: []string{"actors", "supervisor"},
