@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"os/signal"
@@ -126,7 +127,11 @@ func (in *Instance) openStore(ctx context.Context, f *config.File, log *slog.Log
 		return nil, err
 	}
 	in.cleanup = append(in.cleanup, func() { _ = db.Close() }) // all writes have been committed or given up
-	return store.Open(ctx, db, f.StoreOptions(log))
+	records, err := store.Open(ctx, db, f.StoreOptions(log))
+	if errors.Is(err, database.ErrCannotCreate) && errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w: correct MAGNE_STORE_URL, or first start the worker that creates this directory", err)
+	}
+	return records, err
 }
 
 // serve starts to serve the control socket and the web UI, until the jobs have stopped.

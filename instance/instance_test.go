@@ -94,6 +94,7 @@ func TestStartRefusesWhatWouldNotWork(t *testing.T) {
 	for want, prepare := range map[string]func(*testing.T){
 		"magne.yaml would be ignored": func(t *testing.T) { check(t, os.WriteFile("magne.yaml", nil, 0o600)) },
 		"set MAGNE_STORE_URL":         func(t *testing.T) { t.Setenv("MAGNE_BROKER_URL", "amqp://"+os.Getenv("MAGNE_CONTROL_WEB_LISTEN")) },
+		"first start the worker":      func(t *testing.T) { t.Setenv("MAGNE_STORE_URL", "sqlite:missing/jobs.db") },
 		"must be a free address": func(t *testing.T) {
 			other := httptest.NewServer(nil)
 			t.Cleanup(other.Close)

@@ -33,7 +33,7 @@ func run(ctx context.Context, command string) error {
 	if err != nil {
 		return err
 	}
-	defer db.Close()
+	defer func() { _ = db.Close() }()
 	switch command {
 	case "migrate":
 		_, err := db.ExecContext(ctx, schema+magne.OutboxSchemaPostgres)

@@ -18,7 +18,7 @@ func TestReportAndReceipt(t *testing.T) {
 	var r magnetest.Recorder
 	w := httptest.NewRecorder()
 	startReport(&r).ServeHTTP(w, httptest.NewRequest("POST", "/admin/reports?email=ada", nil))
-	sent := magnetest.Sent(t, &r, magne.Job[string](report))
+	sent := magnetest.Sent(t, &r, magne.Job[string]{Name: report.Name})
 	if w.Code != 200 || len(sent) != 1 || sent[0] != "ada" {
 		t.Fatal(w.Code, w.Body, sent)
 	}

@@ -30,7 +30,7 @@ func TestPythonAndNodeSendToAGoProgramThatListens(t *testing.T) {
 jobs = Jobs(queue="report")
 print(jobs.wait(jobs.send("report", "sales")))`},
 		{"node", "-e", `const jobs = new (require(process.env.SDK).Jobs)(process.env.MAGNE_BROKER_URL, { queue: 'report' })
-jobs.send('report', ['sales']).then((id) => jobs.wait(id)).then(console.log).finally(() => jobs.close())`},
+jobs.send('report', 'sales').then((id) => jobs.wait(id)).then(console.log).finally(() => jobs.close())`},
 	} {
 		out, err := outputIn(t, dir, env, command...)
 		if err != nil {
