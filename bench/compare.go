@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,6 +36,7 @@ type comparison struct {
 	bound, time time.Duration
 	idle        time.Duration
 	url         string
+	binary      string // absolute path of the magne-actors to measure; empty to build it
 	file        string // results file; empty means that results are not saved
 
 	results []report.Run
@@ -66,6 +68,10 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 		fs.DurationVar(&c.time, "time", 0, "do not start new runs after this much time (default: no limit)")
 		fs.StringVar(&c.file, "results", defaultResults, "results `file` to append to; runs that it already contains are skipped")
 		fs.StringVar(&c.url, "url", "", urlUsage)
+		fs.Func("binary", "the `path` of the magne-actors to measure; Go workers are still built from this checkout", func(path string) (err error) {
+			c.binary, err = filepath.Abs(path)
+			return err
+		})
 	}, func() error {
 		if c.bound <= 0 || c.idle <= 0 || c.time < 0 || c.otherRuns < 0 {
 			return errors.New("-bound and -idle must be positive, and -time and -other-runs must not be negative")
@@ -133,6 +139,10 @@ func (c *comparison) measure(ctx context.Context, log io.Writer) (errs error) {
 		return err
 	}
 	defer func() { errs = errors.Join(errs, v.close()) }()
+	if c.binary != "" {
+		v.programs["magne-actors"] = c.binary
+		v.build += " with " + filepath.Base(c.binary)
+	}
 	skipped := map[[2]string]bool{} // by target and workload; "" stands for all workloads
 	for _, t := range c.plan() {
 		name := t.target.Name

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -232,5 +233,41 @@ func TestCompareEvaluates(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", want.Work, diff)
 		}
+	}
+}
+
+func TestIOCountsOnlyTheTimeWithAFullQueue(t *testing.T) {
+	// One of two slots runs the jobs without a pause, but the second and the last job start late.
+	done := make([]int64, 460)
+	var now time.Duration
+	for i := range done {
+		now += ioWait(i)
+		if i == 1 || i == len(done)-1 {
+			now += time.Minute
+		}
+		done[i] = int64(now)
+	}
+	r := report.Run{Work: report.IO, Concurrency: 2}
+	evaluate(&r, done, 0)
+	if got, want := fmt.Sprintf("%.2f %.3f", r.TasksPerS, r.Utilization), "36.36 0.500"; got != want {
+		t.Errorf("got the rate and share %s, want %s", got, want)
+	}
+}
+
+func TestIOTargetsHaveTheConcurrencyOfTheirPeers(t *testing.T) {
+	concurrency := map[string]int{}
+	for _, c := range ioTargets() {
+		concurrency[c.Name] = c.tuned.processes * c.tuned.slots
+		if c.Against != "" && concurrency[c.Name] != concurrency[c.Against] {
+			t.Errorf("%s and %s differ in concurrency: %v", c.Name, c.Against, concurrency)
+		}
+	}
+}
+
+func TestCompareFillsTheQueueOfAProgramThatContainsTheBroker(t *testing.T) {
+	testenv.Slow(t) // not parallel, because another test builds the same program
+	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work io -n 20 -runs 1 -only io-go")
+	if len(runs) != 1 || runs[0].Done != 20 || runs[0].Utilization <= 0 || runs[0].TotalMiB <= 0 {
+		t.Errorf("want one run with all figures, got %#v", runs)
 	}
 }

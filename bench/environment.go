@@ -166,7 +166,7 @@ func (v *environment) missing(ctx context.Context, c *target) string {
 func (v *environment) program(ctx context.Context, name string) (string, error) {
 	if v.programs[name] == "" {
 		fmt.Fprintln(v.log, "building", name)
-		source := map[string]string{"magne-actors": "cmd/magne-actors", "features": "bench/features", "peers": "bench/peers"}[name]
+		source := map[string]string{"magne-actors": "cmd/magne-actors", "embedded": "bench/embedded", "features": "bench/features", "peers": "bench/peers"}[name]
 		binary := filepath.Join(v.root, ".build", "bench", name)
 		if out, err := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join(v.root, source), "-o", binary).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("build %s: %w\n%s", source, err, out)
@@ -201,6 +201,18 @@ func (v *environment) command(ctx context.Context, line string, env []string) (*
 		cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"))
 	}
 	return cmd, nil
+}
+
+// run runs a command line to its end.
+func (v *environment) run(ctx context.Context, line string, env []string) error {
+	cmd, err := v.command(ctx, line, env)
+	if err != nil {
+		return err
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", line, err, out)
+	}
+	return nil
 }
 
 // versions returns the versions of Go and of the libraries that the target uses.

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -55,8 +56,17 @@ func (w workload) batch(first, n int) batch {
 	if w.sleeps() {
 		b.Seconds = sleepSeconds(n)
 	}
+	if w.waitsForIO() {
+		for i := range b.Seconds {
+			b.Seconds[i] = ioWait(first + i).Seconds()
+		}
+	}
 	return b
 }
+
+// ioWait returns how long a job of the workloads IO and IODefault waits. Any 46 consecutive jobs have
+// each whole number from 5 to 50 ms once, so that short and long runs have nearly the same mean.
+func ioWait(index int) time.Duration { return time.Duration(5+index*17%46) * time.Millisecond }
 
 // nestedJSON returns a list of orders with about that many bytes. It has objects, lists, numbers and
 // short strings, some of them with escapes.
@@ -129,16 +139,22 @@ type childFeed struct {
 const maxPending = 4
 
 func startChildFeed(cmd *exec.Cmd) (*childFeed, error) {
+	f, err := newChildFeed(cmd)
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stderr = os.Stderr
+	return f, cmd.Start()
+}
+
+// newChildFeed connects to the stdin and stdout of a command that has not been started.
+func newChildFeed(cmd *exec.Cmd) (*childFeed, error) {
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, err
-	}
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	return &childFeed{cmd: cmd, in: in, out: bufio.NewReader(out)}, nil
@@ -154,6 +170,9 @@ func (f *childFeed) send(ctx context.Context, b batch) error {
 }
 
 func (f *childFeed) flush(ctx context.Context) error {
+	if f.pending == 0 { // the process of a workerFeed may not exist yet
+		return nil
+	}
 	defer context.AfterFunc(ctx, f.kill)()
 	return f.await(0)
 }
@@ -182,3 +201,8 @@ func (f *childFeed) await(n int) (err error) {
 func (f *childFeed) kill() { f.processes().sendKill() }
 
 func (f *childFeed) close(context.Context) error { return errors.Join(f.in.Close(), f.cmd.Wait()) }
+
+// workerFeed is a childFeed whose process is the worker, which keeps running after the end of stdin.
+type workerFeed struct{ *childFeed }
+
+func (f workerFeed) close(context.Context) error { return f.in.Close() }

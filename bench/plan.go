@@ -25,6 +25,9 @@ func workloads() []workload {
 		{report.Steps, 16, []int{0}},
 		{report.Sleep, 16, []int{10_000, manySleepers}},
 		{report.Live, 16, []int{0}},
+		{report.LiveSingle, 16, []int{0}},
+		{report.IO, 2000, []int{0}},
+		{report.IODefault, 2000, []int{0}},
 		{report.Latency, 16, []int{1500}},
 		{report.OneSend, 16, []int{1000}},
 		{report.Wait, 16, []int{500}},
@@ -39,9 +42,16 @@ func workloads() []workload {
 
 func (w workload) sleeps() bool { return w.name == report.Sleep }
 
+func (w workload) waitsForIO() bool { return w.name == report.IO || w.name == report.IODefault }
+
+// live reports whether the jobs are sent at full speed while they run.
+func (w workload) live() bool { return w.name == report.Live || w.name == report.LiveSingle }
+
+func (w workload) measuresServerMemory() bool { return w.name == report.Latency || w.waitsForIO() }
+
 // warmsUp reports whether the workers first run a tenth of the jobs, and get the others while they run.
 func (w workload) warmsUp() bool {
-	return w.name == report.Live || w.name == report.Idle || w.timed() || w.rate() > 0
+	return w.live() || w.name == report.Idle || w.timed() || w.rate() > 0
 }
 
 // timed reports whether the workload measures how long an operation of the client library takes.
@@ -185,11 +195,18 @@ func (t *trial) due(runs []report.Run) bool {
 	return made <= t.round
 }
 
+// ioJobsPerSlot makes a run of IO or IODefault last 2.75 s if no slot is ever idle.
+const ioJobsPerSlot = 100
+
 // fit sets the job count, unless that is fixed, so that the run lasts about 2 s at the target's median
 // rate, or 3 s for Live. With a full queue, Node.js gets 4 s, because its compiler needs longer
 // to warm up, and so does a target with a database, whose tables start empty. The upper limits keep the
 // time to fill the queue short.
 func (t *trial) fit(runs []report.Run) {
+	if t.n == 0 && t.work.waitsForIO() {
+		t.n = ioJobsPerSlot * t.record().Concurrency
+		return
+	}
 	least := 2000
 	if t.work.name == report.Steps {
 		least = 1000
@@ -198,12 +215,15 @@ func (t *trial) fit(runs []report.Run) {
 	if slices.Contains(t.target.modules, "node") || t.target.store.ids || t.target.store.server == serverPostgres {
 		seconds = 4
 	}
-	if t.work.name == report.Live {
+	if t.work.live() {
 		seconds = 3
 	}
 	rate := int(medianRate(runs, t.work.name, t.target.Name))
 	if rate == 0 {
 		rate = t.target.estimatedRate / 2 // the machine may be slow
+		if t.work.name == report.LiveSingle {
+			rate /= 3
+		}
 	}
 	n := min(seconds*rate, 100_000, 200_000_000/t.work.bytes)
 	if t.work.name == report.Send && n > 10_000 {

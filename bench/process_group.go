@@ -27,7 +27,9 @@ type program struct {
 
 func (f *processGroup) start(cmd *exec.Cmd) error {
 	p := &program{Cmd: cmd, ended: make(chan struct{})}
-	cmd.Stdout = &p.output
+	if cmd.Stdout == nil { // a workerFeed reads it otherwise
+		cmd.Stdout = &p.output
+	}
 	cmd.Stderr = &p.output
 	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {

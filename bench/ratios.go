@@ -47,12 +47,41 @@ func ratios() []report.Ratio {
 	all = append(all, report.Ratio{Work: report.StepLatency, Metric: report.P50(), Ours: "magne-steps", Others: []string{"dbos"}})
 	features := featureTargets()
 	for _, c := range features[1:] {
-		all = append(all, rate(report.Features, c.Name, features[0].Name))
+		r := rate(report.Features, c.Name, features[0].Name)
+		r.Summary = c.Name == "tracing"
+		all = append(all, r)
 	}
-	return slices.Concat(mainRatios(report.Live, report.Rate()), requestRatios(), mainRatios(report.Latency, report.P50()), all, optionRatios())
+	return slices.Concat(summaryRatios(), requestRatios(), mainRatios(report.Latency, report.P50()), all, optionRatios())
 }
 
-// mainRatios returns a ratio for each peer in the README's table.
+// summaryRatios returns the ratios that docs/benchmarks.md shows first.
+func summaryRatios() (all []report.Ratio) {
+	add := func(work string, m report.Metric, ours string, others ...string) {
+		all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
+	}
+	add(report.IO, report.Rate(), "io-python", "io-huey")
+	add(report.IO, report.Rate(), "io-python", "io-huey-fsync")
+	add(report.IO, report.Rate(), "io-python", "io-dramatiq")
+	add(report.IO, report.Rate(), "io-python", "io-celery", "io-celery-prefork")
+	add(report.IO, report.Rate(), "io-node", "io-bullmq")
+	add(report.IO, report.Rate(), "io-go-postgres", "io-river")
+	all = append(all, mainRatios(report.Live, report.Rate())...)
+	for _, work := range []string{report.Live, report.LiveSingle} {
+		add(work, report.Rate(), "magne-go-sqlite", "river")
+		add(work, report.Rate(), "magne-go-postgres", "river")
+	}
+	add(report.LiveSingle, report.Rate(), "magne-postgres", "river")
+	add(report.IODefault, report.Memory(), "io-python", "io-huey")
+	add(report.Latency, report.Memory(), "magne-python-run", "huey")
+	add(report.OneSend, report.TotalCPU(), "magne-python-run", "huey")
+	add(report.BatchOptions, report.CPU(), "idle-limit", "no-option")
+	for i := range all {
+		all[i].Summary = true
+	}
+	return all
+}
+
+// mainRatios returns a ratio for each peer among the mainSystems.
 func mainRatios(work string, m report.Metric) (all []report.Ratio) {
 	for _, c := range targets() {
 		if c.Against != "" && slices.Contains(mainSystems(), c.Name) {

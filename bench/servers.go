@@ -35,7 +35,7 @@ type server struct {
 	cpu          func() (time.Duration, error) // the CPU time so far
 	stop         func() error
 	processes    processGroup // empty for RabbitMQ
-	loaded       bool         // whether it has served a workload other than Latency
+	loaded       bool         // whether it has served a workload that does not measure its memory
 }
 
 // memory returns the server's memory in bytes, or 0 if it is external or has no process of its own.
@@ -133,7 +133,7 @@ func (v *environment) stopServer(name string) error {
 }
 
 // stopGrownServers stops the target's servers if earlier runs may have added to their memory. RabbitMQ
-// takes seconds to start, so it is kept as long as it has served only the few jobs of Latency runs.
+// takes seconds to start, so it is kept as long as it has served only the few jobs of runs that measure memory.
 func (v *environment) stopGrownServers(c *target) (err error) {
 	for _, name := range []string{c.store.server, c.uses} {
 		s := v.servers[name]

@@ -32,6 +32,8 @@ type target struct {
 	// is set, the command starts only one process and is run once for each process needed.
 	command func(t *trial) string
 	single  bool
+
+	defaults, tuned setup // for the workloads IODefault and IO
 }
 
 const (
@@ -50,6 +52,7 @@ type store struct {
 	client      string
 	timedClient string // replaces an empty client in the timed workloads
 	bulk        bool   // whether client sends many jobs in one call
+	inWorker    bool   // whether the worker reads the batches and sends them, in place of a client
 	module      string // the Go module of the target's library
 }
 
@@ -68,7 +71,7 @@ func targets() []*target {
 			c.works = append(c.works, report.Nested, report.Live, report.OneSend)
 		}
 	}
-	return slices.Concat(workers, stepTargets(), sendTargets(), optionTargets(), featureTargets())
+	return slices.Concat(ioTargets(), workers, stepTargets(), sendTargets(), optionTargets(), featureTargets())
 }
 
 func goTargets() []*target {
@@ -87,7 +90,7 @@ func goTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "asynq", Label: "asynq, concurrency 100, no persistence", Against: "magne-go",
+				Name: "asynq", Label: "asynq, Redis without fsync", Against: "magne-go",
 				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
@@ -115,7 +118,7 @@ func nodeTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "bullmq", Label: "BullMQ, concurrency 100, no persistence", Against: "magne-node",
+				Name: "bullmq", Label: "BullMQ, Redis without fsync, no records", Against: "magne-node",
 				About: "One process, with ioredis. Completed jobs are removed. Redis persistence is off.",
 			},
 			works: append(works, report.Live, report.OneSend, report.Wait), estimatedRate: 20_000, oneProcess: true, modules: bullMQModules(), store: bullMQStore(),
@@ -179,8 +182,12 @@ func pythonTargets() []*target {
 	}
 }
 
+func dramatiqStore() store {
+	return store{server: serverRabbit, queue: amqp.DramatiqQueue, codec: codec.Dramatiq{}, timedClient: "python3 app_dramatiq.py"}
+}
+
 func dramatiqTargets() []*target {
-	dramatiq := store{server: serverRabbit, queue: amqp.DramatiqQueue, codec: codec.Dramatiq{}, timedClient: "python3 app_dramatiq.py"}
+	dramatiq := dramatiqStore()
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The same application and queue as in the Dramatiq rows."},
@@ -261,6 +268,8 @@ func (t *trial) processes() int {
 		usual = runtime.NumCPU()
 	}
 	switch {
+	case t.work.waitsForIO():
+		return t.setup().processes
 	case !t.work.sleeps():
 		return usual
 	case c.slots > 0:
@@ -275,6 +284,8 @@ func (t *trial) processes() int {
 // tasks that do not sleep.
 func (t *trial) concurrency(short int) int {
 	switch {
+	case t.work.waitsForIO():
+		return t.setup().slots
 	case t.target.slots > 0:
 		return t.target.slots
 	case t.work.sleeps():

@@ -37,11 +37,11 @@ func firstTaskTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "huey", Label: "Huey, SQLite", Against: "magne-python-run",
+				Name: "huey", Label: "Huey, SQLite with fsync", Against: "magne-python-run",
 				About: "`fsync=True` and `store_none=True`, so that jobs and results are on disk as with magne-actors. For throughput and latency, an empty queue is polled every millisecond instead of every 0.1 to 10 s.",
 			},
 			works: works(report.Empty), estimatedRate: 2000, slots: 1, modules: []string{"huey"}, uses: usesSQLite,
-			store: store{server: usesSQLite, client: "huey-python app_huey.py"}, command: hueyWorker,
+			store: hueyStore(), command: hueyWorker,
 		},
 		{
 			Target: report.Target{Name: "magne-node-run", Label: "magne-actors, Node.js, SQLite", About: "The set-up of the README, with one worker process and a concurrency of 100."},
@@ -51,7 +51,7 @@ func firstTaskTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "bullmq-fsync", Label: "BullMQ, Redis", Against: "magne-node-run",
+				Name: "bullmq-fsync", Label: "BullMQ, Redis with fsync", RedisDefault: "bullmq", Against: "magne-node-run",
 				About: "One process with a concurrency of 100. Completed jobs are kept. Redis has `appendonly yes` and `appendfsync always`.",
 			},
 			works: works(report.Wait), estimatedRate: 12_000, slots: 100, oneProcess: true, modules: bullMQModules(), store: redis,
@@ -59,6 +59,8 @@ func firstTaskTargets() []*target {
 		},
 	}
 }
+
+func hueyStore() store { return store{server: usesSQLite, client: "huey-python app_huey.py"} }
 
 // hueyWorker polls often only where that helps Huey. Each poll takes the lock that a sender needs.
 func hueyWorker(t *trial) string {
@@ -81,7 +83,7 @@ func fsyncTargets() []*target {
 		},
 		{
 			Target: report.Target{
-				Name: "asynq-fsync", Label: "asynq, Redis", Against: "magne-go-100",
+				Name: "asynq-fsync", Label: "asynq, Redis with fsync", RedisDefault: "asynq", Against: "magne-go-100",
 				About: "Redis has `appendonly yes` and `appendfsync always`. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
 			works: works, estimatedRate: 3000, shortSlots: 100, command: goCommand("peers asynq work"),

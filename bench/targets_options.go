@@ -6,13 +6,19 @@ import (
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
 
-// optionTargets returns the Python set-up of the README with each option for senders. The first has none.
+// optionTargets returns the Python set-up of the README with each option for senders, and with a
+// rate-limited task that gets no jobs. The first target has none of these.
 func optionTargets() []*target {
+	limited := optionTarget("idle-limit", "beside an idle rate-limited task", report.SendOptions, report.BatchOptions)
+	limited.store.client = "python3 send_options.py no-option"
+	unlimited := limited.command
+	limited.command = func(t *trial) string { return "LIMITED_TASK=1 " + unlimited(t) }
 	return []*target{
 		optionTarget("no-option", "no option", report.SendOptions, report.BatchOptions),
 		optionTarget("record-queued", "record_queued", report.SendOptions, report.BatchOptions),
 		optionTarget("record-queued-id", "record_queued and an id", report.SendOptions, report.BatchOptions),
 		optionTarget("unless-pending", "unless_pending", report.SendOptions),
+		limited,
 	}
 }
 

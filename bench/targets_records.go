@@ -8,7 +8,25 @@ import (
 
 // recordTargets returns the workers that keep a record of each job.
 func recordTargets() []*target {
-	return slices.Concat(largePools(), smallPools())
+	return slices.Concat(embeddedGoTargets(), largePools(), smallPools())
+}
+
+func embeddedGoStore() store { return store{server: serverInProcess, inWorker: true, bulk: true} }
+
+// embeddedGoTargets returns the Go program of the README, with the concurrency of River's benchmark.
+func embeddedGoTargets() []*target {
+	works := []string{report.Live, report.LiveSingle}
+	command := goCommand("embedded -concurrency")
+	return []*target{
+		{
+			Target: report.Target{Name: "magne-go-sqlite", Label: "magne-actors, Go, SQLite", About: "The Go program of the README. It contains the broker and sends the jobs, so its CPU time and memory include both."},
+			works:  works, estimatedRate: 16_000, store: embeddedGoStore(), shortSlots: 2000, command: command,
+		},
+		{
+			Target: report.Target{Name: "magne-go-postgres", Label: "magne-actors, Go, PostgreSQL", About: "The same program, with the job store in a new database on River's server."},
+			works:  works, estimatedRate: 25_000, uses: serverPostgres, store: embeddedGoStore(), shortSlots: 2000, command: command,
+		},
+	}
 }
 
 func largePools() []*target {
@@ -24,7 +42,7 @@ func largePools() []*target {
 		},
 		{
 			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, RabbitMQ and PostgreSQL", About: "`magne.Start` on a quorum queue, with the job store in a new database on River's server; the number is `Concurrency`."},
-			works:         []string{report.Empty, report.Live, report.Latency, report.OneSend},
+			works:         []string{report.Empty, report.Live, report.LiveSingle, report.Latency, report.OneSend},
 			estimatedRate: 25_000, uses: serverPostgres, store: ours, shortSlots: 2000, command: goCommand("features store work"),
 		},
 		{
@@ -32,7 +50,7 @@ func largePools() []*target {
 				Name: "river", Label: "River, PostgreSQL", Against: "magne-postgres",
 				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
 			},
-			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
+			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.LiveSingle, report.Latency, report.OneSend},
 			estimatedRate: 25_000, most: 10_000, store: riverStore(), single: true, shortSlots: 2000, command: goCommand("peers river work"),
 		},
 	}

@@ -22,7 +22,7 @@ func (l *trialRun) load(ctx context.Context) error {
 	switch {
 	case l.work.timed():
 		send = l.timeEach
-	case l.work.name == report.Live:
+	case l.work.live():
 		send = l.sendAtFullSpeed
 	case l.work.name == report.Disk:
 		send = l.countWrites
@@ -59,8 +59,32 @@ func (l *trialRun) warmUp(ctx context.Context, n int) (err error) {
 	})
 }
 
+// fillPaused queues all jobs while the pool is paused. A broker inside the worker's program cannot be
+// filled before that program starts.
+func (l *trialRun) fillPaused(ctx context.Context) error {
+	if err := l.awaitQueue(ctx); err != nil {
+		return err
+	}
+	for { // the control socket may open later than the queue
+		failure := l.control(ctx, "pause work")
+		if failure == nil {
+			break
+		}
+		if err := errors.Join(pause(ctx, pollEvery), l.workers.check()); err != nil {
+			return errors.Join(failure, err)
+		}
+	}
+	if err := errors.Join(l.feed.send(ctx, l.work.batch(0, l.n)), l.feed.flush(ctx), l.closeFeed()); err != nil {
+		return err
+	}
+	return l.control(ctx, "resume work")
+}
+
 // awaitQueue blocks until `magne-actors run` has started its broker and declared its queue.
 func (l *trialRun) awaitQueue(ctx context.Context) (err error) {
+	if l.target.store.inWorker { // it reads the first batch only when it is ready
+		return nil
+	}
 	for err == nil && !l.queueExists(ctx) {
 		err = errors.Join(pause(ctx, pollEvery), l.workers.check())
 	}
@@ -111,7 +135,7 @@ func (l *trialRun) sendAtRate(ctx context.Context, first int) (err error) {
 // are waiting, because a fast sender would otherwise finish early and leave a full queue.
 func (l *trialRun) sendAtFullSpeed(ctx context.Context, first int) error {
 	size := 100
-	if l.target.store.bulk {
+	if l.target.store.bulk && l.work.name != report.LiveSingle {
 		size = 500
 	}
 	backlog := max(l.n/5, maxPending*size)

@@ -35,6 +35,9 @@ type trialRun struct {
 	cleanups  []func() error
 	began     time.Time // when the workers were started, or after warmUp, when the first timed job was due
 	warm      usedCPU   // at the end of the warm-up
+
+	// control runs a magne-actors command against the worker. It is set only for fillPaused.
+	control func(ctx context.Context, args string) error
 }
 
 // usedCPU is the CPU time that had been used when a number of tasks were done.
@@ -45,7 +48,7 @@ type usedCPU struct {
 
 // runTrial prepares a trial, measures it and removes what it has created.
 func (v *environment) runTrial(ctx context.Context, t *trial) (report.Run, error) {
-	if t.work.name == report.Latency { // it measures the servers' memory
+	if t.work.measuresServerMemory() {
 		if err := v.stopGrownServers(t.target); err != nil {
 			return t.record(), err
 		}
@@ -72,11 +75,17 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 	if err != nil {
 		return err
 	}
-	s.loaded = l.work.name != report.Latency
+	s.loaded = !l.work.measuresServerMemory()
 	l.servers = append(l.servers, s)
 	env, err := l.variables(ctx, v, s.url, queue)
 	if err != nil {
 		return err
+	}
+	if l.work.waitsForIO() && c.store.server == serverInProcess {
+		if _, err := v.program(ctx, "magne-actors"); err != nil { // build it before the time limit starts
+			return err
+		}
+		l.control = func(ctx context.Context, args string) error { return v.run(ctx, "magne-actors "+args, env) }
 	}
 	l.run.Command = c.command(l.trial)
 	l.run.Copies = 1
@@ -147,7 +156,7 @@ func (l *trialRun) variables(ctx context.Context, v *environment, url, queue str
 		"BENCH_URL=" + url, "BENCH_QUEUE=" + queue, "BENCH_TALLY=" + file, "BENCH_N=" + strconv.Itoa(l.n),
 		"BENCH_WORK=" + l.work.name, "MAGNE_CONTROL_SOCKET=" + filepath.Join(v.dir, queue),
 	}
-	if l.target.store.server == serverInProcess {
+	if l.target.store.server == serverInProcess && !l.target.store.inWorker {
 		port, err := testenv.FreePort()
 		l.address = fmt.Sprint("127.0.0.1:", port)
 		return append(env, "MAGNE_BROKER_EMBEDDED_LISTEN="+l.address), err
@@ -174,7 +183,11 @@ func (l *trialRun) variables(ctx context.Context, v *environment, url, queue str
 			return nil, err
 		}
 		l.cleanups = append(l.cleanups, func() error { return psql(context.WithoutCancel(ctx), s.url, "DROP DATABASE "+queue+" WITH (FORCE)") })
-		env = append(env, "BENCH_STORE="+s.url+"&dbname="+queue)
+		url := s.url + "&dbname=" + queue
+		env = append(env, "BENCH_STORE="+url)
+		if l.target.store.inWorker {
+			env = append(env, "MAGNE_STORE_URL="+url)
+		}
 	}
 	return env, nil
 }
@@ -187,6 +200,11 @@ func (l *trialRun) openFeed(ctx context.Context, v *environment, s *server, queu
 		if err := s.fixture.declare(st.queue(queue)); err != nil {
 			return err
 		}
+	}
+	if st.inWorker {
+		child, err := newChildFeed(l.commands[0])
+		l.feed = workerFeed{child}
+		return err
 	}
 	if l.work.timed() && st.client == "" {
 		st.client = st.timedClient
@@ -211,12 +229,7 @@ func (l *trialRun) removeQueue(ctx context.Context, v *environment, s *server, q
 	case st.server == serverRedisFsync: // the next run must not pay for rewriting this run's log
 		return v.stopServer(st.server)
 	case st.queue == nil:
-		cmd, err := v.command(ctx, st.client+" remove", env)
-		if err != nil {
-			return err
-		}
-		cmd.Stderr = os.Stderr
-		return cmd.Run()
+		return v.run(ctx, st.client+" remove", env)
 	case l.work.sleeps() && l.n > 10_000 && l.target.Against != "" && v.url == "":
 		// This many out-of-order acks on one channel can keep RabbitMQ busy for a minute and slow the
 		// next run, so stop the server. The next run starts a new one.
@@ -278,6 +291,8 @@ func (l *trialRun) launch(ctx context.Context) error {
 	switch {
 	case l.work.warmsUp():
 		return l.load(ctx)
+	case l.control != nil:
+		return l.fillPaused(ctx)
 	case l.target.live:
 		return l.feed.send(ctx, l.work.batch(0, l.n))
 	}
@@ -332,7 +347,7 @@ func (l *trialRun) serversCPU() (sum time.Duration) {
 func (l *trialRun) sampleMemory() error {
 	pss, err := l.workers.pss()
 	l.run.PSSMiB = max(l.run.PSSMiB, float64(pss)/(1<<20))
-	if err != nil || l.work.name != report.Latency {
+	if err != nil || !l.work.measuresServerMemory() {
 		return err
 	}
 	for _, s := range l.servers {
@@ -355,7 +370,9 @@ func evaluate(r *report.Run, done []int64, began int64) {
 	r.Seconds = time.Duration(last - began).Seconds()
 	switch r.Work {
 	case report.Sleep, report.OneSend, report.Wait, report.Call, report.SendOptions, report.BatchOptions, report.Disk, report.Idle:
-	case report.Live: // from the first send on, because the sender runs ahead of the workers
+	case report.IO, report.IODefault:
+		evaluateIO(r, done)
+	case report.Live, report.LiveSingle: // from the first send on, because the sender runs ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds
 	case report.Latency, report.StepLatency:
 		var waits []float64
@@ -368,6 +385,26 @@ func evaluate(r *report.Run, done []int64, began int64) {
 		slices.Sort(done)
 		r.TasksPerS = float64(len(done)-tenth) / time.Duration(last-done[tenth-1]).Seconds()
 	}
+}
+
+// evaluateIO records the throughput, and the share of their time that the slots spent in the jobs' waits.
+// It leaves out the first fifth of the jobs, during which some workers may still be starting, and the
+// last tenth, during which the queue becomes empty.
+func evaluateIO(r *report.Run, done []int64) {
+	sorted := slices.Sorted(slices.Values(done))
+	from := sorted[len(done)/5-1]
+	to := sorted[len(done)*9/10-1]
+	jobs := 0
+	var waited time.Duration
+	for i, at := range done {
+		if at > from && at <= to {
+			jobs++
+			waited += ioWait(i)
+		}
+	}
+	seconds := time.Duration(to - from).Seconds()
+	r.TasksPerS = float64(jobs) / seconds
+	r.Utilization = waited.Seconds() / seconds / float64(r.Concurrency)
 }
 
 // recordTimes records the mean and the percentiles of times in milliseconds.

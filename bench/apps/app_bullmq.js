@@ -1,5 +1,5 @@
 'use strict'
-// Runs BullMQ. The argument is `work CONCURRENCY`, `many SIZE` to measure addBulk, `feed`, which reads
+// Runs BullMQ. The argument is `work [CONCURRENCY]`, `many SIZE` to measure addBulk, `feed`, which reads
 // batches of jobs from stdin as ../feed.go describes, or `remove` to delete the queue.
 // With KEEP set, the worker keeps completed jobs, which is BullMQ's default.
 const { Queue, QueueEvents, Worker } = require('bullmq')
@@ -12,9 +12,10 @@ const add = (queue, calls) => queue.addBulk(calls.map((data) => ({ name: 'chore'
 
 const commands = {
   work(concurrency) {
-    const options = { connection, concurrency: Number(concurrency) }
+    const options = { connection }
+    if (concurrency) options.concurrency = Number(concurrency)
     if (!process.env.KEEP) options.removeOnComplete = { count: 0 }
-    new Worker(name, async (job) => tally.done(job.data[0]), options).on('error', console.error)
+    new Worker(name, (job) => tally.chore(...job.data), options).on('error', console.error)
   },
   many(size) {
     const queue = new Queue(name, { connection })

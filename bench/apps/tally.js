@@ -21,6 +21,12 @@ exports.done = (index) => {
   if (used === records.length) write()
 }
 
+/** The task that the Node.js workers run. */
+exports.chore = async (index, seconds) => {
+  if (seconds) await new Promise((resolve) => setTimeout(resolve, Math.round(1000 * seconds)))
+  exports.done(index)
+}
+
 /** Measures a sender: calls send with the arguments of `size` jobs at a time, and records them when it has resolved. */
 exports.sendAll = async (size, send) => {
   const n = Number(process.env.BENCH_N)

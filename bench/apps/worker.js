@@ -12,7 +12,8 @@ if (process.argv[2] === 'feed') {
     call: (args) => jobs.call('chore', ...args),
   })
 } else {
-  const worker = new Worker({ concurrency: Number(process.env.CONCURRENCY) })
-  worker.task('chore', async (index) => tally.done(index))
+  const { CONCURRENCY } = process.env
+  const worker = new Worker(CONCURRENCY ? { concurrency: Number(CONCURRENCY) } : {})
+  worker.task('chore', tally.chore)
   worker.run()
 }

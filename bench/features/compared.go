@@ -34,7 +34,7 @@ func (p *program) sendCompared(ctx context.Context, m *magne.Runtime, b *batch) 
 	// Goroutines: each ends when its jobs are confirmed. A panic ends the program.
 	var sending errgroup.Group
 	sending.SetLimit(16) // as for asynq, which has no call that sends many jobs
-	if p.feature == "store" {
+	if p.feature == "store" && os.Getenv("BENCH_WORK") != "live-single" {
 		for part := range slices.Chunk(all, 500) {
 			sending.Go(func() error { _, err := job.SendMany(ctx, m, part); return err })
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hibiken/asynq"
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
 )
 
 type asynqPeer struct {
@@ -29,12 +28,7 @@ func openAsynq(_ context.Context, url, queue string) (peer, error) {
 func (p asynqPeer) create(ctx context.Context) error { return p.redis.Ping(ctx).Err() }
 
 func (p asynqPeer) send(ctx context.Context, tasks []taskArgs) error {
-	var senders errgroup.Group
-	senders.SetLimit(16) // each enqueue is a round trip, so run several concurrently
-	for _, c := range tasks {
-		senders.Go(func() error { return p.sendOne(ctx, c) })
-	}
-	return senders.Wait()
+	return sendEach(ctx, p, tasks)
 }
 
 func (p asynqPeer) sendOne(ctx context.Context, c taskArgs) error {

@@ -21,6 +21,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // peer is a task queue.
@@ -112,6 +114,16 @@ func feed(ctx context.Context, p peer) error {
 			fmt.Println("accepted")
 		}()
 	}
+}
+
+// sendEach sends one job in each call.
+func sendEach(ctx context.Context, p peer, tasks []taskArgs) error {
+	var senders errgroup.Group
+	senders.SetLimit(16) // each enqueue is a round trip, so run several concurrently
+	for _, c := range tasks {
+		senders.Go(func() error { return p.sendOne(ctx, c) })
+	}
+	return senders.Wait()
 }
 
 // timeEach sends one job after another, and prints the milliseconds that each took.

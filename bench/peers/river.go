@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,13 +24,25 @@ type riverPeer struct {
 }
 
 func openRiver(ctx context.Context, url, queue string) (peer, error) {
-	pool, err := pgxpool.New(ctx, url)
+	config, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	if !defaultSettings() {
+		config.MaxConns = 64 // one for each goroutine that sends; the pool opens only those that it needs
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, config)
 	return &riverPeer{pool: pool, schema: queue}, err
 }
+
+func defaultSettings() bool { return os.Getenv("BENCH_WORK") == "io-default" }
 
 // config uses the same intervals as `river bench`. The sender needs them too, because it notifies
 // workers at most once per FetchCooldown.
 func (p *riverPeer) config() *river.Config {
+	if defaultSettings() {
+		return &river.Config{Schema: p.schema}
+	}
 	return &river.Config{Schema: p.schema, FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond}
 }
 
@@ -50,6 +63,9 @@ func (p *riverPeer) create(ctx context.Context) error {
 }
 
 func (p *riverPeer) send(ctx context.Context, tasks []taskArgs) error {
+	if os.Getenv("BENCH_WORK") == "live-single" && tasks[0].Index > 0 { // the first batch is the warm-up
+		return sendEach(ctx, p, tasks)
+	}
 	jobs := make([]river.InsertManyParams, len(tasks))
 	for i, c := range tasks {
 		jobs[i].Args = c

@@ -35,7 +35,12 @@ func serverCPU() Metric {
 	return Metric{"CPU per job in the broker and the database, µs", func(r Run) float64 { return r.ServerMicros }, lower}
 }
 
-func cpu() Metric {
+func utilization() Metric {
+	return Metric{"share of the possible rate", func(r Run) float64 { return r.Utilization }, higher}
+}
+
+// CPU is the CPU time of the target's processes for each job, without the sender and the servers.
+func CPU() Metric {
 	return Metric{"CPU per job, µs", func(r Run) float64 { return r.CPUMicros }, lower}
 }
 

@@ -10,7 +10,7 @@ func invented() *report.Report {
 	return &report.Report{
 		Targets: []report.Target{{Name: "a", Label: "Ours"}, {Name: "b", Label: "B & B", Against: "a"}, {Name: "c", Label: "C", Against: "a"}},
 		Ratios: []report.Ratio{
-			{Work: report.Empty, Metric: report.Rate(), Ours: "a", Others: []string{"c", "b"}},
+			{Work: report.Empty, Metric: report.Rate(), Ours: "a", Others: []string{"c", "b"}, Summary: true},
 			{Work: report.Large, Metric: report.Rate(), Ours: "a", Others: []string{"b"}},
 		},
 		Runs: []report.Run{

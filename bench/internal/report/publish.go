@@ -99,7 +99,7 @@ func (r *Report) write(root, omitted string) error {
 func (r *Report) checkBuilds() error {
 	var compared [][]string
 	for _, target := range r.Targets {
-		compared = append(compared, []string{target.Name, target.Against})
+		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault})
 	}
 	for _, q := range r.Ratios {
 		compared = append(compared, append([]string{q.Ours}, q.Others...))
@@ -159,12 +159,13 @@ func (r *Report) of(work string) *Report {
 	return &Report{Runs: slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Work != work })}
 }
 
-// summary returns the text for docs/benchmarks.md: the README's table, its chart, and the ratios.
+// summary returns the text for docs/benchmarks.md: the README's table, its chart, and the main ratios.
 func (r *Report) summary() string {
 	chart := fmt.Sprintf("![%s](%s)\n\n", headlineTitle, strings.TrimPrefix(headlinePlot, "docs/"))
 	link := fmt.Sprintf("Each figure is the median of at least %d runs. "+
 		"The [full results](../%s) have more figures, the spread of each, the measured commits, and the command line of each system.\n\n", LeastRuns, detailsFile)
-	return r.origin("on "+r.machines()) + r.headlineTable() + chart + link + r.ratioTable()
+	ratios := slices.DeleteFunc(slices.Clone(r.Ratios), func(q Ratio) bool { return !q.Summary })
+	return r.origin("on "+r.machines()) + r.headlineTable() + chart + link + r.ratioTable(ratios)
 }
 
 // details returns the text of detailsFile, and adds its plots to files.
@@ -189,5 +190,5 @@ func (r *Report) details(files map[string]string, omitted string) string {
 		}
 		b.WriteString(r.table(s.columns))
 	}
-	return b.String() + r.setups()
+	return b.String() + strings.TrimPrefix(r.ratioTable(r.Ratios), "#") + r.setups()
 }

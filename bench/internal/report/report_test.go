@@ -196,3 +196,17 @@ func TestReadNamesATornLine(t *testing.T) {
 		t.Errorf("got %v, want line 2", err)
 	}
 }
+
+func TestRatioHasTheSpreadOfItsRounds(t *testing.T) {
+	r := invented()
+	r.Runs = nil
+	for _, rates := range [][2]float64{{100, 50}, {300, 100}, {200, 400}} {
+		r.Runs = append(r.Runs,
+			report.Run{Work: report.Empty, System: "a", N: 10, Done: 10, TasksPerS: rates[0]},
+			report.Run{Work: report.Empty, System: "b", N: 10, Done: 10, TasksPerS: rates[1]})
+	}
+	want := "| **2.00** (0.50–3.00) | 3 |"
+	if got := r.Tables(); !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant %s", got, want)
+	}
+}

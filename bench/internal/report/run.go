@@ -20,6 +20,10 @@ const (
 	Send     = "send"     // sending jobs, without a worker
 	Features = "features" // empty Go tasks with one feature turned on
 
+	IO         = "io"          // tasks that wait 5 to 50 ms and have a 2 KB argument, at equal concurrency
+	IODefault  = "io-default"  // the same, with each target's default settings
+	LiveSingle = "live-single" // like Live, but 64 goroutines send one task in each call
+
 	Nested      = "nested"       // empty tasks with 100 KB of nested JSON
 	Steps       = "steps"        // tasks of five empty durable steps
 	StepLatency = "step-latency" // the same, sent so slowly that one runs at a time
@@ -59,7 +63,10 @@ type Run struct {
 	SenderMicros float64 `json:"sender_cpu_us_per_task,omitempty"` // only if the workload times the sender's operations
 	PSSMiB       float64 `json:"pss_mib,omitempty"`                // peak memory of all the target's processes together
 
-	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency: PSSMiB plus the broker and the database
+	// Utilization is the rate of IO or IODefault, as a share of the rate that the concurrency allows.
+	Utilization float64 `json:"utilization,omitempty"`
+
+	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency, IO and IODefault: PSSMiB plus the broker and the database
 	WrittenKB   float64 `json:"written_kb_per_task,omitempty"`
 	WakeUpsPerS float64 `json:"wake_ups_per_s,omitempty"`
 
@@ -115,6 +122,8 @@ func (r Run) String() string {
 		return figure(r.WrittenKB) + " KB written for each task"
 	case r.Work == Idle:
 		return figure(r.WakeUpsPerS) + " wake-ups a second"
+	case r.Utilization > 0:
+		return fmt.Sprintf("%s tasks/s, %s of what %d slots allow, %s MiB", figure(r.TasksPerS), figure(r.Utilization), r.Concurrency, figure(r.TotalMiB))
 	case r.TasksPerS > 0:
 		return fmt.Sprintf("%s tasks/s, %s µs of CPU each, and %s µs in the servers", figure(r.TasksPerS), figure(r.CPUMicros), figure(r.ServerMicros))
 	}

@@ -15,6 +15,10 @@ type Target struct {
 	About       string // description of its configuration, in Markdown
 	Against     string // name of the magne-actors target to compare it with; empty for magne-actors itself
 	Messages    int    // in the Features workload, how many messages a job counts as
+
+	// RedisDefault is set if the target's Redis syncs every write. It names the target that has Redis's
+	// faster default, without which this one is not published.
+	RedisDefault string
 }
 
 // rowLabel is the label in Markdown: bold for the rows of magne-actors.
@@ -51,30 +55,33 @@ func (r *Report) sections() []section {
 		return s
 	}
 	all := []section{
-		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), cpu(), Memory(), serverCPU()),
-		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), cpu(), Memory()),
-		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), cpu(), serverCPU(), Memory(), offered()),
+		plain("Jobs of 5 to 50 ms, equal concurrency", "Python runs 16 jobs at a time, and Node.js and Go run 100.", IO, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
+		plain("Jobs of 5 to 50 ms, default settings", "", IODefault, 0, Rate(), utilization(), totalMemory(), Memory()),
+		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), CPU(), Memory(), serverCPU()),
+		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), CPU(), Memory()),
+		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), CPU(), serverCPU(), Memory(), offered()),
+		plain("Empty jobs that 64 goroutines send one at a time", "", LiveSingle, 0, Rate(), CPU(), serverCPU(), Memory()),
 		plain("Latency at 500 jobs a second",
 			"A quorum queue, Redis with fsync and the databases write a job to disk before they deliver it. A classic queue, the embedded broker and Redis without persistence do not.",
 			Latency, 0, P50(), P99(), totalMemory(), Memory(), offered()),
-		plain("One send after another", "", OneSend, 0, Mean(), P50(), P99()),
+		plain("One send after another", "", OneSend, 0, Mean(), P50(), P99(), CPU()),
 		plain("Send and then wait for the result", "", Wait, 0, Mean(), P50(), P99()),
 		plain("One call after another", "", Call, 0, Mean(), P50(), P99()),
 		plain("Options of single sends", "", SendOptions, 0, Mean(), P50(), TotalCPU(), senderCPU()),
-		plain("Options of batches", "The time is that of a batch, divided by its 200 jobs.", BatchOptions, 0, Mean(), TotalCPU(), senderCPU()),
+		plain("Options of batches", "The time is that of a batch, divided by its 200 jobs.", BatchOptions, 0, Mean(), TotalCPU(), senderCPU(), Memory()),
 		plain("Disk writes at 10 jobs a second", "", Disk, 0, Written()),
 		plain("An idle system", "", Idle, 0, wakeUps()),
-		plain("Jobs with 100 KB of nested JSON", "", Nested, 0, Rate(), cpu(), Memory()),
-		plain("Jobs of five steps", "", Steps, 0, Rate(), cpu(), serverCPU()),
+		plain("Jobs with 100 KB of nested JSON", "", Nested, 0, Rate(), CPU(), Memory()),
+		plain("Jobs of five steps", "", Steps, 0, Rate(), CPU(), serverCPU()),
 		plain("Latency of a single job of five steps", "This is the time from sending the job until its last step has been recorded.", StepLatency, 0, P50(), P99()),
-		plain("Sending jobs", "", Send, 0, Rate(), cpu()),
-		plain("Features", "A call is one job here, and a chain is one job for each step. CPU and memory are the worker's.", Features, 0, Rate(), cpu(), Memory()),
+		plain("Sending jobs", "", Send, 0, Rate(), CPU()),
+		plain("Features", "A call is one job here, and a chain is one job for each step. CPU and memory are the worker's.", Features, 0, Rate(), CPU(), Memory()),
 	}
-	all[2].plot = ""
-	all[3].panels = all[3].panels[:2]
+	all[4].plot = ""
+	all[6].panels = all[6].panels[:2]
 	for _, n := range r.sleepSizes() {
 		s := plain(grouped(n)+" sleeping jobs", "*Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run.",
-			Sleep, n, Seconds(), cpu(), Memory())
+			Sleep, n, Seconds(), CPU(), Memory())
 		s.plot = fmt.Sprint(Sleep, "-", n)
 		all = append(all, s)
 	}
@@ -128,7 +135,7 @@ func (r *Report) Tables() string {
 			fmt.Fprintf(&b, "### %s\n\n%s", s.title, r.table(s.columns))
 		}
 	}
-	return b.String() + r.ratioTable() + r.absent()
+	return b.String() + r.ratioTable(r.Ratios) + r.absent()
 }
 
 func (r *Report) table(columns []series) string {
