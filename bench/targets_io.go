@@ -71,10 +71,10 @@ func ioPythonTargets() []*target {
 			tuned:    setup{"dramatiq_queue_prefetch=64 " + dramatiq + " -p 2 -t 8", 2, 8},
 		},
 		{
-			Target:  report.Target{Name: "io-celery", Label: "Celery, RabbitMQ", Against: ours, About: "A durable classic queue, and no results. The default pool is prefork. For equal concurrency it has threads, which need less memory, and an unlimited prefetch."},
+			Target:  report.Target{Name: "io-celery", Label: "Celery, RabbitMQ", Against: ours, About: "A durable classic queue, and no results. The default pool is prefork. For equal concurrency it has threads, which need less memory. Their prefetch covers all jobs of a run, because this pool waits 2 s whenever it reaches the limit."},
 			modules: []string{"celery"}, store: celeryStore(),
 			defaults: setup{celery, cores, 1},
-			tuned:    setup{celery + " -P threads -c 16 --prefetch-multiplier 0" + quiet, 1, 16},
+			tuned:    setup{celery + " -P threads -c 16 --prefetch-multiplier 128" + quiet, 1, 16},
 		},
 		{
 			Target:  report.Target{Name: "io-celery-prefork", Label: "Celery prefork, RabbitMQ", Against: ours, About: "As above, with a process for each concurrent job."},

@@ -36,6 +36,10 @@ func (l *trialRun) load(ctx context.Context) error {
 	if err := l.awaitDone(ctx, l.n); err != nil {
 		return err
 	}
+	// PostgreSQL's processes for the sender's connections end with the feed, so read their CPU time first.
+	if err := l.recordCPU(); err != nil {
+		return err
+	}
 	return l.closeFeed() // before memory is sampled; see fill
 }
 

@@ -312,10 +312,9 @@ func (l *trialRun) watch(ctx context.Context) (err error) {
 	for poll := 1; err == nil; poll++ {
 		done := l.tally.Done()
 		if done == l.n {
-			used, err := l.usedCPU()
-			tasks := float64(max(l.n-l.warm.done, 1))
-			l.run.CPUMicros = float64((used.workers - l.warm.workers).Microseconds()) / tasks
-			l.run.ServerMicros = float64(max(used.servers-l.warm.servers, 0).Microseconds()) / tasks
+			if !l.work.warmsUp() { // load has recorded it otherwise
+				err = l.recordCPU()
+			}
 			return errors.Join(err, l.sampleMemory())
 		}
 		if l.warm.done == 0 && !l.work.sleeps() && done >= l.n/10 && done <= l.n/2 {
@@ -325,6 +324,15 @@ func (l *trialRun) watch(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, pause(ctx, pollEvery), l.workers.check())
 	}
+	return err
+}
+
+// recordCPU records the CPU time for each job since the warm-up.
+func (l *trialRun) recordCPU() error {
+	used, err := l.usedCPU()
+	tasks := float64(max(l.n-l.warm.done, 1))
+	l.run.CPUMicros = float64((used.workers - l.warm.workers).Microseconds()) / tasks
+	l.run.ServerMicros = float64(max(used.servers-l.warm.servers, 0).Microseconds()) / tasks
 	return err
 }
 

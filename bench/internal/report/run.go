@@ -123,7 +123,7 @@ func (r Run) String() string {
 	case r.Work == Idle:
 		return figure(r.WakeUpsPerS) + " wake-ups a second"
 	case r.Utilization > 0:
-		return fmt.Sprintf("%s tasks/s, %s of what %d slots allow, %s MiB", figure(r.TasksPerS), figure(r.Utilization), r.Concurrency, figure(r.TotalMiB))
+		return fmt.Sprintf("%s tasks/s, %s of the possible rate, %s MiB", figure(r.TasksPerS), figure(r.Utilization), figure(r.TotalMiB))
 	case r.TasksPerS > 0:
 		return fmt.Sprintf("%s tasks/s, %s µs of CPU each, and %s µs in the servers", figure(r.TasksPerS), figure(r.CPUMicros), figure(r.ServerMicros))
 	}
