@@ -112,7 +112,7 @@ func measureBacklogs(ctx context.Context, o *backlogOptions, p *progress) (all [
 	return all, nil
 }
 
-// backlogTable prints Markdown, for docs/benchmarks.md.
+// backlogTable prints Markdown.
 func backlogTable(w io.Writer, rows []backlogRow) error {
 	var text strings.Builder
 	text.WriteString("| set-up | figure | value | compared with | its value | ratio | note |\n|---|---|--:|---|--:|--:|---|\n")

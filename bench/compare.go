@@ -195,7 +195,7 @@ func (c *comparison) keep(r report.Run) error {
 }
 
 func reportOf(runs []report.Run) *report.Report {
-	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: mainSystems()}
+	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: readmeSystems()}
 	for _, c := range targets() {
 		r.Targets = append(r.Targets, c.Target)
 	}

@@ -60,7 +60,7 @@ func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery, pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery or python3-pika is missing: %v %s", err, out)
 	}
-	want := "magne-python-run,magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains"
+	want := "magne-embedded,magne-node,magne-celery,celery-prefork,python-send-many,go-send,amqp091,calls,chains,magne-python-run"
 	var got []string
 	for _, r := range compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work empty,send,features,wait -n 50 -runs 1 -only "+want+" -url "+testenv.RabbitMQ(t)) {
 		got = append(got, r.System)
@@ -139,7 +139,7 @@ func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 			"live huey 0", "live huey 0", "sleep bare 100000", "empty huey 0", "empty bare 0", "empty asynq 0", "live asynq 0",
 			"sleep bare 10000", "sleep asynq 10000",
 		},
-		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1500", "one-send huey 1000", "disk huey 60"},
+		"-runs 1 -other-runs 0":               {"live huey 0", "latency huey 1500", "one-send huey 1000"},
 		"-work sleep -n 100000 -other-runs 2": {"sleep bare 100000", "sleep asynq 100000", "sleep asynq 100000", "sleep bare 100000"},
 	} {
 		c := new(comparison)

@@ -116,18 +116,16 @@ const (
 // mainTargets returns, for each workload, the targets that compare measures by default. Five rounds of
 // them should take at most 20 minutes on two cores.
 func mainTargets() map[string][]string {
+	python := []string{"magne-python-run", "huey"}
+	river := []string{"magne-go-sqlite", "magne-go-postgres", "magne-postgres", "river"}
 	return map[string][]string{
-		report.Live:    mainSystems(),
-		report.Latency: mainSystems(),
-		report.OneSend: mainSystems(),
-		report.Wait:    {"magne-python-run", "magne-node-run", "bullmq-fsync"},
-		report.Call:    {"magne-python-run", "magne-node-run"},
-		report.Disk:    {"magne-python-run", "huey", "bullmq-fsync"},
-		report.Idle:    {"magne-python-run"},
-
-		report.Empty:    {"magne-postgres", "river"},
-		report.Large:    {"magne-celery", "celery-solo"},
-		report.Features: {"plain", "tracing"},
+		report.IO:           append(readmeSystems(), "io-huey-fsync", "io-celery-prefork"),
+		report.IODefault:    readmeSystems(),
+		report.Live:         slices.Concat(python, river),
+		report.LiveSingle:   river,
+		report.Latency:      python,
+		report.OneSend:      python,
+		report.BatchOptions: {"no-option", "idle-limit"},
 	}
 }
 
@@ -205,6 +203,9 @@ const ioJobsPerSlot = 100
 func (t *trial) fit(runs []report.Run) {
 	if t.n == 0 && t.work.waitsForIO() {
 		t.n = ioJobsPerSlot * t.record().Concurrency
+		if t.work.name == report.IODefault {
+			t.n = min(t.n, 3000) // River's default intervals leave most of its slots idle
+		}
 		return
 	}
 	least := 2000

@@ -108,8 +108,13 @@ func requestRatios() []report.Ratio {
 	}
 }
 
-// mainSystems returns the rows of the README's table. Each has the same concurrency and durability as
-// its peers.
+// readmeSystems returns the rows of the README's table.
+func readmeSystems() []string {
+	return []string{"io-python", "io-huey", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
+}
+
+// mainSystems returns the targets that are compared on empty jobs. Each has the same concurrency and
+// durability as its peers.
 func mainSystems() []string {
 	return []string{
 		"magne-python-run", "huey", "magne-node-run", "bullmq-fsync", "magne-go-100", "asynq-fsync", "magne-postgres", "river",

@@ -6,15 +6,14 @@ import (
 	"strings"
 )
 
-const headlineTitle = "magne-actors compared with other task queues"
+const headlineTitle = "Jobs of 5 to 50 ms on magne-actors and other task queues"
 
-// headlineColumns returns the figures of the README's table. The chart has the first three.
+// headlineColumns returns the figures of the README's table and its chart.
 func headlineColumns() []series {
 	return []series{
-		{"jobs per second", Live, 0, Rate()},
-		{"one send, ms", OneSend, 0, Mean()},
-		{"memory with servers, MiB", Latency, 0, totalMemory()},
-		{"median latency, ms", Latency, 0, P50()},
+		{"jobs per second", IO, 0, Rate()},
+		{"memory with servers, MiB", IO, 0, totalMemory()},
+		{"jobs per second by default", IODefault, 0, Rate()},
 	}
 }
 
@@ -54,9 +53,9 @@ func (r *Report) headlineTable() string {
 	return withNotes(b.String())
 }
 
-// concurrency formats how many jobs a target could run at a time in the Live workload.
+// concurrency formats how many jobs a target could run at a time in the IO workload.
 func (r *Report) concurrency(name string) string {
-	return r.of(Live).distinct(func(run Run) []string {
+	return r.of(IO).distinct(func(run Run) []string {
 		return only(run.System == name && run.Finished(), grouped(run.Concurrency))
 	})
 }
@@ -66,5 +65,5 @@ func (r *Report) headlineChart() string {
 	for _, name := range r.Headline {
 		chart.Targets = append(chart.Targets, r.target(name))
 	}
-	return chart.plot(headlineTitle, headlineColumns()[:3])
+	return chart.plot(headlineTitle, headlineColumns())
 }

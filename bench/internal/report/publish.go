@@ -43,9 +43,13 @@ func (r *Report) Publish(root string) error {
 	return repeated.write(root, r.omitted())
 }
 
-// tooFewRuns reports whether the run's measurement has finished fewer than LeastRuns times.
+// tooFewRuns reports whether the run's measurement has finished fewer than LeastRuns times, or that of
+// its target's RedisDefault has. Disk needs no RedisDefault, which writes nothing during a run.
 func (r *Report) tooFewRuns(run Run) bool {
 	s := series{work: run.Work, column: run.Column(), metric: Seconds()}
+	if name := r.target(run.System).RedisDefault; name != "" && run.Work != Disk && r.cell(s, name).runs < LeastRuns {
+		return true
+	}
 	return r.cell(s, run.System).runs < LeastRuns
 }
 
@@ -57,7 +61,7 @@ func (r *Report) omitted() string {
 	if names == "" {
 		return ""
 	}
-	return fmt.Sprintf("Left out, because fewer than %d runs finished: %s.\n\n", LeastRuns, names)
+	return fmt.Sprintf("Left out, because fewer than %d runs finished: %s. Redis with fsync also needs as many runs without it.\n\n", LeastRuns, names)
 }
 
 // write writes all files. omitted is the sentence that names the measurements that were left out.

@@ -33,9 +33,8 @@ func publishable() *report.Report {
 	r.Headline = []string{"a", "b"}
 	for system, rate := range map[string]float64{"a": 5000, "b": 50} {
 		r.Runs = append(r.Runs,
-			report.Run{Work: report.Live, System: system, N: 10, Done: 10, TasksPerS: rate, Concurrency: 2000, Command: "work fast", Copies: 2},
-			report.Run{Work: report.OneSend, System: system, N: 10, Done: 10, MeanMS: 0.5, MedianMS: 0.4},
-			report.Run{Work: report.Latency, System: system, N: 10, Done: 10, MedianMS: 3, PSSMiB: 20, TotalMiB: 150})
+			report.Run{Work: report.IO, System: system, N: 10, Done: 10, TasksPerS: rate, TotalMiB: 150, Concurrency: 2000, Command: "work fast", Copies: 2},
+			report.Run{Work: report.IODefault, System: system, N: 10, Done: 10, TasksPerS: 70})
 	}
 	r.Runs = slices.Repeat(r.Runs, report.LeastRuns)
 	return r
@@ -81,9 +80,9 @@ func TestPublishedTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, wants := range map[string][]string{
-		"README.md":                {"| **Ours** | 2,000 | 5,000 | 0.50 | 150 | 3.00 |\n| B & B | 2,000 | 50.0 | 0.50 | 150 | 3.00 |\n"},
+		"README.md":                {"| **Ours** | 2,000 | 5,000 | 150 | 70.0 |\n| B & B | 2,000 | 50.0 | 150 | 70.0 |\n"},
 		"docs/benchmarks.md":       {"`go run ./bench compare` on ", "| **Ours** | 2,000 | 5,000 |", "**100**"},
-		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (live)"},
+		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (io)"},
 	} {
 		for _, want := range wants {
 			if got := read(name); !strings.Contains(got, want) {
@@ -118,7 +117,7 @@ func TestPublishRefusesAnIncompleteHeadline(t *testing.T) {
 	r := publishable()
 	last := &r.Runs[len(r.Runs)-1]
 	last.Done--
-	want := "but latency on " + last.System + " has 4:"
+	want := "but io-default on " + last.System + " has 4:"
 	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error with %q", err, want)
 	}
@@ -171,7 +170,7 @@ func TestPublishNamesTheBuildOfEachWorkload(t *testing.T) {
 	if err := r.Publish(root); err != nil {
 		t.Fatal(err)
 	}
-	want := "for `empty` at commit `build-empty`, on a laptop; for `latency` at commit `build-latency`, on a laptop;"
+	want := "for `empty` at commit `build-empty`, on a laptop; for `io-default` at commit `build-io-default`, on a laptop;"
 	if got := read("bench/results/compare.md"); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant %s", got, want)
 	}
@@ -208,5 +207,28 @@ func TestRatioHasTheSpreadOfItsRounds(t *testing.T) {
 	want := "| **2.00** (0.50–3.00) | 3 |"
 	if got := r.Tables(); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant %s", got, want)
+	}
+}
+
+func TestRedisWithFsyncIsPublishedOnlyBesideItsDefault(t *testing.T) {
+	for runs, want := range map[int]bool{report.LeastRuns - 1: false, report.LeastRuns: true} {
+		root, read := documents(t, document)
+		r := publishable()
+		r.Targets = append(r.Targets, report.Target{Name: "fsync", RedisDefault: "default"}, report.Target{Name: "default"})
+		r.Ratios = []report.Ratio{{Work: report.Empty, Metric: report.Rate(), Ours: "a", Others: []string{"fsync"}, Summary: true}}
+		for range report.LeastRuns {
+			r.Runs = append(r.Runs, report.Run{Work: report.Empty, System: "fsync", N: 10, Done: 10, TasksPerS: 1110})
+		}
+		for range runs {
+			r.Runs = append(r.Runs, report.Run{Work: report.Empty, System: "default", N: 10, Done: 10, TasksPerS: 7770})
+		}
+		if err := r.Publish(root); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"docs/benchmarks.md", "bench/results/compare.md"} {
+			if got := read(name); strings.Contains(got, "1,110") != want || strings.Contains(got, "7,770") != want {
+				t.Errorf("%s after %d runs without fsync: want both figures shown to be %v:\n%s", name, runs, want, got)
+			}
+		}
 	}
 }
