@@ -1721,9 +1721,9 @@ class Branches {
   /** @param {any} value @param {Promise<unknown>} branch */
   #onLoser(value, branch) {
     const { operation, derived } = sources.get(value) ?? {}
-    if (operation?.state && (!derived || operation.kind === 'wait'))
+    if (operation?.state && (!derived || operation.kind === 'wait')) {
       this.#run.onLost(operation, branch, Boolean(derived))
-    else if (this.#run.pending.size) this.#addLoser(value, branch)
+    } else if (this.#run.pending.size) this.#addLoser(value, branch)
   }
 
   /** @param {unknown} value @param {Promise<unknown>} branch */

@@ -197,8 +197,9 @@ test('a loser gets its signal during a long series of steps', async (context) =>
   const { jobs, id, calls } = await start(async (t) => {
     const customer = { cancelled: false, charges: 0 }
     await Promise.race([t.waitFor('cancel', DAY).then(() => (customer.cancelled = true)), t.waitFor('start', DAY)])
-    for (; customer.charges < 100 && !customer.cancelled; customer.charges++)
+    for (; customer.charges < 100 && !customer.cancelled; customer.charges++) {
       await t.step('charge', () => (now += 2000))
+    }
     return customer.charges
   })
   await jobs.signal(id, 'start')
