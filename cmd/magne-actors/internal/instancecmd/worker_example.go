@@ -24,7 +24,7 @@ func newWorkerExampleCmd() *cobra.Command {
 			}
 			mux := task.NewMux()
 			mux.Handle("hello", echo)
-			return child.Serve(cmd.Context(), mux, child.Options{})
+			return child.Serve(cmd.Context(), mux, child.Options{Concurrency: 10})
 		},
 	}
 }

@@ -10,6 +10,7 @@ pools:
   hello:                    # consumes the queue with the same name
     mode: process
     workers: 2              # the number of worker processes
+    concurrency: 10         # jobs in each process; set the same in your Worker
     process:
       command: [magne-actors, worker, example] # or [node, worker.js], and so on
       env_inherit: ["*"]    # pass the whole environment to the workers

@@ -18,7 +18,7 @@ func main() {
 	mux := task.NewMux()
 	mux.Handle("hello", task.Func(hello))
 	mux.Handle("nap", task.Func(nap))
-	if err := child.Serve(context.Background(), mux, child.Options{}); err != nil {
+	if err := child.Serve(context.Background(), mux, child.Options{Concurrency: 10}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

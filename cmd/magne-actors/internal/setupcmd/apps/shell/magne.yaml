@@ -5,7 +5,7 @@ version: 1
 pools:
   work:                                   # consumes the queue with the same name
     mode: process
-    workers: 2                            # the number of worker processes
+    workers: 8                            # the number of worker processes; each runs one job at a time
     timeout: {hard: 30s}                  # the process is killed if a task takes longer
     store: true                           # keep the status and the result of each job
     retry: {max_attempts: 20, max: 4h, delay: durable} # retry for about a day
