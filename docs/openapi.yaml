@@ -365,6 +365,7 @@ components:
         dead_queue: {type: string, description: The name of the pool's dead-letter queue.}
         condition: {$ref: "#/components/schemas/Condition"}
         sentence: {type: string, description: For people.}
+        advice: {type: string, description: For people. The setting with which waiting jobs would start sooner.}
         stops_at: {enum: [broker, queue, workers, tasks], description: Where on the way of a task the cause is.}
         nodes: {type: array, items: {type: string}, description: "The pool's supervisor, or that in each copy."}
         messages: {type: [integer, "null"], description: "That wait in the queue; null: not known."}

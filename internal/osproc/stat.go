@@ -22,6 +22,7 @@ type procStat struct {
 	session   int
 	utime     int64 // ticks of 10 ms
 	stime     int64
+	childTime int64 // user and system ticks of the children that it has reaped
 	threads   int
 	starttime int64 // ticks since boot; together with the PID it identifies a process
 	rss       int64 // pages
@@ -82,6 +83,8 @@ func (s *procStat) set(field int, n int64) {
 		s.utime = n
 	case 15:
 		s.stime = n
+	case 16, 17:
+		s.childTime += n
 	case 20:
 		s.threads = int(n)
 	case 22:

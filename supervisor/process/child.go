@@ -38,7 +38,8 @@ type child struct {
 
 	responses chan *mwp.Frame // for the writer, like out; a task may wait for any number of them
 
-	raised atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
+	raised   atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
+	welcomed atomic.Pointer[effWelcome]   // nil until the worker is ready
 
 	proc     atomic.Pointer[osproc.Proc]
 	head     atomic.Pointer[call] // the longest-running task, or nil
@@ -198,6 +199,7 @@ func (c *child) send(o outgoing) {
 }
 
 func (c *child) welcome(e effWelcome) {
+	c.welcomed.Store(&e)
 	c.phase.Store(childReady)
 	o := c.opts.forWorker(e.announced)
 	if o != c.opts {

@@ -31,6 +31,7 @@ type PoolWork struct {
 	DeadQueue string    `json:"dead_queue,omitempty"` // the name of its dead-letter queue
 	Condition Condition `json:"condition"`
 	Sentence  string    `json:"sentence"`
+	Advice    string    `json:"advice,omitempty"` // the setting with which waiting jobs would start sooner; not a warning
 	StopsAt   Stage     `json:"stops_at,omitempty"`
 	Nodes     []string  `json:"nodes"` // id of the pool's supervisor, one per replica
 

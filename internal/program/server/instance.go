@@ -90,7 +90,8 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	in.reloads = newReloader(in)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	defer in.watch.Attach(monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running)}, &in.source)()
+	subject := monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running), File: in.file}
+	defer in.watch.Attach(subject, &in.source)()
 	in.source.Operator = in.operator(in.reloads.diff, in.do)
 	if in.summarize != nil {
 		// Goroutines: prints progress summaries on the terminal; ends with the System.

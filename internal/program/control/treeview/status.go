@@ -89,6 +89,9 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	for i := range s.Pools {
 		if p := &s.Pools[i]; p.Listed(s.Warnings) {
 			fmt.Fprintln(&b, poolSummary(p), waitingJobs(p, queued.Pool(p)))
+			if p.Advice != "" {
+				fmt.Fprintln(&b, "  Advice:", clean(p.Advice))
+			}
 		}
 	}
 	for _, p := range s.Suspended {

@@ -24,7 +24,7 @@ func Why(root *supervisor.Node, id string, now time.Time, judged ...control.Pool
 		}
 		for i := range judged {
 			if n == root && judged[i].Listed(supervisor.Warnings(root)) {
-				w.addf("%s", poolSummary(&judged[i]))
+				w.condition(&judged[i])
 			}
 		}
 		w.warnings(n)
@@ -43,7 +43,7 @@ func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	name := poolOf(router)
 	switch i := slices.IndexFunc(judged, func(p control.PoolWork) bool { return slices.Contains(p.Nodes, name) }); {
 	case i >= 0:
-		w.addf("%s", poolSummary(&judged[i]))
+		w.condition(&judged[i])
 	case router.State == treenode.Consuming:
 		w.addf("The pool %s is working.", name)
 	case router.State == treenode.Paused:
@@ -53,6 +53,14 @@ func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	}
 	w.warnings(router)
 	w.node(router)
+}
+
+// condition adds the condition of a pool, and its advice.
+func (w *why) condition(p *control.PoolWork) {
+	w.addf("%s", poolSummary(p))
+	if p.Advice != "" {
+		w.addf("Advice: %s", clean(p.Advice))
+	}
 }
 
 // warnings adds the warnings of n and its descendants. For a router it also adds warnings about its

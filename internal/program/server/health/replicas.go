@@ -72,6 +72,9 @@ func addFigures(sum, p *control.PoolWork) {
 	if p.Backlog.Total() > sum.Backlog.Total() {
 		sum.Backlog = p.Backlog
 	}
+	if p.Advice == "" { // a setting applies to all replicas, so it must help each of them
+		sum.Advice = ""
+	}
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
 	sum.Scheduled += p.Scheduled

@@ -54,6 +54,8 @@ type Subject struct {
 	QueueOf func(pool string) (broker.Queue, bool)
 	// Drift returns how the settings in force differ from the configured ones.
 	Drift func() []supervisor.Warning
+	// File is the path of the configuration, or "-" if there is no file to edit. A Go program leaves it empty.
+	File string
 }
 
 // Monitor checks the health of a System.
@@ -77,6 +79,8 @@ type Monitor struct {
 
 	drift  func() []supervisor.Warning // see Subject.Drift
 	warned []supervisor.Warning        // the warnings of the last report; guarded by judging
+
+	advisor advisor // guarded by judging
 }
 
 // New returns a Monitor. Call Attach before any other method.
@@ -109,6 +113,7 @@ func New(o Options) *Monitor {
 func (m *Monitor) Attach(to Subject, src *control.Source) (stop func()) {
 	m.system = to.System
 	m.drift = to.Drift
+	m.advisor.origin = origin{file: to.File, flags: m.Judge.NoFile, library: m.Judge.Library}
 	m.drops.QueueOf = to.QueueOf
 	operator.Connect(src, to.System)
 	src.Metrics = m.Metrics
@@ -225,12 +230,14 @@ func (m *Monitor) showLengths(answer health.Answer) {
 // judged makes a report, and has the tree and the log show its warnings.
 func (m *Monitor) judged(answer health.Answer) health.Report {
 	m.judging.Lock()
-	r := m.Judge.Judge(health.Input{
+	in := health.Input{
 		Now: time.Now(), Tree: m.system.Tree(), Pools: m.system.Stats(), Answer: answer, Probe: m.probe.Result(),
 		Overdue: m.system.Overdue, AliveUntil: m.system.AliveUntil,
-	})
+	}
+	r := m.Judge.Judge(in)
 	others := slices.Concat(m.drops.warnings(), m.drift())
 	r.Work.Warnings = append(r.Work.Warnings, others...)
+	advised := m.advisor.advise(m.system, &in, &r.Work)
 	before := m.warned
 	found := slices.Concat(r.Found, others)
 	m.warned = found
@@ -241,6 +248,9 @@ func (m *Monitor) judged(answer health.Answer) health.Report {
 	}
 	for _, x := range Missing(before, found) {
 		m.log.Info("warning cleared", "kind", x.Kind, "name", x.Name)
+	}
+	for i := range advised {
+		m.log.Info("a higher concurrency would help", "pool", advised[i].Pool, "advice", advised[i].Advice)
 	}
 	return r
 }

@@ -1,0 +1,147 @@
+package monitor
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/actors"
+)
+
+// This file names the setting that raises a pool's concurrency, in the place where the user has to change it.
+
+// The highest values that are advised. Each job may need a database connection, and each process needs memory.
+const (
+	mostEach         = 100
+	mostWorkers      = 32
+	mostWorkerFactor = 4
+)
+
+// origin says where the settings of an instance come from.
+type origin struct {
+	file    string // as in Subject
+	flags   bool   // the command line of Celery or Dramatiq
+	library bool   // a Go program
+}
+
+// setting is one way to run more jobs at once. The zero value means that there is none.
+type setting struct {
+	text      string // with {N} for the value
+	note      string
+	now, most int
+}
+
+// advice says how to run up to factor times as many jobs at once. It returns "" unless their number would at
+// least double. A pool that runs one job at a time gets no advice, because its jobs may depend on that.
+func (o origin) advice(w *workers, s *actors.PoolStats, factor int) string {
+	sharesLimit := w.pool.Size != nil && w.pool.Size.Running > 0 && !o.flags
+	if w.slots() == 1 || sharesLimit {
+		return ""
+	}
+	set := o.setting(w)
+	value := min(set.now*factor, set.most)
+	highFollows := s.Rise > 0 || o.flags || o.library && int(s.High) == w.slots()
+	if !highFollows { // the high watermark limits the running jobs
+		value = min(value, set.now*int(s.High)/w.slots())
+	}
+	if set.text == "" || value < 2*set.now {
+		return ""
+	}
+	return fmt.Sprintf("Jobs are waiting, but the workers use little CPU. To run %d jobs at once instead of %d, set %s, then restart the instance.%s",
+		w.slots()/set.now*value, w.slots(), strings.ReplaceAll(set.text, "{N}", strconv.Itoa(value)), set.note)
+}
+
+func (o origin) setting(w *workers) setting {
+	p := w.pool
+	switch {
+	case o.library && p.Mode == actors.Coroutine:
+		return w.perWorker("`Concurrency: {N}` in each `magne.Job` of this queue (or `Slots: {N}` in its `actors.Pool`)")
+	case p.Mode == actors.Thread:
+		return o.moreWorkers(w)
+	case p.Mode != actors.Process:
+		return w.perWorker(o.key(p, "slots"))
+	}
+	fixed := p.Process.MaxConcurrency == 0 // the pool sets the concurrency
+	celery := fixed && p.Codec.Name() == "celery"
+	dramatiq := fixed && p.Codec.Name() == "dramatiq"
+	switch {
+	case celery && w.each == 1: // prefork
+		return o.moreWorkers(w)
+	case fixed && p.Process.Concurrency == 1: // the user wants one job in each process
+		return setting{}
+	case celery && o.flags:
+		return w.perWorker("`--concurrency {N}` on the command line")
+	case dramatiq && o.flags:
+		return w.perWorker("`--threads {N}` on the command line")
+	case celery || dramatiq:
+		return w.perWorker(o.key(p, "concurrency"))
+	}
+	return o.inProgram(w, fixed)
+}
+
+// inProgram returns the setting of the worker's SDK.
+func (o origin) inProgram(w *workers, fixed bool) (set setting) {
+	switch language, _, _ := strings.Cut(w.sdk, "/"); language {
+	case "py":
+		set = w.perWorker("`Worker(concurrency={N})` in the Python program")
+		if w.each == 1 {
+			set.note = " Tasks without `async` then run in threads: they must be thread-safe, and a timeout cannot interrupt them."
+		}
+	case "node":
+		set = w.perWorker("`new Worker({ concurrency: {N} })` in the Node.js program")
+		set.note = " This helps only tasks that wait with `await`."
+	case "go":
+		set = w.perWorker("`child.Options{Concurrency: {N}}` in the Go worker")
+	default:
+		return o.moreWorkers(w)
+	}
+	if fixed { // the lower of the two values applies
+		set.text += " and " + o.key(w.pool, "concurrency")
+	}
+	return set
+}
+
+// perWorker returns a setting for the number of jobs that each worker runs at once.
+func (w *workers) perWorker(text string) setting {
+	set := setting{text: text, now: w.each, most: mostEach}
+	switch p := w.pool.Process; {
+	case w.pool.Mode != actors.Process:
+	case p.MaxConcurrency > 0:
+		set.most = min(set.most, p.MaxConcurrency)
+	case p.Pipeline > p.Concurrency:
+		set.most = min(set.most, p.Pipeline)
+	}
+	return set
+}
+
+// moreWorkers returns the setting for the number of workers.
+func (o origin) moreWorkers(w *workers) setting {
+	set := setting{now: w.count, most: min(mostWorkerFactor*w.count, mostWorkers)}
+	switch size := w.pool.Size; {
+	case o.flags && size != nil:
+		set.text = "`--concurrency {N}` on the command line (or the maximum of `--autoscale`, if you use it)"
+	case o.flags:
+		set.text = "`--concurrency {N}` on the command line"
+	case size == nil:
+		set.text = o.key(w.pool, "workers")
+	case size.Share != "":
+		set.text = o.key(w.pool, "size.max") + " and in the other pools with its `size.share`"
+	default:
+		set.text = o.key(w.pool, "size.max")
+	}
+	return set
+}
+
+// key says where to set a key of a pool's configuration.
+func (o origin) key(p *actors.Pool, key string) string {
+	path := "pools." + p.Name + "." + key
+	switch {
+	case o.library:
+		fields := map[string]string{"workers": "Workers", "slots": "Slots", "size.max": "Size.Max", "concurrency": "Process.Concurrency"}
+		return "`" + fields[key] + "` to {N} in the `actors.Pool`"
+	case o.file == "-":
+		return "`MAGNE_" + strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToUpper(path)) + "={N}` in the environment"
+	}
+	return "`" + path + "` to {N} in " + filepath.Base(o.file)
+}

@@ -1,0 +1,95 @@
+package monitor
+
+import (
+	"cmp"
+	"os"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// advisor adds advice about concurrency to the reports that the Monitor makes anyway.
+type advisor struct {
+	origin   origin
+	measured map[string]*measurement // by pool
+	logged   []string                // the pools whose advice the log has
+}
+
+// advise sets the advice in a report that was made from in. It returns the pools that get advice for the first time.
+func (a *advisor) advise(system *actors.System, in *health.Input, work *control.Work) (first []control.PoolWork) {
+	before := a.measured
+	a.measured = map[string]*measurement{}
+	for i := range work.Pools {
+		p := &work.Pools[i]
+		s := &in.Pools[i]
+		if p.Pool == store.Queue || !waitsForWorkers(p, s, work.Warnings) {
+			continue
+		}
+		w := workersOf(system, s)
+		if w == nil {
+			continue
+		}
+		m := cmp.Or(before[p.Pool], new(measurement))
+		a.measured[p.Pool] = m
+		m.update(in.Now, s, w, osproc.CPUDemand)
+		p.Advice = a.origin.advice(w, s, m.factor)
+		if p.Advice != "" && !slices.Contains(a.logged, p.Pool) {
+			a.logged = append(a.logged, p.Pool)
+			first = append(first, *p)
+		}
+	}
+	return first
+}
+
+// workers describes the running workers of a pool.
+type workers struct {
+	pool        *actors.Pool
+	count, each int    // how many there are, and how many jobs each runs at once
+	sdk         string // as in supervisor.Node
+	pids        []int  // the processes that run the jobs
+	cpus        int    // how many CPUs they would use if the jobs were CPU-bound
+}
+
+func (w *workers) slots() int { return w.count * w.each }
+
+// workersOf returns nil if the pool is gone, or if one of its workers lacks a ready process of its own.
+func workersOf(system *actors.System, s *actors.PoolStats) *workers {
+	pools := system.Options(durable.Access{}).Pools
+	i := slices.IndexFunc(pools, func(p actors.Pool) bool { return p.Name == s.Pool })
+	if i < 0 || s.Workers == 0 {
+		return nil
+	}
+	w := &workers{pool: &pools[i], count: int(s.Workers)}
+	if w.pool.Mode != actors.Process {
+		w.each = w.pool.Slots
+		w.pids = []int{os.Getpid()}
+		w.cpus = w.slots()
+		return w
+	}
+	w.addProcesses(system.Inspect(s.Pool))
+	if len(w.pids) != w.count {
+		return nil
+	}
+	w.cpus = w.count // a process of Python or Node.js computes on one CPU
+	return w
+}
+
+func (w *workers) addProcesses(n *supervisor.Node) {
+	if n == nil {
+		return
+	}
+	if n.PID != nil && n.Concurrency > 0 && n.MailboxSize != nil { // a sidecar has no mailbox for jobs
+		w.pids = append(w.pids, *n.PID)
+		w.each = n.Concurrency
+		w.sdk = n.SDK
+	}
+	for _, c := range n.Children {
+		w.addProcesses(c)
+	}
+}

@@ -1,0 +1,61 @@
+package e2e_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+const adviceProgram = `
+import os, time
+from magne_actors import Worker
+
+worker = Worker()
+
+@worker.task
+def wait():
+    time.sleep(0.2)
+
+@worker.task(queue="limited", max_running=2)
+def limited():
+    time.sleep(0.2)
+
+@worker.task(queue="compute")
+def compute():
+    os.nice(19)  # on a busy machine, it gets almost no CPU time
+    end = time.monotonic() + 0.2
+    while time.monotonic() < end:
+        pass
+`
+
+func TestOnlyJobsThatWaitForIOGetAdviceAboutConcurrency(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	p := newProject(t, sourceProgram{file: "tasks.py", text: adviceProgram})
+	p.run("tasks:worker", "--workers", "2")
+	p.Says(`"msg":"consuming","pool":"limited"`)
+	p.Says(`"msg":"consuming","pool":"compute"`)
+	p.Says("control socket open")
+	// The first two pools have their backlog earlier, so they have been measured when the third has its advice.
+	for _, task := range []string{"limited", "compute", "wait"} {
+		p.command(0, "publish", "-n", "600", task)
+	}
+	const setting = "Worker(concurrency="
+	testenv.Eventually(t, "advice in the web UI", func() bool {
+		_, page := p.Get("/ui/pool?name=work")
+		return strings.Contains(page, setting)
+	})
+	_, overview := p.Get("/ui/")
+	for _, got := range []string{overview, p.command(0, "status"), p.command(0, "why", "work")} {
+		if strings.Count(got, setting) != 1 || strings.Contains(got, "Warning (") {
+			t.Errorf("got %s\nwant advice for one pool, and no warning", got)
+		}
+	}
+	p.Says(`"msg":"a higher concurrency would help","pool":"work"`)
+	if got := p.command(0, "logs"); strings.Count(got, setting) != 1 {
+		t.Errorf("got the log %s\nwant the advice once", got)
+	}
+	p.Kill()
+}
