@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
