@@ -30,19 +30,20 @@ func runStarter(t *testing.T, env ...string) *project {
 func TestTheFileOfInitRunsWithNothingElseInstalled(t *testing.T) {
 	t.Parallel()
 	for name, variable := range map[string]func(*testing.T) string{
-		"default":   func(*testing.T) string { return "MAGNE_STATE_DIR=" },
-		"state_dir": func(*testing.T) string { return "MAGNE_STATE_DIR=state" },
+		"default":    func(*testing.T) string { return "MAGNE_STATE_DIR=" },
+		"state_dir":  func(*testing.T) string { return "MAGNE_STATE_DIR=state" },
+		"broker_dir": func(*testing.T) string { return "MAGNE_BROKER_EMBEDDED_DIR=volume" },
 		"rabbitmq": func(t *testing.T) string {
 			_, url := testenv.SharedNode(t).VirtualHost(t)
-			return "MAGNE_BROKER_URL=" + url
+			return "MAGNE_STORE_URL=sqlite:jobs.db MAGNE_BROKER_URL=" + url
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := runStarter(t, variable(t))
+			p := runStarter(t, strings.Fields(variable(t))...)
 			instance.Contains(t, p.command(0, "publish", "--wait", "--id", "one", "hello", "world"), `["world"]`)
 			instance.Contains(t, p.command(0, "job", "status", "one"), "done")
-			if _, err := os.Stat(p.Data()); name == "state_dir" && err == nil {
-				t.Error("got data outside the state directory")
+			if _, err := os.Stat(p.Data()); strings.HasSuffix(name, "_dir") && err == nil {
+				t.Error("got data outside the chosen directory")
 			}
 			p.Stop()
 		})
@@ -70,6 +71,12 @@ func TestAReloadRestartsTheParkedPoolThatItRepairs(t *testing.T) {
 	})
 	a.Says("child parked")
 	a.Says("control socket open")
+	a.Rewrite("intensity: 0", "intensity: 0, workers: 3")
+	a.Look(0, "reload")
+	testenv.Eventually(t, "it is parked again", func() (bool, any) {
+		tree := instance.Command(t, nil, "tree", "--socket", a.Socket).Stdout
+		return strings.Contains(tree, "parked"), tree
+	})
 	a.Rewrite("sh, -c, exit 3", "magne-actors, worker, example")
 	instance.Contains(t, a.Look(0, "reload"), "is starting again")
 	a.Healthy()

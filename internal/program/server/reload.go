@@ -409,7 +409,9 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 	case config.ActionLimit:
 		return r.limit(ctx, c.Pool, &p)
 	case config.ActionScale:
-		if p.Size != nil { // the pool scales automatically, and its bounds have changed
+		s := r.statsByPool()[c.Pool]
+		awaitsRetry := s != nil && s.Parked && s.Recovers // it has no supervisor to scale
+		if p.Size != nil || awaitsRetry {                 // with Size, it scales automatically, and its bounds have changed
 			return r.system.ReplacePool(ctx, p)
 		}
 		if err := r.system.Scale(ctx, c.Pool, p.Workers); err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,10 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
-	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
-	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -29,7 +26,6 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	if !f.HasStore() {
 		return func() {}, nil
 	}
-	makeDataDir(f, log)
 	db, err := database.Open(f.StoreURL().Reveal(), database.Options{CurrentURL: f.CurrentURL("store.url")})
 	if err != nil {
 		return nil, exit.Failed(exit.CodeError, err, "check store.url")
@@ -46,11 +42,9 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 		closeStore()
 		return nil, err
 	}
-	u, _ := dburl.Parse(f.StoreURL().Reveal()) // Open has checked it
 	if f.Store.URL == "" {
+		u, _ := dburl.Parse(f.StoreURL().Reveal()) // Open has checked it
 		makePrivate(u.Path)
-	}
-	if f.Broker.IsEmbedded() && workdir.Same(u.Path, filepath.Join(f.Broker.Embedded.Dir, localdata.StoreName)) {
 		monitor.WarnIfStoreIsLost(u.Path, o, log)
 	}
 	return closeStore, nil
@@ -60,20 +54,6 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 func makePrivate(path string) {
 	for _, name := range database.Files(path) {
 		_ = os.Chmod(name, 0o600) // some file systems have no modes
-	}
-}
-
-// makeDataDir creates magne-data for an SQLite store in it, such as that of `init`, if no embedded broker has
-// done so. Any other missing directory may be a typing error or an unmounted volume.
-func makeDataDir(f *config.File, log *slog.Logger) {
-	u, err := dburl.Parse(f.StoreURL().Reveal())
-	if err != nil {
-		return // opening the store reports this, and also a directory that is still missing
-	}
-	dir := filepath.Dir(u.Path)
-	if filepath.Base(dir) == localdata.DirName && os.Mkdir(dir, 0o700) == nil {
-		log.Info("the data directory is new: the job store has no records yet", "dir", dir)
-		_ = os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o600) // the store works without it
 	}
 }
 

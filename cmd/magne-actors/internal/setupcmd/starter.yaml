@@ -1,11 +1,9 @@
 # Start this file with `magne-actors run`, and send a job from another terminal:
 #   magne-actors publish --wait hello world
 # If you already have a worker, replace this file with one that is made for it:
-#   magne-actors run tasks:worker --print >magne.yaml
+#   magne-actors run tasks:worker --print >new.yaml && mv new.yaml magne.yaml
 # `magne-actors init -` shows every key, and `magne-actors check` validates them.
 version: 1
-store:                      # several machines need one postgres:// URL here
-  url: sqlite:${MAGNE_STATE_DIR:-.}/magne-data/jobs.db
 pools:
   hello:                    # consumes the queue with the same name
     mode: process
