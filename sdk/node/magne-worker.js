@@ -1656,7 +1656,7 @@ class Branches {
     for (const value of given) this.#losers.delete(value)
     const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
     const pending = run.pending.size - run.losers()
-    const foreground = [...run.pending].filter(({ inBackground }) => !inBackground)
+    const foreground = run.withoutDeadlines([...run.pending])
     group.mustEnd = foreground.length - run.losers() > branches.length || foreground.some(isEarlierWait)
     this.#groups.add(group)
     const begunBefore = run.begun - pending
@@ -2283,6 +2283,15 @@ class Scheduler {
     return [...this.pending].filter(({ consumers }) => consumers > 0)
   }
 
+  /**
+   * Leaves out the background waits of a task that uses aborts. Release 0.6.0 may continue any other task, and cannot
+   * stop branches beside such a wait.
+   * @param {Operation[]} operations
+   */
+  withoutDeadlines(operations) {
+    return this.#abortSignals.size ? operations.filter(({ inBackground }) => !inBackground) : operations
+  }
+
   losers() {
     return this.mayAbandon ? [...this.pending].filter(({ isLoser }) => isLoser).length : 0
   }
@@ -2331,7 +2340,7 @@ class Scheduler {
     const group = this.branches.failedGroup()
     if (!group) return false
     const awaited = this.awaited()
-    const waits = awaited.length > group.pending.size ? awaited.filter(({ inBackground }) => !inBackground) : awaited
+    const waits = awaited.length > group.pending.size ? this.withoutDeadlines(awaited) : awaited
     const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {

@@ -253,7 +253,7 @@ test('a signal that a loser has only converted goes to the next job of its chain
 test('Promise.all stops its branches beside a deadline, which stays open', async () => {
   const { jobs, id, calls } = await start(async (t, calls) => {
     t.sleep('deadline', 2 * DAY).then(() => t.step('expire', () => calls.push('expire')))
-    await t.step('begin', () => 1)
+    await t.step('begin', () => 1, { signal: new AbortController().signal })
     await Promise.all([
       t.step('pay', () => Promise.reject(new Discard('no'))),
       t.waitFor('packed', DAY).then(() => t.step('ship', () => calls.push('ship'))),

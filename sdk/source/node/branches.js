@@ -93,7 +93,7 @@ class Branches {
     for (const value of given) this.#losers.delete(value)
     const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
     const pending = run.pending.size - run.losers()
-    const foreground = [...run.pending].filter(({ inBackground }) => !inBackground)
+    const foreground = run.withoutDeadlines([...run.pending])
     group.mustEnd = foreground.length - run.losers() > branches.length || foreground.some(isEarlierWait)
     this.#groups.add(group)
     const begunBefore = run.begun - pending

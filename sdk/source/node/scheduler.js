@@ -464,6 +464,15 @@ class Scheduler {
     return [...this.pending].filter(({ consumers }) => consumers > 0)
   }
 
+  /**
+   * Leaves out the background waits of a task that uses aborts. Release 0.6.0 may continue any other task, and cannot
+   * stop branches beside such a wait.
+   * @param {Operation[]} operations
+   */
+  withoutDeadlines(operations) {
+    return this.#abortSignals.size ? operations.filter(({ inBackground }) => !inBackground) : operations
+  }
+
   losers() {
     return this.mayAbandon ? [...this.pending].filter(({ isLoser }) => isLoser).length : 0
   }
@@ -512,7 +521,7 @@ class Scheduler {
     const group = this.branches.failedGroup()
     if (!group) return false
     const awaited = this.awaited()
-    const waits = awaited.length > group.pending.size ? awaited.filter(({ inBackground }) => !inBackground) : awaited
+    const waits = awaited.length > group.pending.size ? this.withoutDeadlines(awaited) : awaited
     const wasStopped = waits.every(({ label }) => this.#history.hasReached(this.stopped.recorded.get(label) ?? ''))
     if (!wasStopped && !this.#hasCaughtUp()) return false
     if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
