@@ -111,13 +111,13 @@ class Broker {
       throw this.#error(job, new Lost('the broker has not confirmed the jobs before it'), false)
     }
     const message = messageOf(job, trace) // once, so that every attempt sends the same message
-    // The instance needs to know who asks.
-    if (job.task === 'magne.list') message.properties.userId = this.#endpoint.knownUser()
     let maybeSent = false
     let incomplete = false // whether an exchange of the delay queues is missing
     for (let pause = 50; ; pause = Math.min(2 * pause, 500)) {
       try {
         const connection = this.#usable() ?? (await this.#connect(deadline))
+        // The instance needs to know who asks.
+        if (job.task === 'magne.list') message.properties.userId = this.#endpoint.knownUser()
         if (incomplete && message.due) await connection.delays.declareOnce(message.due, deadline)
         return await this.#attempt(connection, job, message, deadline, wait)
       } catch (e) {

@@ -13,6 +13,15 @@ const { parseURL } = require('./url')
 class Endpoint {
   #address // private, so that logging an Endpoint does not show the password
   #tls
+  /** @type {{user: string, password: string} | undefined} */ #otherLogin
+
+  /** Returns the broker of this environment. It may lack the password that the application has. @param {TLS} [tls] */
+  static ofEnvironment(tls) {
+    const endpoint = new Endpoint(defaultURL(), tls)
+    const usesPassword = endpoint.knownUser() !== 'guest' && !variable('MAGNE_BROKER_URL')
+    if (usesPassword) endpoint.#otherLogin = { user: 'guest', password: 'guest' }
+    return endpoint
+  }
 
   /**
    * Validates both arguments. tls overrides the TLS options in the URL.
@@ -57,6 +66,15 @@ class Endpoint {
       `the jobs go to another project: the broker at ${this.where} belongs to ${dirname(theirs)}. ` +
         "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN",
     )
+  }
+
+  /** Changes between the embedded broker's password and guest. Returns false if there is only one login. */
+  switchLogin() {
+    if (!this.#otherLogin) return false
+    const { user, password } = this.#address
+    Object.assign(this.#address, this.#otherLogin)
+    this.#otherLogin = { user, password }
+    return true
   }
 
   /** Returns the broker user, unless it comes from a client certificate and the URL does not name it. */

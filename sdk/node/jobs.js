@@ -112,7 +112,8 @@ class Jobs {
       recordQueued = false,
     } = internal.only(options, ['queue', 'timeout', 'priorities', 'maxBody', 'exchange', 'tls', 'recordQueued'])
     if (!(timeout > 0)) throw new RangeError(`timeout ${timeout}: want more than 0 seconds`)
-    const endpoint = new Endpoint(url === undefined ? defaultURL() : /** @type {string | URL} */ (url), tls)
+    const endpoint =
+      url === undefined ? Endpoint.ofEnvironment(tls) : new Endpoint(/** @type {string | URL} */ (url), tls)
     this.#shared = new Shared(new Broker(endpoint, exchange, timeout), queue, limitsOf(options), recordQueued)
     this.#shared.endpoint = endpoint
   }

@@ -80,6 +80,22 @@ class Link {
 
   /** @param {import('./endpoint').Endpoint} endpoint @param {number} deadline @param {number} timeout milliseconds */
   static async open(endpoint, deadline, timeout) {
+    try {
+      return await Link.#connect(endpoint, deadline, timeout)
+    } catch (/** @type {any} */ e) {
+      if (!/ACCESS.REFUSED/.test(e.message) || !endpoint.switchLogin()) throw e
+    }
+    const link = await Link.#connect(endpoint, deadline, timeout)
+    if (endpoint.knownUser() === 'guest') {
+      process.emitWarning(
+        `the broker at ${endpoint.where} has no password: set MAGNE_BROKER_EMBEDDED_PASSWORD for \`magne-actors run\` too`,
+      )
+    }
+    return link
+  }
+
+  /** @param {import('./endpoint').Endpoint} endpoint @param {number} deadline @param {number} timeout milliseconds */
+  static async #connect(endpoint, deadline, timeout) {
     const library = Link.load()
     const [target, options] = settingsOf(endpoint, library)
     const clientProperties = { connection_name: `${path.basename(process.argv[1] ?? 'node')}[${process.pid}]` }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -25,6 +26,7 @@ func TestSendersUseTheEmbeddedBrokersPassword(t *testing.T) {
 	}
 	windows, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+password+"\r\n")))
 	a := instance.Start(t, instance.Setup{Pools: "work: {tasks: {hello: {builtin: echo}}}", Env: []string{variable + "=" + password}})
+	open := instance.Start(t, instance.Setup{Pools: "work: {tasks: {hello: {builtin: echo}}}"})
 	env := append(sdks(t), "NODE_PATH="+amqplib(t), "MAGNE_BROKER_EMBEDDED_LISTEN="+a.Listen)
 	for _, client := range [][]string{
 		{python, "-Bc", `import magne_actors; print(magne_actors.Jobs(queue="work").call("hello", "accepted")[0].upper())`},
@@ -43,10 +45,15 @@ func TestSendersUseTheEmbeddedBrokersPassword(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), client[0], client[1:]...)
 			cmd.Env = append([]string{variable + "=" + value}, env...)
 			out, _ := cmd.CombinedOutput()
-			if got := string(out); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+			if got := string(out); !strings.Contains(got, want) || strings.Contains(got, "hunter2") || strings.Contains(got, "has no password") {
 				t.Errorf("%s with %q: got %s, want %q and no password", client[0], value, got, want)
 			}
 		}
+		cmd := exec.CommandContext(t.Context(), client[0], client[1:]...)
+		cmd.Env = slices.Concat(env, []string{variable + "=hunter2", "MAGNE_BROKER_EMBEDDED_LISTEN=" + open.Listen})
+		out, _ := cmd.CombinedOutput()
+		instance.Contains(t, string(out), "ACCEPTED", "has no password")
 	}
+	open.Stop()
 	a.Stop()
 }

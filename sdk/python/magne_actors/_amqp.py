@@ -9,6 +9,7 @@ import asyncio
 import atexit
 import collections
 import contextlib
+import dataclasses
 import datetime
 import functools
 import itertools
@@ -22,7 +23,7 @@ from typing import Any, Deque, Dict, List, Optional, Sequence, Set, Tuple, Union
 import pika
 
 from . import _delay_queues
-from ._connection import REPLIES, Confirm, Connection, Lost, NotListening, Pending, Refused
+from ._connection import REPLIES, Confirm, Connection, LoginRefused, Lost, NotListening, Pending, Refused
 from ._connection_pool import WINDOW, AsyncPool, BlockingPool, Pool
 from ._frames import Properties, Publication
 from ._job import Job, SendError, Unknown, Unroutable, Unsent, rfc3339
@@ -35,6 +36,7 @@ _OTHER_PROJECT = (
     "the jobs go to another project: the broker at %s belongs to %s. "
     "Stop that instance and start this project's, or give each project its own MAGNE_BROKER_EMBEDDED_LISTEN"
 )
+_NO_PASSWORD = "the broker at %s has no password: set MAGNE_BROKER_EMBEDDED_PASSWORD for `magne-actors run` too"
 
 
 class NoQueue(Refused):
@@ -54,6 +56,9 @@ class Publisher:
         self._blocking = BlockingPool(address, timeout)
         self._async: Dict[asyncio.AbstractEventLoop, AsyncPool] = {}
         self._project_checked = False
+        guest = dataclasses.replace(address, user="guest", password="guest", may_be_guest=False)
+        self._guest = Publisher(guest, exchange, timeout) if address.may_be_guest else None
+        self._is_guest = False
         _publishers.add(self)
 
     def check_project(self, connection: Connection) -> None:
@@ -75,12 +80,16 @@ class Publisher:
         self._async = {}
 
     def close(self) -> None:
+        if self._guest:
+            self._guest.close()
         self._blocking.close()
         for loop, pool in list(self._async.items()):
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(pool.close)
 
     async def aclose(self) -> None:
+        if self._guest:
+            await self._guest.aclose()
         pool = self._async.get(asyncio.get_running_loop())
         if pool is not None:
             await pool.aclose()
@@ -88,7 +97,19 @@ class Publisher:
 
     async def publish(self, jobs: Sequence[Job], blocking: bool, call: bool) -> List[Union[SendError, bytes, None]]:
         """See Jobs._publish."""
-        return await _Batch(self, self._blocking if blocking else await self._async_pool(), jobs, call).run()
+        logins = (self._guest, self) if self._is_guest else (self, self._guest)
+        for login in filter(None, logins):
+            batch = _Batch(login, login._blocking if blocking else await login._async_pool(), jobs, call)
+            outcomes = await batch.run()
+            if not batch.login_refused:
+                self._note_login(is_guest=login is not self)
+                break
+        return outcomes
+
+    def _note_login(self, is_guest: bool) -> None:
+        if is_guest and not self._is_guest:
+            logging.getLogger("magne_actors").warning(_NO_PASSWORD, self.address)
+        self._is_guest = is_guest
 
     async def _async_pool(self) -> AsyncPool:
         loop = asyncio.get_running_loop()
@@ -129,6 +150,7 @@ class _Batch:
         self.progress_at = time.monotonic()
         self.connection: Optional[Connection] = None
         self.timeout = min(publisher.timeout, jobs[0].timeout) if jobs else publisher.timeout
+        self.login_refused = False  # before any job was published
         self.wait = 0.0
         self.correlation = ""
         self.reply = Pending()
@@ -192,6 +214,7 @@ class _Batch:
                     todo.extendleft(message for message in reversed(window) if not message.finished)
             except Refused as e:
                 error = e
+                self.login_refused = isinstance(e, LoginRefused) and not any(m.published_at for m in self.messages)
                 break
             except (Lost, pika.exceptions.AMQPError) as e:
                 error = e

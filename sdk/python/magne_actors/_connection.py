@@ -36,6 +36,10 @@ class Refused(Exception):
         self.code = code
 
 
+class LoginRefused(Refused):
+    """The broker does not accept the user or the password."""
+
+
 class Lost(Exception):
     """The connection failed or was lost, or the broker did not respond in time."""
 
@@ -383,7 +387,7 @@ def _open_error(error: Any) -> Exception:
     text = str(error) or type(error).__name__
     # pika says "probable authentication error" of any connection that is lost at that point.
     if "(403)" in text:
-        return Refused(f"{text}. {_LOGIN_ADVICE}")
+        return LoginRefused(f"{text}. {_LOGIN_ADVICE}")
     if "(530)" in text or "_ALERT_" in text or isinstance(error, ssl.SSLError):
         return Refused(text)
     return NotListening(text) if isinstance(error, ConnectionRefusedError) else Lost(text)

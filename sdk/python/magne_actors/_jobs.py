@@ -80,7 +80,7 @@ class BaseJobs:
         max_body: Optional[int] = None,
         record_queued: bool = False,
     ) -> None:
-        address = _url.parse(_url.default_url() if url is None else url, tls)
+        address = _url.default_address(tls) if url is None else _url.parse(url, tls)
         if not timeout > 0:
             raise ValueError(f"timeout {timeout!r}: want more than 0 seconds")
         is_size = type(max_body) is int and max_body >= 1

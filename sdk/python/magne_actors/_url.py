@@ -61,6 +61,7 @@ class Address:
     options: Dict[str, Any]  # from the URL's query
     pika_options: Dict[str, str]
     tls: Optional[Dict[str, Any]] = dataclasses.field(repr=False)  # None without TLS
+    may_be_guest: bool = False  # the login comes from MAGNE_BROKER_EMBEDDED_PASSWORD, which the broker may lack
 
     @property
     def is_local(self) -> bool:
@@ -95,6 +96,11 @@ def default_url(with_login: bool = True) -> str:
     login = f"magne:{quote(password, safe='')}" if password else "guest:guest"
     listen = _variable("MAGNE_BROKER_EMBEDDED_LISTEN") or "127.0.0.1:5672"
     return f"amqp://{login}@{re.sub(_ANY_HOST, '127.0.0.1', listen)}/"
+
+
+def default_address(tls: Optional[TLS]) -> Address:
+    address = parse(default_url(), tls)
+    return dataclasses.replace(address, may_be_guest=address.user != "guest" and not _variable("MAGNE_BROKER_URL"))
 
 
 def _embedded_password() -> bytes:
