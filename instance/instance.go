@@ -11,11 +11,13 @@ import (
 	"os/signal"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/logtap"
@@ -31,6 +33,8 @@ type Instance struct {
 	*magne.Runtime
 	server  backend
 	cleanup []func() // Stop calls them in reverse order
+
+	listenErr atomic.Pointer[error] // why the embedded broker accepts no connections, or nil
 }
 
 // backend is a library.Server, or a library.Sender in a process that only sends jobs.
@@ -87,6 +91,12 @@ func (in *Instance) open(ctx context.Context, s *setup) (err error) {
 		with.StoreURL = f.StoreURL().Reveal()
 		if o.Store, err = in.openStore(ctx, f, o.Logger); err != nil {
 			return err
+		}
+	}
+	if configure := o.Configure; listens(f) {
+		o.Configure = func(system *actors.Options) {
+			system.Services = append(system.Services, in.listenerNode())
+			configure(system)
 		}
 	}
 	if in.Runtime, err = magne.Start(startup.With(ctx, s.internalOptions(ctx)), *o, s.roles...); err != nil {

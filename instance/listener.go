@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -12,10 +13,14 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // passwordUser logs in with MAGNE_BROKER_EMBEDDED_PASSWORD.
 const passwordUser = "magne"
+
+const warnNotListening = "not_listening"
 
 const listenVariable = "MAGNE_BROKER_EMBEDDED_LISTEN"
 
@@ -36,14 +41,33 @@ func trustPasswordUser(system *actors.Options) {
 	}
 }
 
+// listenerNode adds a node to the supervision tree, which has a warning if the broker cannot listen.
+func (in *Instance) listenerNode() actors.Service {
+	run := func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	}
+	inspect := func(n *supervisor.Node) {
+		if err := in.listenErr.Load(); err != nil {
+			n.Warnings = append(n.Warnings, supervisor.Warning{
+				Kind: warnNotListening, Name: "broker",
+				Cause:  fmt.Sprintf("Other processes cannot send jobs to this program: %v.", *err),
+				Remedy: "Set " + listenVariable + " to a free address, or unset it, and restart the program.",
+			})
+		}
+	}
+	return actors.Service{ID: "control:listener", Kind: treenode.Control, Run: run, Inspect: inspect}
+}
+
 // listen lets other processes connect to the embedded broker. A failure does not end the start, because
 // a program may have inherited the address from the process that listens there.
 func (in *Instance) listen(ctx context.Context, e *config.Embedded, log *slog.Logger) {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", e.Listen)
 	if err != nil {
-		level := slog.LevelError
-		if hasParent() {
-			level = slog.LevelInfo
+		level := slog.LevelInfo
+		if !hasParent() {
+			level = slog.LevelError
+			in.listenErr.Store(&err)
 		}
 		log.Log(ctx, level, "other processes cannot send jobs to this program: if they should, set "+listenVariable+" to a free address of this machine", "err", err)
 		return
@@ -55,6 +79,7 @@ func (in *Instance) listen(ctx context.Context, e *config.Embedded, log *slog.Lo
 	in.background(ctx, func(ctx context.Context) {
 		defer l.Close() // Serve does not wait until the address is free
 		if err := in.Broker().Serve(ctx, l); err != nil && !errors.Is(err, embedded.ErrClosed) {
+			in.listenErr.Store(&err)
 			log.Error("other processes cannot send jobs to this program until it is restarted", "err", err)
 		}
 	})

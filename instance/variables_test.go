@@ -1,6 +1,7 @@
 package instance_test
 
 import (
+	"fmt"
 	"log/slog"
 	"net/http/httptest"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"testing"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 func TestWarningsAboutVariables(t *testing.T) {
@@ -60,4 +63,21 @@ func warningsOf(t *testing.T, o magne.Options) string {
 	text, err := os.ReadFile("log")
 	check(t, err)
 	return string(text)
+}
+
+func TestOnlyATakenAddressRaisesAWarning(t *testing.T) {
+	isolate(t)
+	other := httptest.NewServer(nil)
+	defer other.Close()
+	free, err := testenv.FreeAddress()
+	check(t, err)
+	for address, want := range map[string]bool{other.Listener.Addr().String(): true, free: false} {
+		t.Setenv("MAGNE_BROKER_EMBEDDED_LISTEN", address)
+		m, stop := start(t, magne.Options{}, report.Do(write))
+		testenv.Eventually(t, fmt.Sprint("not_listening is ", want), func() (bool, any) {
+			got := fmt.Sprint(supervisor.Warnings(m.System().Tree()))
+			return strings.Contains(got, "not_listening") == want, got
+		})
+		stop()
+	}
 }
