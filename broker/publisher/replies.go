@@ -1,7 +1,9 @@
 package publisher
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -72,7 +74,7 @@ func (r *replies) serve(ctx context.Context, s broker.Session) {
 			return
 		}
 		r.finishAttempt(err)
-		r.log.Warn("cannot consume the reply queue for calls, retrying", "queue", r.queue, "err", err, "again_in", again)
+		r.log.Warn("cannot consume the reply queue for calls, retrying", "queue", r.queue, "err", cmp.Or(err, errors.New("the broker has ended the consumer")), "again_in", again)
 		select {
 		case <-time.After(again):
 		case <-ctx.Done():

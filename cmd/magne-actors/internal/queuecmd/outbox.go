@@ -147,7 +147,7 @@ func outboxNames(f *config.File, args []string) ([]string, error) {
 	all := slices.Sorted(maps.Keys(f.Outboxes))
 	switch {
 	case len(all) == 0:
-		return nil, exit.UsageError(errors.New("the configuration has no outbox"), "add one, as in outboxes: {shop: {url: postgres://user:password@host/database}}")
+		return nil, exit.UsageError(errors.New("the configuration has no outbox"), "add one, as in outboxes: {shop: {url: postgres://user:password@host/database}}; for a Go program, see `magne-actors status`")
 	case len(args) == 0:
 		return all, nil
 	case !slices.Contains(all, args[0]):

@@ -61,8 +61,8 @@ func (t *table) shrink(width int) (hidden []string) {
 			}
 		}
 	}
-	hideUntil(usualState, "PID", "SETTLED", "KIND", "UP", "RUNNING")
-	hideUntil(minState, "IN-FLIGHT", "QUEUED", "RESTARTS")
+	hideUntil(usualState, "PID", "SETTLED", "KIND", "UP")
+	hideUntil(minState, "RUNNING", "IN-FLIGHT", "QUEUED", "RESTARTS")
 	limit := max(room(), minState)
 	at := t.index("STATE")
 	for _, r := range t.rows {

@@ -59,10 +59,14 @@ func poolSections(pools []actors.Pool) section {
 	return all
 }
 
+// maxWorkers is the limit of magne.yaml, which a Go program may exceed.
+const maxWorkers = 100_000
+
 func poolSection(p *actors.Pool) section {
 	s := queueSection(&p.Queue)
 	s["store"] = p.Store || p.RecordOnly
 	s["max_body"] = fmt.Sprintf("%dB", p.MaxBody)
+	s["workers"] = min(max(p.Workers, 1), maxWorkers) // `doctor` compares them with the watermarks
 	s["watermarks"] = section{"high": p.High, "low": p.Low}
 	s["retry"] = section{
 		"max_attempts": p.Retry.MaxAttempts, "max": p.Retry.Backoff.Max.String(),
