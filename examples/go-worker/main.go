@@ -15,7 +15,7 @@ func write(_ context.Context, name string) (string, error) { return name + ".csv
 
 func main() {
 	daily := report.On(magne.Schedule{Cron: "0 6 * * *"}, "daily")
-	if err := instance.Run(context.Background(), magne.Options{}, report.Do(write), daily); err != nil {
+	if err := instance.Run(context.Background(), magne.Options{Concurrency: 20}, report.Do(write), daily); err != nil {
 		log.Fatal(err)
 	}
 }
