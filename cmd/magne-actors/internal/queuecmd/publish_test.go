@@ -103,7 +103,7 @@ func TestFrom(t *testing.T) {
 		"Latin-1":              {text: "[1]\n[2]\n[\"Z\xfcrich\"]\n[4]\n", good: 2, want: ":3: not UTF-8: save the file as UTF-8"},
 		"an object":            {text: "[1]\n{\"w\": 1}\n", good: 1, want: `:2: not a JSON array of arguments, as ["cat.png", 640]`},
 		"null":                 {text: "null", want: `:1: not a JSON array of arguments, as ["cat.png", 640]`},
-		"cut off":              {text: "[1]\n[1, ", good: 1, want: ":2: json: encode: args: not JSON: unexpected end of JSON input at byte 3"},
+		"cut off":              {text: "[1]\n[1, ", good: 1, want: ":2: json: encode: args: not JSON: unexpected end of JSON input at byte 3: each job needs its whole array on one line, as `jq -c` writes it"},
 		"nested":               {text: strings.Repeat("[", 64) + strings.Repeat("]", 64), want: ":1: json: encode: args: nested deeper than 63 levels at byte 63"},
 		"larger than the pool": {text: "[1]\n[\"" + strings.Repeat("x", 1000) + "\"]", good: 1, want: ":2: the message has 1068 bytes, the pool takes 1000 (max_body)"},
 		"a line too long":      {text: "[1]\n" + strings.Repeat("x", maxLine+1), good: 1, want: ":2: the line is longer than 16 MiB"},

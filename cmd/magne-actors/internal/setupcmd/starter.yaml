@@ -4,11 +4,11 @@
 #   magne-actors run tasks:worker --print >new.yaml && mv new.yaml magne.yaml
 # `magne-actors init -` shows every key, and `magne-actors check` validates them.
 version: 1
+# store: {url: postgres://user@host/database} # needed with a broker's URL
 pools:
   hello:                    # consumes the queue with the same name
     mode: process
-    workers: 2              # the number of worker processes
-    concurrency: 10         # jobs in each process; set the same in your Worker
+    workers: 2              # processes; the example runs 10 jobs in each
     process:
       command: [magne-actors, worker, example] # or [node, worker.js], and so on
       env_inherit: ["*"]    # pass the whole environment to the workers
