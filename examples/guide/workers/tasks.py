@@ -7,4 +7,4 @@ worker = Worker(jobs=Jobs(queue="work"))
 
 @worker.task(timeout=1, retry=1)
 def slow() -> None:
-    time.sleep(60)  # raises Cancelled after a second
+    time.sleep(60)  # with concurrency=1, raises Cancelled after a second

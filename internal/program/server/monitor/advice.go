@@ -24,12 +24,15 @@ const (
 	mostLoad   = 0.25
 	targetLoad = 0.75
 	mostFactor = 10
+	// mostLimited is the share of the jobs whose task may have a limit.
+	mostLimited = 0.2
 )
 
 // usage is what the workers of a pool have done up to some moment.
 type usage struct {
 	at                time.Time
 	succeeded, putOff int64
+	limited           int64         // see actors.Outcomes
 	inJobs            time.Duration // the total duration of the jobs that succeeded
 	cpu               time.Duration // see osproc.CPUDemand
 }
@@ -52,7 +55,9 @@ func raiseFactor(from, to usage, slots, cpus int) int {
 	elapsed := to.at.Sub(from.at).Seconds()
 	occupied := (to.inJobs - from.inJobs).Seconds() / elapsed / float64(slots)
 	load := (to.cpu - from.cpu).Seconds() / elapsed / float64(cpus)
-	if occupied < leastOccupied || to.putOff != from.putOff || load <= 0 || load > mostLoad {
+	// A limit is not asked while all slots are busy, so it may allow no more than runs now.
+	mayBeLimited := float64(to.limited-from.limited) > mostLimited*float64(to.succeeded-from.succeeded)
+	if mayBeLimited || occupied < leastOccupied || to.putOff != from.putOff || load <= 0 || load > mostLoad {
 		return 0
 	}
 	return int(min(targetLoad/load, mostFactor))
@@ -68,7 +73,7 @@ type measurement struct {
 
 // update ends the current period if it is long enough. It calls demand only at the start and the end of a period.
 func (m *measurement) update(now time.Time, s *actors.PoolStats, w *workers, demand func(pid int) (time.Duration, bool)) {
-	u := usage{at: now, succeeded: s.Outcomes.Succeeded, putOff: s.PutOff, inJobs: s.Outcomes.SuccessTime}
+	u := usage{at: now, succeeded: s.Outcomes.Succeeded, putOff: s.PutOff, limited: s.Outcomes.Limited, inJobs: s.Outcomes.SuccessTime}
 	jobs := u.succeeded - m.start.succeeded
 	same := slices.Equal(m.pids, w.pids) && m.slots == w.slots() && jobs >= 0
 	elapsed := now.Sub(m.start.at)

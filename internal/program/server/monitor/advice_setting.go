@@ -118,6 +118,9 @@ func (w *workers) perWorker(text string) setting {
 // moreWorkers returns the setting for the number of workers.
 func (o origin) moreWorkers(w *workers) setting {
 	set := setting{now: w.count, most: min(mostWorkerFactor*w.count, mostWorkers)}
+	if w.pool.Mode == actors.Process {
+		set.note = " Check first that there is enough memory for that many processes."
+	}
 	switch size := w.pool.Size; {
 	case o.flags && size != nil:
 		set.text = "`--concurrency {N}` on the command line (or the maximum of `--autoscale`, if you use it)"

@@ -69,7 +69,7 @@ func workersOf(system *actors.System, s *actors.PoolStats) *workers {
 	if w.pool.Mode != actors.Process {
 		w.each = w.pool.Slots
 		w.pids = []int{os.Getpid()}
-		w.cpus = w.slots()
+		w.cpus = min(w.slots(), 2) // jobs that compute under one lock keep only one CPU busy, however many there are
 		return w
 	}
 	w.addProcesses(system.Inspect(s.Pool))
