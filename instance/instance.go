@@ -93,7 +93,8 @@ func (in *Instance) open(ctx context.Context, s *setup) (err error) {
 			return err
 		}
 	}
-	if configure := o.Configure; listens(f) {
+	if listens(f) {
+		configure := o.Configure
 		o.Configure = func(system *actors.Options) {
 			system.Services = append(system.Services, in.listenerNode())
 			configure(system)
