@@ -14,7 +14,8 @@ const commands = {
   work(concurrency) {
     const options = { connection }
     if (concurrency) options.concurrency = Number(concurrency)
-    if (!process.env.KEEP) options.removeOnComplete = { count: 0 }
+    // waitUntilFinished fails for a job that is already removed.
+    if (!process.env.KEEP && process.env.BENCH_WORK !== 'wait') options.removeOnComplete = { count: 0 }
     new Worker(name, (job) => tally.chore(...job.data), options).on('error', console.error)
   },
   many(size) {
