@@ -207,15 +207,16 @@ func TestExpirationAsRabbitMQ(t *testing.T) {
 	) {
 		_, err := queueargs.Expiration([]byte(s))
 		want := n.do(t, func(ch *amqp.Channel) error {
-			if err := ch.Publish("", "nowhere", false, false, amqp.Publishing{Expiration: s}); err != nil {
+			if err := ch.Confirm(false); err != nil {
 				return err
 			}
-			_, err := ch.QueueDeclarePassive("amq.fanout.no", false, false, false, false, nil)
+			// A further request could be written after the channel has closed, which would end the connection.
+			confirm, err := ch.PublishWithDeferredConfirm("", "nowhere", false, false, amqp.Publishing{Expiration: s})
+			if err == nil && !confirm.Wait() {
+				return amqp.ErrClosed
+			}
 			return err
 		})
-		if want == "NOT_FOUND - no queue 'amq.fanout.no' in vhost '/'" {
-			want = ""
-		}
 		if got := text(err); got != want {
 			t.Fatalf("%q:\ngot  %s\nwant %s", s, got, want)
 		}
