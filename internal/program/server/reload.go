@@ -409,9 +409,10 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 	case config.ActionLimit:
 		return r.limit(ctx, c.Pool, &p)
 	case config.ActionScale:
+		// A pool with Size scales automatically, and a parked one has no supervisor to scale.
 		s := r.statsByPool()[c.Pool]
-		awaitsRetry := s != nil && s.Parked && s.Recovers // it has no supervisor to scale
-		if p.Size != nil || awaitsRetry {                 // with Size, it scales automatically, and its bounds have changed
+		awaitsRetry := s != nil && s.Parked && s.Recovers
+		if p.Size != nil || awaitsRetry {
 			return r.system.ReplacePool(ctx, p)
 		}
 		if err := r.system.Scale(ctx, c.Pool, p.Workers); err != nil {
