@@ -41,15 +41,29 @@ func (n *Node) Broadcast(ctx context.Context, ids []string, terminate bool) erro
 	return fmt.Errorf("tell the other workers of the revoke: %w", err)
 }
 
+// maxMarkWait is how long a slow or unavailable result backend can delay the termination of a task.
+const maxMarkWait = 2 * time.Second
+
 // revoke prevents the given tasks from starting. With terminate, it also stops those that are
 // running.
 func (n handler) revoke(ctx context.Context, r *request) any {
 	ids := r.list("task_id")
 	n.Revoke(ids...)
 	n.Log.Info("tasks were revoked", "ids", ids)
-	defer n.markRevoked(ctx, ids)
+	marked := make(chan struct{})
+	// Goroutines: one that writes to the result backend. It ends before this function returns.
+	go func() {
+		defer close(marked)
+		n.markRevoked(ctx, ids)
+	}()
+	defer func() { <-marked }()
 	if r.Method != "terminate" && !r.truth("terminate") {
 		return ok(fmt.Sprintf("tasks %s flagged as revoked", strings.Join(ids, ", ")))
+	}
+	// The worker process stores the outcome of a terminated task. That write must come last, as in Celery.
+	select {
+	case <-marked:
+	case <-time.After(maxMarkWait):
 	}
 	ended := n.terminate(ctx, r, func(id string, _ *actors.Taken) bool { return slices.Contains(ids, id) })
 	if ended == nil {

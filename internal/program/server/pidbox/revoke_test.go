@@ -92,6 +92,49 @@ func TestWhatTheCompanionIsAsked(t *testing.T) {
 	}
 }
 
+// slowBackend is a sidecar whose write to the result backend takes the given time.
+type slowBackend struct {
+	takes time.Duration
+	order chan<- string
+}
+
+func (b slowBackend) Call(context.Context, string, json.RawMessage) ([]byte, error) {
+	<-time.After(b.takes)
+	b.order <- "marked"
+	return nil, nil
+}
+
+// reportingSystem reports when a task is terminated.
+type reportingSystem struct {
+	System
+	order chan<- string
+}
+
+func (s reportingSystem) Terminate(context.Context, string, string) (int, error) {
+	s.order <- "terminated"
+	return 1, nil
+}
+
+func TestTerminateWaitsForTheResultBackendUnlessItHangs(t *testing.T) {
+	for takes, want := range map[time.Duration][]string{
+		time.Second: {"marked", "terminated", "replied"},
+		callTime:    {"terminated", "marked", "replied"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			order := make(chan string, len(want))
+			n, system := node()
+			n.System = reportingSystem{system, order}
+			n.Companion = slowBackend{takes, order}
+			n.App.Remote.MarksRevoked = true
+			ask(t, n, "revoke", `{"task_id": "a", "terminate": true}`)
+			order <- "replied"
+			if diff := cmp.Diff(want, []string{<-order, <-order, <-order}); diff != "" {
+				t.Errorf("with a write of %v (-want +got):\n%s", takes, diff)
+			}
+		})
+	}
+}
+
 // TestMonitorsHearOnceOfATaskThatWaits, be it for a worker or for its time.
 func TestMonitorsHearOnceOfATaskThatWaits(t *testing.T) {
 	n, _ := node()
