@@ -52,6 +52,7 @@ func (s *scene) launch(setup instance.Setup, options string) {
 	setup.Pools, setup.HTTP = fmt.Sprintf("work: {queue: %q, %s}", s.queue, options), true
 	setup.Env = append(setup.Env, "MAGNE_CONTROL_WEB_LISTEN="+s.web)
 	s.App = instance.Launch(s.t, setup)
+	s.Listening()
 }
 
 // rabbitMQ has the instance use a queue of its own on the shared RabbitMQ. An incident that

@@ -137,6 +137,12 @@ func (a *App) Until(what string, ok func(root *supervisor.Node, code int) bool) 
 	})
 }
 
+// Listening waits until the control socket answers. Pools can log and run jobs before that.
+func (a *App) Listening() {
+	a.T.Helper()
+	a.Until("the control socket answers", func(*supervisor.Node, int) bool { return true })
+}
+
 // Healthy waits until the instance is connected to the broker and consuming.
 func (a *App) Healthy() {
 	a.T.Helper()

@@ -200,9 +200,10 @@ def main():
         _sessions[SESSION](w)
         if "DATA RACE" in w.log():
             raise AssertionError("the worker has reported a data race")
-    except BaseException:
+    except BaseException as error:
         print(
-            "seen:",
+            repr(error),  # first, because CI's summary shows only the first lines
+            "\nseen:",
             w.seen,
             "\nnotes:",
             noted()[-60:],
