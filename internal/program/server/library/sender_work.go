@@ -98,10 +98,7 @@ func routersOf(n *supervisor.Node) (all []*supervisor.Node) {
 	return all
 }
 
-func poolOf(router *supervisor.Node) string {
-	pool, _, _ := strings.Cut(router.ID, "/")
-	return pool
-}
+func poolOf(router *supervisor.Node) string { return strings.TrimPrefix(router.ID, "router:") }
 
 func queueOf(router *supervisor.Node) string {
 	if router.Queue == nil { // release 0.6.0 does not report it, but a pool usually has the name of its queue
