@@ -281,7 +281,7 @@ function accepts(signals, earlier, outcome) {
 // callback stays open until a new wait for its signal begins. It pauses during the steps directly after the race, so
 // that a loop around the race gets the signals in its next rounds, in their order.
 
-const PAUSE = 1000 // milliseconds after a race, from which a further step ends the pause of its losers
+const PAUSE = 1000 // a step that begins this many milliseconds after a race reopens its losing waits
 
 class Loser {
   lostAt = performance.now()
@@ -1831,6 +1831,8 @@ function watchOperation(promise, operation, awaited, derived = false) {
 // code change.
 
 const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
+// A job that is suspended with only its deadline open misses that deadline, so it gets more time.
+const GRACE_BESIDE_DEADLINE = 60000
 const HIDDEN_BRANCHES = 'hidden branches' // an entry in the record of stopped branches
 const { nextTick } = process // fake timers in a test may replace it later
 
@@ -2313,7 +2315,7 @@ class Scheduler {
       !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
     if (caughtUp ? !this.allWait() : expectsOutcome) {
       if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
-      const left = this.#active + GRACE - performance.now()
+      const left = this.#active + this.#grace() - performance.now()
       if (left > 0) return left
       this.#hasLeftOrder = !caughtUp
     }
@@ -2321,6 +2323,12 @@ class Scheduler {
     if (caughtUp) return this.#untilRetry()
     this.#leaveOrder()
     return 0
+  }
+
+  #grace() {
+    const awaited = this.awaited()
+    const hasOnlyDeadlines = awaited.length > 0 && !this.withoutDeadlines(awaited).length
+    return hasOnlyDeadlines ? GRACE_BESIDE_DEADLINE : GRACE
   }
 
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */
@@ -2497,7 +2505,7 @@ class DurableRun {
     scheduler.stop = new Suspended('the job is suspended until its wait is over')
     if (!scheduler.allWait()) {
       this.#warn(
-        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer',
+        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, use sleep in place of a timer, and await waits without wrapping them in new Promise',
       )
     }
     if (scheduler.branches.failing.size) {

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict')
 const { execFileSync } = require('node:child_process')
 const { once } = require('node:events')
 const test = require('node:test')
-const { setTimeout: sleep } = require('node:timers/promises')
+const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises')
 const { Discard, Jobs, Suspended, Worker, current, job } = require('.')
 
 const DAY = 86400
@@ -279,6 +279,27 @@ test('a background wait does not suspend a task that works outside steps', async
   })
   assert.deepEqual([(await jobs.status(id)).state, calls], ['done', []])
 })
+
+for (const [seconds, want] of /** @type {const} */ ([
+  [10, ['ship']],
+  [100, ['warning']],
+])) {
+  test(`a task works outside steps for ${seconds} s beside its deadline`, async (context) => {
+    let now = 0
+    const clock = context.mock.method(performance, 'now', () => now)
+    const { calls } = await start(async (t, calls) => {
+      const deadline = new AbortController()
+      const { signal } = deadline
+      t.sleep('deadline', DAY, { signal }).then(() => deadline.abort())
+      await t.step('begin', () => 1, { signal })
+      await nextTurn()
+      now += seconds * 1000
+      for (const before = clock.mock.callCount(); clock.mock.callCount() === before;) await nextTurn()
+      await t.step('ship', () => calls.push('ship'), { signal })
+    })
+    assert.deepEqual(calls, want)
+  })
+}
 
 for (const [then, want] of Object.entries({ continues: ['warning', 'ship'], aborts: [], awaits: ['ship'] })) {
   test(`a function has lost a race, and the task ${then}`, async () => {

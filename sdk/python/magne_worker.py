@@ -2443,7 +2443,7 @@ async def _can_follow(name: str) -> bool:
     root = branches.start(_use_construct(name, branch))
     try:
         for _ in range(20):
-            await asyncio.sleep(0)
+            await asyncio.tasks.sleep(0)  # a user's test may have mocked asyncio.sleep
         branches.find(root)
         checks = [root in branches.path(end), bool(_wakeups(root))]
         if shows_callbacks:
@@ -2780,15 +2780,8 @@ class _Scheduler:
     def reason_to_stop(self) -> Optional[BaseException]:
         root = self.branches.root
         if root.done():
-            forgotten = any(
-                operation.kind not in ("wait", "sleep") and operation.task not in self.branches.parents
-                for operation in self.operations(_HELD, _OPEN, _STOPPED)
-            )
-            if forgotten and root.result()[1] is None and not self.has_failed:
-                return StepError(
-                    "the task has returned while one of its branches still waits: await that branch, or cancel it"
-                )
-            return None
+            returned = not root.cancelled() and root.result()[1] is None
+            return self.check_dropped() if returned and not self.has_failed else None
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
             return StepError(
@@ -2805,6 +2798,20 @@ class _Scheduler:
                 "an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep"
             )
         return Suspended("the job is suspended until its wait is over")
+
+    def check_dropped(self) -> Optional[StepError]:
+        """Report the branches that the task has neither awaited nor cancelled. They may wait for a signal."""
+        dropped = [o for o in self.operations(_HELD, _OPEN, _STOPPED) if o.task not in self.branches.parents]
+        if any(operation.kind not in ("wait", "sleep") for operation in dropped):
+            return StepError(
+                "the task has returned while one of its branches still waits: await that branch, or cancel it"
+            )
+        sleeps = [operation.title for operation in dropped if operation.kind == "sleep"]
+        if sleeps:
+            logging.getLogger("magne_worker").warning(
+                "the task has returned, so the code after %s never runs: await that branch, or cancel it", sleeps[0]
+            )
+        return None
 
     async def take_turn(self) -> bool:
         """Do the next thing, or wait for a change. Return whether the run continues."""

@@ -261,6 +261,8 @@ class Order(Case):
     def test_a_timer_that_each_run_waits_for_is_reported(self):
         async def order(t):
             step = asyncio.ensure_future(t.astep("slower", asyncio.Event().wait))
+            for _ in range(100):  # the timer must not expire while the scheduler lets the branches settle
+                await asyncio.sleep(0)
             await asyncio.sleep(0.02)
             step.cancel()
 
@@ -320,6 +322,24 @@ class Order(Case):
             asyncio.ensure_future(t.astep("mail", later))
 
         self.assertRaisesRegex(JobFailed, "still waits", self.finish, order)
+
+    def test_only_a_forgotten_sleep_is_reported_when_the_task_returns(self):
+        async def order():
+            t = current()
+            await first(t.asleep("loser", DAY), t.astep("winner", int), cancel=False)
+            asyncio.ensure_future(t.await_for("stop", DAY))
+            deadline = asyncio.ensure_future(t.asleep("deadline", DAY))
+            asyncio.ensure_future(t.asleep("reminder", DAY))
+            await self.step("ship")
+            deadline.cancel()
+
+        with self.assertLogs("magne_worker") as logs:
+            self.jobs.call(self.worker.add(order, durable=True))
+        self.assertEqual(["reminder" in line for line in logs.output], [True])
+
+    def test_a_test_can_mock_the_sleep_of_asyncio(self):
+        with mock.patch("asyncio.sleep", mock.AsyncMock()), mock.patch("magne_worker._checked_loops", set()):
+            self.assertEqual(self.finish(lambda t: t.astep("count", lambda: 7)), 7)
 
     def test_no_task_runs_if_a_private_part_of_asyncio_has_changed(self):
         async def order():

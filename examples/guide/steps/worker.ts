@@ -61,7 +61,7 @@ worker.task(
     const t = current()
     const deadline = new AbortController()
     const { signal } = deadline
-    void t.sleep('deadline', 2 * 86400).then(() => deadline.abort())
+    void t.sleep('deadline', 2 * 86400, { signal }).then(() => deadline.abort())
     try {
       await t.waitFor('packed', 7 * 86400, { signal })
       await t.step('ship', () => ship(orderId), { signal })

@@ -6,7 +6,7 @@
 // that a loop around the race gets the signals in its next rounds, in their order.
 /** @import { History, Operation } from './history' */
 
-const PAUSE = 1000 // milliseconds after a race, from which a further step ends the pause of its losers
+const PAUSE = 1000 // a step that begins this many milliseconds after a race reopens its losing waits
 
 class Loser {
   lostAt = performance.now()

@@ -12,6 +12,8 @@ const { STOPPED_STEP, StoppedOperations } = require('./stopped')
 /** @import { History, Operation } from './history' */
 
 const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
+// A job that is suspended with only its deadline open misses that deadline, so it gets more time.
+const GRACE_BESIDE_DEADLINE = 60000
 const HIDDEN_BRANCHES = 'hidden branches' // an entry in the record of stopped branches
 const { nextTick } = process // fake timers in a test may replace it later
 
@@ -494,7 +496,7 @@ class Scheduler {
       !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
     if (caughtUp ? !this.allWait() : expectsOutcome) {
       if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
-      const left = this.#active + GRACE - performance.now()
+      const left = this.#active + this.#grace() - performance.now()
       if (left > 0) return left
       this.#hasLeftOrder = !caughtUp
     }
@@ -502,6 +504,12 @@ class Scheduler {
     if (caughtUp) return this.#untilRetry()
     this.#leaveOrder()
     return 0
+  }
+
+  #grace() {
+    const awaited = this.awaited()
+    const hasOnlyDeadlines = awaited.length > 0 && !this.withoutDeadlines(awaited).length
+    return hasOnlyDeadlines ? GRACE_BESIDE_DEADLINE : GRACE
   }
 
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */

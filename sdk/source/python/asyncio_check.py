@@ -43,7 +43,7 @@ async def _can_follow(name: str) -> bool:
     root = branches.start(_use_construct(name, branch))
     try:
         for _ in range(20):
-            await asyncio.sleep(0)
+            await asyncio.tasks.sleep(0)  # a user's test may have mocked asyncio.sleep
         branches.find(root)
         checks = [root in branches.path(end), bool(_wakeups(root))]
         if shows_callbacks:

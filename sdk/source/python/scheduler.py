@@ -257,15 +257,8 @@ class _Scheduler:
     def reason_to_stop(self) -> Optional[BaseException]:
         root = self.branches.root
         if root.done():
-            forgotten = any(
-                operation.kind not in ("wait", "sleep") and operation.task not in self.branches.parents
-                for operation in self.operations(_HELD, _OPEN, _STOPPED)
-            )
-            if forgotten and root.result()[1] is None and not self.has_failed:
-                return StepError(
-                    "the task has returned while one of its branches still waits: await that branch, or cancel it"
-                )
-            return None
+            returned = not root.cancelled() and root.result()[1] is None
+            return self.check_dropped() if returned and not self.has_failed else None
         if not self.states[_OPEN]:
             label = self.operations(_STOPPED, _HELD)[0].label
             return StepError(
@@ -282,6 +275,20 @@ class _Scheduler:
                 "an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep"
             )
         return Suspended("the job is suspended until its wait is over")
+
+    def check_dropped(self) -> Optional[StepError]:
+        """Report the branches that the task has neither awaited nor cancelled. They may wait for a signal."""
+        dropped = [o for o in self.operations(_HELD, _OPEN, _STOPPED) if o.task not in self.branches.parents]
+        if any(operation.kind not in ("wait", "sleep") for operation in dropped):
+            return StepError(
+                "the task has returned while one of its branches still waits: await that branch, or cancel it"
+            )
+        sleeps = [operation.title for operation in dropped if operation.kind == "sleep"]
+        if sleeps:
+            logging.getLogger("magne_worker").warning(
+                "the task has returned, so the code after %s never runs: await that branch, or cancel it", sleeps[0]
+            )
+        return None
 
     async def take_turn(self) -> bool:
         """Do the next thing, or wait for a change. Return whether the run continues."""
