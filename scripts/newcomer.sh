@@ -98,6 +98,7 @@ readme() {
 		kill -0 "$running"
 		sleep 0.2
 	done
+	soon in_folder "$home/hello" "$home/venv/bin/magne-actors" status
 	grep -v '^magne-actors run -c' "$top/terminal2" >"$top/commands"
 	in_folder "$home" bash -e "$top/commands" | tee "$top/output"
 	wait "$running"

@@ -15,11 +15,11 @@ worker = Worker()
 
 @worker.task
 def wait():
-    time.sleep(0.2)
+    time.sleep(1)
 
 @worker.task(queue="limited", max_running=2)
 def limited():
-    time.sleep(0.2)
+    time.sleep(1)
 
 @worker.task(queue="compute")
 def compute():
@@ -36,7 +36,6 @@ func TestOnlyJobsThatWaitForIOGetAdviceAboutConcurrency(t *testing.T) {
 	p.run("tasks:worker", "--workers", "2")
 	p.Says(`"msg":"consuming","pool":"limited"`)
 	p.Says(`"msg":"consuming","pool":"compute"`)
-	p.Says("control socket open")
 	// The first two pools have their backlog earlier, so they have been measured when the third has its advice.
 	for _, task := range []string{"limited", "compute", "wait"} {
 		p.command(0, "publish", "-n", "600", task)

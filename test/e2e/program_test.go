@@ -125,6 +125,7 @@ func newProject(t *testing.T, p sourceProgram, env ...string) *project {
 func (p *project) run(args ...string) {
 	p.Process = instance.Spawn(p.t, p.Dir, p.env, nil, append([]string{"run"}, args...)...)
 	p.Says(`"msg":"consuming","pool":"work"`)
+	p.Says("control socket open")
 }
 
 // command runs a command in the project's directory, and returns all its output.

@@ -93,7 +93,6 @@ func TestTheFirstTaskRunsWithAPasswordInADirectoryThatIsOpenToAll(t *testing.T) 
 		t.Fatal(err)
 	}
 	p.run("tasks:worker")
-	p.Says("control socket open")
 	send := instance.Prepare(p.Dir, python, "-c", "from tasks import *; print(jobs.wait(jobs.send(flaky), timeout=60))")
 	send.Env = p.env
 	out, _ := send.CombinedOutput()
@@ -104,7 +103,6 @@ func TestTheFirstTaskRunsWithAPasswordInADirectoryThatIsOpenToAll(t *testing.T) 
 
 	p.appendTo("magne.yaml", p.command(0, "run", "tasks:worker", "--print"))
 	p.run()
-	p.Says("control socket open")
 	instance.Contains(t, p.command(1, "run"), "another instance is listening")
 	instance.CommandIn(t, t.TempDir(), p.env, nil, "publish", "--wait", "-c", p.Config, "flaky").Want(t, 0)
 	p.Stop()
