@@ -101,7 +101,7 @@ func whyIgnored(key string, f *config.File, o *magne.Options, runsJobs bool) str
 	return "it applies only to the command magne-actors"
 }
 
-// logSender names the variables that only a worker uses. That is no warning, because both kinds of process often
+// logSender names the variables that only a worker uses. It logs at info level, because both kinds of process often
 // share one environment.
 func logSender(f *config.File, log *slog.Logger) {
 	var unused []string
