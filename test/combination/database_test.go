@@ -55,9 +55,18 @@ func (c *cluster) exec(statement string) {
 	}
 }
 
+// lease is short only if a fault can make jobs wait for its end. On a busy machine, a short lease can expire
+// during a slow write. Another instance then delivers the stored job again, which only a fault may cause.
+func (s *scenario) lease() time.Duration {
+	if s.has("no faults") && !s.has(outage) {
+		return time.Minute
+	}
+	return storeLease
+}
+
 func (c *cluster) databaseConfig() (lines []string) {
 	if c.has(jobStore) {
-		lines = append(lines, fmt.Sprintf("store: {url: %q, lease: %v}", c.dbURL, storeLease))
+		lines = append(lines, fmt.Sprintf("store: {url: %q, lease: %v}", c.dbURL, c.lease()))
 	}
 	if c.has(viaOutbox) {
 		lines = append(lines, fmt.Sprintf("outboxes: {app: {url: %q}}", c.dbURL))
