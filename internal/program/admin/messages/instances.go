@@ -60,6 +60,32 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 	return resultsOf(replies.Answers), nil
 }
 
+// repeatAfterTimeout repeats a request to the fleet until ask reports that it is done, for about storeTimeout. A request
+// that fails before fleet.Patience has passed is not repeated, because it has not waited for a busy instance.
+func repeatAfterTimeout(ask func() (done bool)) {
+	deadline := time.Now().Add(storeTimeout)
+	for time.Now().Before(deadline) {
+		sent := time.Now()
+		if ask() || time.Since(sent) < fleet.Patience {
+			return
+		}
+	}
+}
+
+// findStore returns the id of a member with the job store.
+func (in *instances) findStore(ctx context.Context) (string, error) {
+	results, err := in.askAll(ctx, fleet.DeferredRequest{})
+	if err != nil {
+		return "", err
+	}
+	for member, result := range results {
+		if result.HasStore {
+			return member, nil
+		}
+	}
+	return "", errors.New("no instance with the job store answers in the fleet")
+}
+
 // anySilent reports whether a member has not answered the last askAll.
 func (in *instances) anySilent() bool {
 	in.mu.Lock()

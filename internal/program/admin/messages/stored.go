@@ -1,7 +1,6 @@
 package messages
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,16 +75,18 @@ func (c *Client) openBacklog(ctx context.Context, r *records, in *instances, que
 	case known && !*hasJobs:
 		return nil, nil
 	}
-	results, err := in.askAll(ctx, fleet.DeferredRequest{})
-	for member, result := range results {
-		if result.HasStore {
-			return &backlog{instances: in, member: member}, nil
-		}
+	var member string
+	repeatAfterTimeout(func() bool {
+		member, err = in.findStore(ctx)
+		return err == nil || !known // only a reply about the backlog shows that there is an instance to wait for
+	})
+	if err == nil {
+		return &backlog{instances: in, member: member}, nil
 	}
 	if !known { // older releases keep no backlogs, and return those that they find to the queue
 		return nil, nil
 	}
-	return nil, storeError{cmp.Or(err, errors.New("no instance with the job store answers in the fleet"))}
+	return nil, storeError{err}
 }
 
 // hasBacklog returns nil if an older release has answered, or if this user may not ask. It is safe during report.

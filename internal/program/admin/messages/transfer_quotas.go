@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -22,12 +23,24 @@ func (c *Client) TransferQuotas(ctx context.Context, from *Client) error {
 	if err != nil || len(used) == 0 {
 		return err
 	}
+	return c.sendToLeader(ctx, fleet.Command{Op: fleet.OpAddUsed, Used: used})
+}
+
+// sendToLeader waits for a leader that is busy or not yet elected. The command must be safe to repeat.
+func (c *Client) sendToLeader(ctx context.Context, cmd fleet.Command) error {
 	client, err := fleet.Dial(ctx, c.opts.Dialer)
 	if err != nil {
 		return err
 	}
 	defer client.Close(ctx)
-	answer, err := client.Leader(ctx, fleet.Command{Op: fleet.OpAddUsed, Used: used})
+	var answer fleet.Answer
+	repeatAfterTimeout(func() bool {
+		answer, err = client.Leader(ctx, cmd)
+		return !errors.Is(err, fleet.ErrNoLeader) // if no member is connected, the error is fleet.ErrNobody
+	})
+	if errors.Is(err, fleet.ErrNoLeader) {
+		return fmt.Errorf("the leader of the fleet has not answered within %v", storeTimeout)
+	}
 	if err == nil && answer.Error != "" {
 		return errors.New(answer.Error)
 	}
