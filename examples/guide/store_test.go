@@ -10,6 +10,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -55,7 +56,8 @@ func Example_store() {
 }
 
 func Example_storeQueued() {
-	ctx := context.Background()
+	// This sample is also a test, which must pass on a busy machine. Your program would use an ordinary context.
+	ctx := queued.WithReplyTimeout(context.Background(), time.Minute)
 	db, remove := temporaryDatabase()
 	defer remove()
 	records, err := store.Open(ctx, db, store.Options{})

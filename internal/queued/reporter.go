@@ -40,6 +40,21 @@ const (
 	maxText = 150 << 10
 )
 
+type replyTimeoutKey struct{}
+
+// WithReplyTimeout returns a context whose sends wait up to d for each reply. It lets tests on a busy machine rely on
+// the record when a send returns.
+func WithReplyTimeout(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, replyTimeoutKey{}, d)
+}
+
+func replyTimeoutIn(ctx context.Context) time.Duration {
+	if d, ok := ctx.Value(replyTimeoutKey{}).(time.Duration); ok {
+		return d
+	}
+	return replyTimeout
+}
+
 // Job is a job that is to get a record.
 type Job struct {
 	durable.SentJob
@@ -156,7 +171,7 @@ func (r *Reporter) ask(ctx context.Context, report *job.Report) (reply job.Repor
 }
 
 func (r *Reporter) call(ctx context.Context, report *job.Report, reply *job.ReportResult) error {
-	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeoutIn(ctx))
 	defer cancel()
 	c, err := r.publish(ctx, report)
 	if err != nil {

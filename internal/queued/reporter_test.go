@@ -93,6 +93,16 @@ func TestOnlyOneSendWaitsForAMissingInstance(t *testing.T) {
 	})
 }
 
+func TestAContextCanRaiseTheReplyTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		new(fakeInstance).reporter().Record(WithReplyTimeout(t.Context(), time.Minute), jobsWith(1, ""))
+		if took := time.Since(began); took != time.Minute {
+			t.Errorf("got a wait of %v, want one minute", took)
+		}
+	})
+}
+
 func TestAReplyWithoutRecordsGetsOneWarning(t *testing.T) {
 	for reply, want := range map[string]string{`{"state": "unknown"}`: "too old", `{"recorded": true, "without_records": ["work"]}`: "store: true"} {
 		f := &fakeInstance{reply: reply}

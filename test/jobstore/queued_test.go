@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -161,12 +163,25 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"
 
+// publishRecorded repeats `publish --record-queued` while it warns that the reply was late. Each run publishes the jobs,
+// but only those of the last run are certain to have records.
+func publishRecorded(t *testing.T, a *instance.App, args ...string) (stderr string, runs int) {
+	t.Helper()
+	args = append([]string{"publish", "--record-queued", "--socket", a.Socket}, args...)
+	testenv.Eventually(t, "the job store replies in time", func() (bool, any) {
+		runs++
+		stderr = instance.CommandIn(t, a.Dir, nil, nil, args...).Want(t, 0).Stderr
+		return !strings.Contains(stderr, "no instance with a job store has replied in time"), stderr
+	})
+	return stderr, runs
+}
+
 func TestStartListAndCancelPendingScans(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
 		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
 		defer func() { _ = p.Close(context.Background()) }()
-		ctx := t.Context()
+		ctx := queued.WithReplyTimeout(t.Context(), testenv.Timeout)
 		scan := magne.Job[int]{Name: "scan", Queue: "work", RecordQueued: true}
 		tenSenders := func(id string) {
 			var all sync.WaitGroup
@@ -184,15 +199,18 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 		tenSenders("films")
 		must(scan.Send(ctx, p, 1))(t)
 		must(scan.SendMany(ctx, p, []int{2, 3}))(t)
-		a.Look(0, "publish", "--record-queued", "-n", "2", "scan", "4")
+		_, runs := publishRecorded(t, a, "-n", "2", "scan", "4")
+		extra := 2 * (runs - 1)
 		pending := must(magne.List(ctx, p, store.Filter{State: store.Waiting, Task: "scan", Queue: "work"}))(t).Jobs
-		want(t, "the pending scans", len(pending), 6)
+		if len(pending) < 6 || len(pending) > 6+extra {
+			t.Fatalf("got %d pending scans, want 6 and at most %d from repeated commands", len(pending), extra)
+		}
 		for _, j := range pending {
 			want(t, "the state", must(magne.Cancel(ctx, p, j.ID))(t).State, store.Cancelled)
 		}
 		a.Look(0, "resume", "work")
-		a.Settled("work", 15)
-		r.Holds(instance.Dead("work"), 6)
+		a.Settled("work", 15+extra)
+		r.Holds(instance.Dead("work"), len(pending))
 
 		must(scan.Send(ctx, p, 77, magne.ID("films"), magne.UnlessPending(), magne.In(time.Hour)))(t)
 		must(scan.Send(ctx, p, 5, magne.ID("films"), magne.UnlessPending(), magne.In(time.Minute)))(t)
@@ -202,8 +220,8 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 		})
 		instance.Contains(t, a.Look(0, "job", "wait", "films"), "77")
 
-		out := instance.Command(t, nil, "publish", "--record-queued", "--id", "h", "hello", "-c", a.Config).Want(t, 0)
-		instance.Contains(t, out.Stderr, `"plain" keeps no records`)
+		stderr, _ := publishRecorded(t, a, "--id", "h", "hello")
+		instance.Contains(t, stderr, `"plain" keeps no records`)
 		want(t, "a job of that pool", must(magne.Status(ctx, p, "h"))(t).State, store.Unknown)
 	})
 }
@@ -211,10 +229,10 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
-		a.Look(0, "publish", "--record-queued", "--id", "delayed", "--in", "1h", "scan")
+		publishRecorded(t, a, "--id", "delayed", "--in", "1h", "scan")
 		remove := func(command string) {
 			a.Look(0, "publish", "--record-queued", "-n", "2500", "nap", "1")
-			a.Look(0, "publish", "--record-queued", "--id", command, "nap", "1")
+			publishRecorded(t, a, "--id", command, "nap", "1")
 			testenv.Eventually(t, "the job has its record", func() bool { return instance.Command(t, nil, "job", "status", command, "-c", a.Config).Code == 0 })
 			out := instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, 0)
 			t.Log(out.Stderr)
