@@ -128,6 +128,7 @@ func (in instance) PreparePolicies(pool string, tasks []string, declared mwp.Dec
 		return nil, err
 	}
 	return func() {
+		p.processes.sdk.Store(&declared.SDK)
 		in.adoptPolicies(p, &policySet{known: true, tasks: tasks, declared: declared.Policies, parameters: declared.Parameters})
 	}, p.checkPolicies(tasks, declared.Policies)
 }

@@ -218,6 +218,32 @@ func (s *System) SetQueueLengths(_ durable.Access, lengths map[string]*int) {
 	}
 }
 
+// poolDetails is what the advice about concurrency needs besides PoolStats.
+type poolDetails struct {
+	SDK         string // of the newest worker process, such as "py/0.6.0"
+	Concurrency int    // how many jobs a worker process runs at once; 0 if none is ready
+	Limited     int64  // jobs that were given to a worker under a limit of their task
+}
+
+// PoolDetails returns the zero value if there is no such pool. It does not block. Only magne-actors itself can
+// call it.
+func (s *System) PoolDetails(_ durable.Access, pool string) poolDetails { //nolint:revive // the type is unexported on purpose
+	p, err := s.pools.find(pool)
+	if err != nil {
+		return poolDetails{}
+	}
+	d := poolDetails{Limited: p.outcomes.limited.Load()}
+	if sdk := p.processes.sdk.Load(); sdk != nil {
+		d.SDK = *sdk
+	}
+	for _, w := range p.workers.all() {
+		if w.slot != nil {
+			d.Concurrency = max(d.Concurrency, w.slot.Capacity().Running)
+		}
+	}
+	return d
+}
+
 // inspectRouter fills in the router's node of the supervision tree. It reads only atomic fields.
 func (p *pool) inspectRouter(n *supervisor.Node) {
 	g := p.generation.Load()

@@ -26,6 +26,7 @@ type poolProcesses struct {
 	concurrency atomic.Int64                // 0 unless they choose it; written by the router
 	schedules   atomic.Pointer[scheduleSet] // of the newest process
 	tasks       atomic.Pointer[[]string]    // of the newest process
+	sdk         atomic.Pointer[string]      // of the newest process
 }
 
 // slotWorker is the worker actor in mode Process. It combines the slot actor, which keeps a worker

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -170,6 +171,19 @@ func TestSizeFollowsTheLoad(t *testing.T) {
 	})
 	r.soon("all are acked", func() bool { return r.stats().Acked == int64(sent) })
 	r.soon("there is 1 worker", func() bool { return r.stats().Workers == 1 })
+	r.expect(finish())
+}
+
+func TestPoolDetailsHaveWhatTheProcessesAnnounce(t *testing.T) {
+	r, finish := processRig(t, func(p *Pool) {
+		p.Workers = 1
+		p.Process.MaxConcurrency = 10
+		p.Process.Spec.Env = append(p.Process.Spec.Env, "WAITING=3")
+	})
+	testenv.Eventually(t, "the SDK and the concurrency are known", func() (bool, any) {
+		d := r.system.PoolDetails(durable.Access{}, "work")
+		return strings.HasPrefix(d.SDK, "py/") && d.Concurrency == 3, d
+	})
 	r.expect(finish())
 }
 

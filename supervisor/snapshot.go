@@ -90,10 +90,6 @@ type Node struct {
 	LastExitWhy string        `json:"last_exit_why,omitempty"` // its cause, as in ProcessExit.Why
 	Exits       []ProcessExit `json:"exits,omitempty"`         // recent exits, newest first; set only by System.Inspect
 
-	// These fields are set for a slot once its process is ready.
-	SDK         string `json:"-"` // as the process has announced it, such as "py/0.6.0"
-	Concurrency int    `json:"-"` // how many jobs the process runs at once
-
 	Spool  *Spool  `json:"spool,omitempty"`  // set on the node that owns the broker connection
 	Outbox *Outbox `json:"outbox,omitempty"` // set for the relay of an outbox
 

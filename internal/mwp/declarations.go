@@ -15,6 +15,8 @@ type Declarations struct {
 	Schedules []task.Schedule        `json:"schedules,omitempty"`
 
 	Parameters map[string]map[string]Parameter `json:"parameters,omitempty"` // by task name and key
+
+	SDK string `json:"-"` // Frame.SDK, which is not part of the body
 }
 
 // Parameter is the parameter of a task that has the value of a key. A job can pass it by name or by position.
@@ -31,6 +33,7 @@ const needsParameters = "needs-newer-magne-actors:"
 
 // DeclarationsOf decodes the body of a hello frame.
 func DeclarationsOf(hello *Frame) (d Declarations, err error) {
+	d.SDK = hello.SDK
 	switch {
 	case slices.Contains(hello.Caps, CapPolicies):
 		if err := json.Unmarshal(hello.Body, &d); err != nil {

@@ -38,8 +38,7 @@ type child struct {
 
 	responses chan *mwp.Frame // for the writer, like out; a task may wait for any number of them
 
-	raised   atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
-	welcomed atomic.Pointer[effWelcome]   // nil until the worker is ready
+	raised atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
 
 	proc     atomic.Pointer[osproc.Proc]
 	head     atomic.Pointer[call] // the longest-running task, or nil
@@ -199,7 +198,6 @@ func (c *child) send(o outgoing) {
 }
 
 func (c *child) welcome(e effWelcome) {
-	c.welcomed.Store(&e)
 	c.phase.Store(childReady)
 	o := c.opts.forWorker(e.announced)
 	if o != c.opts {

@@ -95,7 +95,6 @@ type (
 		ahead            int           // how many extra tasks may be queued in its pipe
 		announced        int           // the concurrency that the worker announced
 		beat             time.Duration // how often it should send a heartbeat while it is busy; 0 means never
-		sdk              string
 	}
 	effTask struct {
 		key  int

@@ -37,10 +37,6 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		pid := p.PID()
 		n.PID = &pid
 	}
-	if e := c.welcomed.Load(); e != nil {
-		n.SDK = e.sdk
-		n.Concurrency = e.concurrency
-	}
 	n.LogDropped = c.droppedLogs()
 	if t := c.head.Load(); t != nil {
 		began := t.began

@@ -110,7 +110,7 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	if adopt != nil {
 		w.do(effAdopt{adopt})
 	}
-	w.do(effWelcome{w.key, w.tasks.slots, w.tasks.ahead, f.Concurrency, w.beatInterval(), f.SDK})
+	w.do(effWelcome{w.key, w.tasks.slots, w.tasks.ahead, f.Concurrency, w.beatInterval()})
 	return true
 }
 

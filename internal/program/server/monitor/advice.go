@@ -32,7 +32,7 @@ const (
 type usage struct {
 	at                time.Time
 	succeeded, putOff int64
-	limited           int64         // see actors.Outcomes
+	limited           int64         // as in workers
 	inJobs            time.Duration // the total duration of the jobs that succeeded
 	cpu               time.Duration // see osproc.CPUDemand
 }
@@ -73,7 +73,7 @@ type measurement struct {
 
 // update ends the current period if it is long enough. It calls demand only at the start and the end of a period.
 func (m *measurement) update(now time.Time, s *actors.PoolStats, w *workers, demand func(pid int) (time.Duration, bool)) {
-	u := usage{at: now, succeeded: s.Outcomes.Succeeded, putOff: s.PutOff, limited: s.Outcomes.Limited, inJobs: s.Outcomes.SuccessTime}
+	u := usage{at: now, succeeded: s.Outcomes.Succeeded, putOff: s.PutOff, limited: w.limited, inJobs: s.Outcomes.SuccessTime}
 	jobs := u.succeeded - m.start.succeeded
 	same := slices.Equal(m.pids, w.pids) && m.slots == w.slots() && jobs >= 0
 	elapsed := now.Sub(m.start.at)

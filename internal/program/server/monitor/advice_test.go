@@ -87,7 +87,7 @@ func TestAdviceNamesTheSettingWhereTheUserSetsIt(t *testing.T) {
 
 func TestNoAdviceWithoutEvidenceThatItHelps(t *testing.T) {
 	for name, change := range map[string]func(*backlog){
-		"the jobs have a limit":   func(b *backlog) { b.stats.Outcomes.Limited = 500 },
+		"the jobs have a limit":   func(b *backlog) { b.limited = 500 },
 		"CPU-bound":               func(b *backlog) { b.cpu = 1500 * time.Millisecond },
 		"CPU time is unknown":     func(b *backlog) { b.cpu = 0 },
 		"a process was replaced":  func(b *backlog) { b.pids[0] = 3 },

@@ -51,7 +51,8 @@ func (a *advisor) advise(system *actors.System, in *health.Input, work *control.
 type workers struct {
 	pool        *actors.Pool
 	count, each int    // how many there are, and how many jobs each runs at once
-	sdk         string // as in supervisor.Node
+	sdk         string // such as "py/0.6.0"
+	limited     int64  // how many of their jobs had a limit
 	pids        []int  // the processes that run the jobs
 	cpus        int    // how many CPUs they would use if the jobs were CPU-bound
 }
@@ -65,7 +66,8 @@ func workersOf(system *actors.System, s *actors.PoolStats) *workers {
 	if i < 0 || s.Workers == 0 {
 		return nil
 	}
-	w := &workers{pool: &pools[i], count: int(s.Workers)}
+	details := system.PoolDetails(durable.Access{}, s.Pool)
+	w := &workers{pool: &pools[i], count: int(s.Workers), each: details.Concurrency, sdk: details.SDK, limited: details.Limited}
 	if w.pool.Mode != actors.Process {
 		w.each = w.pool.Slots
 		w.pids = []int{os.Getpid()}
@@ -73,7 +75,7 @@ func workersOf(system *actors.System, s *actors.PoolStats) *workers {
 		return w
 	}
 	w.addProcesses(system.Inspect(s.Pool))
-	if len(w.pids) != w.count {
+	if w.each == 0 || len(w.pids) != w.count {
 		return nil
 	}
 	w.cpus = w.count // a process of Python or Node.js computes on one CPU
@@ -84,10 +86,8 @@ func (w *workers) addProcesses(n *supervisor.Node) {
 	if n == nil {
 		return
 	}
-	if n.PID != nil && n.Concurrency > 0 && n.MailboxSize != nil { // a sidecar has no mailbox for jobs
+	if n.PID != nil && n.MailboxSize != nil && *n.MailboxSize > 0 { // a sidecar has no mailbox for jobs
 		w.pids = append(w.pids, *n.PID)
-		w.each = n.Concurrency
-		w.sdk = n.SDK
 	}
 	for _, c := range n.Children {
 		w.addProcesses(c)
