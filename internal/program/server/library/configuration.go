@@ -67,7 +67,11 @@ func poolSection(p *actors.Pool) section {
 	s["store"] = p.Store || p.RecordOnly
 	s["max_body"] = fmt.Sprintf("%dB", p.MaxBody)
 	s["workers"] = min(max(p.Workers, 1), maxWorkers) // `doctor` compares them with the watermarks
-	s["watermarks"] = section{"high": p.High, "low": p.Low}
+	watermarks := section{"high": p.High}
+	if p.Low > 0 { // magne.yaml refuses 0, which a pool that runs one job at a time has
+		watermarks["low"] = p.Low
+	}
+	s["watermarks"] = watermarks
 	s["retry"] = section{
 		"max_attempts": p.Retry.MaxAttempts, "max": p.Retry.Backoff.Max.String(),
 		"delay": map[actors.Delay]string{actors.DelayAuto: "auto", actors.DelayDurable: "durable", actors.DelayMemory: "memory"}[p.Retry.Delay],
