@@ -37,12 +37,12 @@ type usage struct {
 	cpu               time.Duration // see osproc.CPUDemand
 }
 
-// waitsForWorkers reports whether a pool has a backlog that no fault, limit or pending autoscaling explains.
+// waitsForWorkers reports whether a pool has a backlog that no fault or limit explains.
 func waitsForWorkers(w *control.PoolWork, s *actors.PoolStats, warnings []supervisor.Warning) bool {
 	working := w.Condition == control.Busy || w.Condition == control.Behind
 	limited := s.Throttle != nil || len(w.Backlog) > 0 || s.AloneIn != "" || s.Suspects > 0
 	hanging := w.Overdue+s.Abandoned > 0
-	allUp := s.Workers >= max(s.Size, s.MaxSize)
+	allUp := s.Workers >= s.Size
 	slowServer := slices.ContainsFunc(warnings, func(x supervisor.Warning) bool {
 		return x.Kind == "store_slow" || x.Kind == "store_unavailable" || x.Kind == "publishing_failing"
 	})
@@ -91,6 +91,7 @@ func (m *measurement) update(now time.Time, s *actors.PoolStats, w *workers, dem
 		}
 		u.cpu += d
 	}
+	u.cpu += u.cpu / time.Duration(len(w.pids)) * time.Duration(w.sharing) // they run the same kind of jobs
 	next := measurement{pids: w.pids, slots: w.slots(), start: u}
 	if same {
 		next.factor = raiseFactor(m.start, u, m.slots, min(w.cpus, runtime.GOMAXPROCS(0)))

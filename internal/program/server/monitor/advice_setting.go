@@ -35,8 +35,11 @@ type setting struct {
 // advice says how to run up to factor times as many jobs at once. It returns "" unless their number would at
 // least double. A pool that runs one job at a time gets no advice, because its jobs may depend on that.
 func (o origin) advice(w *workers, s *actors.PoolStats, factor int) string {
-	sharesLimit := w.pool.Size != nil && w.pool.Size.Running > 0 && !o.flags
-	if w.slots() == 1 || sharesLimit {
+	sharesLimit := w.pool.Size != nil && w.pool.Size.Running > 0 && (!o.flags || s.Workers < s.MaxSize)
+	// Busy pools that share a maximum never reach it. The measurement has shown that their size is stable.
+	sharesMax := w.pool.Size != nil && w.pool.Size.Share != ""
+	mayGrow := s.Workers < s.MaxSize && !sharesMax
+	if w.slots() == 1 || sharesLimit || mayGrow {
 		return ""
 	}
 	set := o.setting(w)
@@ -122,11 +125,13 @@ func (o origin) moreWorkers(w *workers) setting {
 		set.note = " Check first that there is enough memory for that many processes."
 	}
 	switch size := w.pool.Size; {
+	case size != nil && size.Share != "" && w.count < size.Max: // the setting also counts the workers of other pools
+		return setting{}
 	case o.flags && size != nil:
 		set.text = "`--concurrency {N}` on the command line (or the maximum of `--autoscale`, if you use it)"
 	case o.flags:
 		set.text = "`--concurrency {N}` on the command line"
-	case size == nil:
+	case size == nil, size.SharedProcesses && !o.library:
 		set.text = o.key(w.pool, "workers")
 	case size.Share != "":
 		set.text = o.key(w.pool, "size.max") + " and in the other pools with its `size.share`"

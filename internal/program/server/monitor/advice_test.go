@@ -1,15 +1,20 @@
 package monitor
 
 import (
+	"context"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 type namedCodec struct {
@@ -48,6 +53,21 @@ func (b *backlog) configure(codec string, each int) {
 	b.each = each
 }
 
+// shareMaximum gives the pool half of the processes of a command line. Another busy pool has the rest.
+func (b *backlog) shareMaximum(codec string, each int) {
+	b.configure(codec, each)
+	b.flags = true
+	b.pool.Size = &actors.Size{Max: 4, Share: codec}
+	b.stats.MaxSize = 4
+}
+
+// addSharedProcess adds a worker without a process of its own.
+func (b *backlog) addSharedProcess() {
+	b.pool.Size = &actors.Size{SharedProcesses: true}
+	b.count++
+	b.addProcesses(&supervisor.Node{Shares: "shared:1"})
+}
+
 func (b *backlog) result() string {
 	if !waitsForWorkers(&b.work, &b.stats, b.warnings) {
 		return ""
@@ -74,6 +94,9 @@ func TestAdviceNamesTheSettingWhereTheUserSetsIt(t *testing.T) {
 		"`Concurrency: 10` in each `magne.Job`":                      func(b *backlog) { b.pool.Mode, b.library = actors.Coroutine, true },
 		"`--concurrency 8`":                                          func(b *backlog) { b.configure("celery", 1); b.flags = true },
 		"`--concurrency 40`":                                         func(b *backlog) { b.configure("celery", 4); b.flags = true },
+		"`--threads 40`":                                             func(b *backlog) { b.shareMaximum("dramatiq", 4) },
+		"`Worker(concurrency=6)`":                                    func(b *backlog) { b.addSharedProcess(); b.cpu = 400 * time.Millisecond },
+		"`pools.a-b.workers` to 12":                                  func(b *backlog) { b.addSharedProcess(); b.sdk = "" },
 		"`--threads 80`":                                             func(b *backlog) { b.configure("dramatiq", 8); b.flags = true },
 		"set `pools.a-b.concurrency` to 80":                          func(b *backlog) { b.configure("dramatiq", 8) },
 	} {
@@ -99,6 +122,8 @@ func TestNoAdviceWithoutEvidenceThatItHelps(t *testing.T) {
 		"jobs wait for a limit":   func(b *backlog) { b.work.Backlog = control.Backlog{"task:a": 1} },
 		"jobs are deferred":       func(b *backlog) { b.stats.PutOff = 1 },
 		"a shared limit":          func(b *backlog) { b.pool.Size = &actors.Size{Running: 2} },
+		"a part of the processes": func(b *backlog) { b.shareMaximum("celery", 1) },
+		"a part of the threads":   func(b *backlog) { b.shareMaximum("celery", 4); b.pool.Size.Running = 4 },
 		"watermarks":              func(b *backlog) { b.stats.Rise, b.stats.High = 0, 3 },
 		"paused":                  func(b *backlog) { b.work.Condition = control.Paused },
 		"a slow store":            func(b *backlog) { b.warnings = []supervisor.Warning{{Kind: "store_slow"}} },
@@ -112,6 +137,27 @@ func TestNoAdviceWithoutEvidenceThatItHelps(t *testing.T) {
 		change(b)
 		if got := b.result(); got != "" {
 			t.Errorf("%s: got %q, want no advice", name, got)
+		}
+	}
+}
+
+func TestGoJobsThatComputeUnderOneLockGetNoAdvice(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16)) // one busy CPU is a small part of this machine
+	mux := task.NewMux()
+	mux.Handle("mail", task.HandlerFunc(func(context.Context, *task.Message) error { return nil }))
+	pool := actors.Pool{Name: "work", Queue: amqp.QuorumQueue("work"), Codec: codec.JSON{}, Workers: 1, Slots: 16, Mux: mux}
+	system, err := actors.New(actors.Options{Dialer: fakebroker.New(), Pools: []actors.Pool{pool}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const elapsed = 10 * time.Second
+	s := &actors.PoolStats{Pool: "work", Workers: 1, High: 16, Outcomes: actors.Outcomes{Succeeded: 500, SuccessTime: 16 * elapsed}}
+	w := workersOf(system, s)
+	for cpu, want := range map[time.Duration]bool{elapsed: false, elapsed / 10: true} {
+		m := measurement{pids: w.pids, slots: w.slots()}
+		m.update(m.start.at.Add(elapsed), s, w, func(int) (time.Duration, bool) { return cpu, true })
+		if got := (origin{library: true}).advice(w, s, m.factor); (got != "") != want {
+			t.Errorf("%v of CPU time in %v: got %q, want advice: %t", cpu, elapsed, got, want)
 		}
 	}
 }

@@ -53,13 +53,14 @@ type workers struct {
 	count, each int    // how many there are, and how many jobs each runs at once
 	sdk         string // such as "py/0.6.0"
 	limited     int64  // how many of their jobs had a limit
-	pids        []int  // the processes that run the jobs
+	pids        []int  // the processes that run the jobs, except shared ones
+	sharing     int    // how many workers use a shared process, which other pools use too
 	cpus        int    // how many CPUs they would use if the jobs were CPU-bound
 }
 
 func (w *workers) slots() int { return w.count * w.each }
 
-// workersOf returns nil if the pool is gone, or if one of its workers lacks a ready process of its own.
+// workersOf returns nil if the pool is gone, or if one of its processes is not ready.
 func workersOf(system *actors.System, s *actors.PoolStats) *workers {
 	pools := system.Options(durable.Access{}).Pools
 	i := slices.IndexFunc(pools, func(p actors.Pool) bool { return p.Name == s.Pool })
@@ -75,7 +76,7 @@ func workersOf(system *actors.System, s *actors.PoolStats) *workers {
 		return w
 	}
 	w.addProcesses(system.Inspect(s.Pool))
-	if w.each == 0 || len(w.pids) != w.count {
+	if w.each == 0 || len(w.pids) == 0 || len(w.pids)+w.sharing != w.count {
 		return nil
 	}
 	w.cpus = w.count // a process of Python or Node.js computes on one CPU
@@ -88,6 +89,9 @@ func (w *workers) addProcesses(n *supervisor.Node) {
 	}
 	if n.PID != nil && n.MailboxSize != nil && *n.MailboxSize > 0 { // a sidecar has no mailbox for jobs
 		w.pids = append(w.pids, *n.PID)
+	}
+	if n.Shares != "" {
+		w.sharing++
 	}
 	for _, c := range n.Children {
 		w.addProcesses(c)
