@@ -131,6 +131,25 @@ func TestAParkedOneshotPoolWaitsForItsProgram(t *testing.T) {
 	r.expect(r.finish())
 }
 
+func TestAParkedPoolIsReplacedWithAnotherNumberOfWorkers(t *testing.T) {
+	var repaired Pool
+	r, finish := processRig(t, func(p *Pool) {
+		p.Workers = 1
+		p.Supervise = &supervisor.Spec{Intensity: -1, OnExhausted: supervisor.ParkAndRetry, Backoff: supervisor.Backoff{Initial: time.Hour, Max: time.Hour}}
+		repaired = *p
+		p.Process = &process.Options{Spec: process.Spec{Command: []string{testenv.Program(t, "false")}}}
+	})
+	r.task("waiting", "double", "4")
+	r.soon("the pool is parked", func() bool { return r.stats().Parked })
+	repaired.Workers = 2
+	r.expect(r.system.ReplacePool(t.Context(), repaired))
+	r.soon("two workers are up and the job has run", func() bool {
+		s := r.stats()
+		return !s.Parked && s.Workers == 2 && s.Acked == 1
+	})
+	r.expect(finish())
+}
+
 // hangingPool returns a pool with two slots whose task "hang" blocks until release is closed.
 func hangingPool(release <-chan struct{}) Pool {
 	return Pool{Slots: 2, High: 10, Timeout: time.Second, AbandonAfter: time.Second, Retry: Retry{MaxAttempts: 1}, Mux: handlers(map[string]task.HandlerFunc{

@@ -32,3 +32,13 @@ func TestTheTreeFitsEveryWidth(t *testing.T) {
 		t.Errorf("got %d columns in a wide terminal, want %d", columns, want)
 	}
 }
+
+func TestALongStateIsTruncatedBeforeRunningIsHidden(t *testing.T) {
+	router := &supervisor.Node{ID: "router:notifications", Kind: "router", State: "consuming", Detail: "queue notifications"}
+	root := &supervisor.Node{ID: "root", Kind: "root", State: "up", Children: []*supervisor.Node{router}}
+	text := Render(root, now, Options{Width: 80})
+	titles := strings.Split(text, "\n")[1]
+	if !strings.Contains(titles, "RUNNING") || strings.Contains(text, router.Detail) {
+		t.Errorf("got\n%s\nwant the column RUNNING and a truncated state", text)
+	}
+}
