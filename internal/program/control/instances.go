@@ -160,7 +160,7 @@ func (e *AmbiguousError) Error() string {
 // file, and the client reaches no other. Otherwise it is the one that was started in want.Dir, or the
 // only one. If several match, the error is an *AmbiguousError. If none does, the client's calls fail.
 //
-// Find blocks only if there are several sockets, for at most five seconds.
+// Find blocks only if there are several sockets, for at most ten seconds.
 func Find(ctx context.Context, want Origin, defaults ...string) (Client, error) {
 	c := Client{Socket: expectedSocket(defaults[0]), Config: want.Config}
 	all := sockets(defaults)
@@ -173,6 +173,10 @@ func Find(ctx context.Context, want Origin, defaults ...string) (Client, error) 
 	switch matches := choose(want, survey(ctx, want.Config, all)); len(matches) {
 	case 0:
 		c.Socket = all[0]
+		// The error of a call names the instance that refuses it. The user most likely means that of want.Dir.
+		if others := choose(Origin{Dir: want.Dir}, survey(ctx, "", all)); len(others) > 0 {
+			c.Socket = others[0].Socket
+		}
 	case 1:
 		c.Socket = matches[0].Socket
 	default:

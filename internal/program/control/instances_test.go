@@ -39,9 +39,11 @@ func TestInstancesShareTheDefaultSocket(t *testing.T) {
 			t.Errorf("%v: got %+v, %v, want the instance %v", ask, s, err, want)
 		}
 	}
-	c, _ := Find(ctx, Origin{Config: "/other/magne.yaml", Dir: "/hello"}, path)
-	if _, err := c.Status(ctx); !errors.Is(err, ErrOtherInstance) {
-		t.Errorf("a configuration that is not running: got %v, want ErrOtherInstance", err)
+	for _, here := range []Origin{hello, shop, celery} {
+		c, _ := Find(ctx, Origin{Config: here.Dir + "/new.yaml", Dir: here.Dir}, path)
+		if _, err := c.Status(ctx); !errors.Is(err, ErrOtherInstance) || !strings.Contains(err.Error(), here.describe()) {
+			t.Errorf("a configuration that is not running: got %v, want ErrOtherInstance for the instance started %s", err, here.describe())
+		}
 	}
 	if _, err := Find(ctx, celery, path); err == nil || strings.Count(err.Error(), "--socket") != 2 {
 		t.Errorf("two instances in one directory: got %v, want a list of both", err)

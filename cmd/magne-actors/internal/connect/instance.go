@@ -119,7 +119,7 @@ func NoInstance(err error) error {
 	case errors.Is(err, control.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
 	case errors.Is(err, control.ErrOtherInstance):
-		return exit.Failed(exit.CodeUnreachable, err, "start this configuration with `magne-actors run`, or select the other instance with -c or --socket")
+		return exit.Failed(exit.CodeUnreachable, err, "to reach that instance, pass its socket with --socket; `magne-actors run` starts this configuration")
 	case errors.Is(err, control.ErrUnreachable) && errors.Is(err, fs.ErrNotExist) && isStarting():
 		return exit.Failed(exit.CodeUnreachable, err, startingAdvice)
 	case errors.Is(err, control.ErrUnreachable):
