@@ -30,7 +30,8 @@ func TestNodeSender(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := embedded.Open(embedded.Options{Users: map[string]embedded.Hash{"ada": hash}})
+	limits := embedded.Limits{Handshake: testenv.Timeout} // on a busy machine, checking the password can take 10 s
+	b, err := embedded.Open(embedded.Options{Users: map[string]embedded.Hash{"ada": hash}, Limits: limits})
 	if err != nil {
 		t.Fatal(err)
 	}

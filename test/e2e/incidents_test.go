@@ -222,7 +222,8 @@ var incidents = []incident{
 	}},
 	{"a job's process is killed again and again", func(s *scene) {
 		s.run(instance.Setup{}, "timeout: 1h")
-		s.Look(0, "scale", "work", "1")
+		s.Rewrite("workers: 2", "workers: 1") // `scale` would raise a warning of its own after a few seconds
+		s.Look(0, "reload")
 		s.Until("one worker is left", func(root *supervisor.Node, _ int) bool { return instance.Find(root, "work/2") == nil })
 		instance.CommandIn(s.t, s.Dir, nil, nil, "publish", "-c", s.Config, "--id", "export-1", "nap", "3600").Want(s.t, 0)
 		for i := range 3 {
