@@ -13,19 +13,19 @@ import (
 // This file decides whether a pool would finish its waiting jobs sooner with a higher concurrency.
 
 const (
-	// A measurement lasts at least leastPeriod, and until each slot has finished leastJobs on average. It thus
+	// A measurement lasts at least minPeriod, and until each slot has finished minJobs on average. It thus
 	// covers whole jobs, which may wait first and compute later.
-	leastPeriod = 8 * time.Second
-	leastJobs   = 3
-	// leastOccupied is the share of their time that the slots must spend in jobs that succeed. It is lower if
+	minPeriod = 8 * time.Second
+	minJobs   = 3
+	// minOccupied is the share of their time that the slots must spend in jobs that succeed. It is lower if
 	// jobs hang or time out, or if the slots wait for the broker, the job store or a unique key.
-	leastOccupied = 0.7
-	// mostLoad is the share of their CPUs up to which workers use little CPU. The advice aims at targetLoad.
-	mostLoad   = 0.25
+	minOccupied = 0.7
+	// maxLoad is the share of their CPUs up to which workers use little CPU. The advice aims at targetLoad.
+	maxLoad    = 0.25
 	targetLoad = 0.75
-	mostFactor = 10
-	// mostLimited is the share of the jobs whose task may have a limit.
-	mostLimited = 0.2
+	maxFactor  = 10
+	// maxLimited is the share of the jobs whose task may have a limit.
+	maxLimited = 0.2
 )
 
 // usage is what the workers of a pool have done up to some moment.
@@ -55,12 +55,12 @@ func raiseFactor(from, to usage, slots, cpus int) int {
 	elapsed := to.at.Sub(from.at).Seconds()
 	occupied := (to.inJobs - from.inJobs).Seconds() / elapsed / float64(slots)
 	load := (to.cpu - from.cpu).Seconds() / elapsed / float64(cpus)
-	// A limit is not asked while all slots are busy, so it may allow no more than runs now.
-	mayBeLimited := float64(to.limited-from.limited) > mostLimited*float64(to.succeeded-from.succeeded)
-	if mayBeLimited || occupied < leastOccupied || to.putOff != from.putOff || load <= 0 || load > mostLoad {
+	// Limits are not checked while all slots are busy, so a limit may already be reached.
+	mayBeLimited := float64(to.limited-from.limited) > maxLimited*float64(to.succeeded-from.succeeded)
+	if mayBeLimited || occupied < minOccupied || to.putOff != from.putOff || load <= 0 || load > maxLoad {
 		return 0
 	}
-	return int(min(targetLoad/load, mostFactor))
+	return int(min(targetLoad/load, maxFactor))
 }
 
 // measurement observes the workers of one pool while jobs wait for them.
@@ -77,8 +77,8 @@ func (m *measurement) update(now time.Time, s *actors.PoolStats, w *workers, dem
 	jobs := u.succeeded - m.start.succeeded
 	same := slices.Equal(m.pids, w.pids) && m.slots == w.slots() && jobs >= 0
 	elapsed := now.Sub(m.start.at)
-	if same && (elapsed < leastPeriod || jobs < int64(leastJobs*m.slots)) {
-		if elapsed > leastPeriod+leastJobs*s.Outcomes.LongestTime { // the jobs have begun to hang or fail
+	if same && (elapsed < minPeriod || jobs < int64(minJobs*m.slots)) {
+		if elapsed > minPeriod+minJobs*s.Outcomes.LongestTime { // the jobs have begun to hang or fail
 			m.factor = 0
 		}
 		return

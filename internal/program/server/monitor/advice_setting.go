@@ -13,9 +13,9 @@ import (
 
 // The highest values that are advised. Each job may need a database connection, and each process needs memory.
 const (
-	mostEach         = 100
-	mostWorkers      = 32
-	mostWorkerFactor = 4
+	maxPerWorker    = 100
+	maxWorkers      = 32
+	maxWorkerFactor = 4
 )
 
 // origin says where the settings of an instance come from.
@@ -107,7 +107,7 @@ func (o origin) inProgram(w *workers, fixed bool) (set setting) {
 
 // perWorker returns a setting for the number of jobs that each worker runs at once.
 func (w *workers) perWorker(text string) setting {
-	set := setting{text: text, now: w.each, most: mostEach}
+	set := setting{text: text, now: w.each, most: maxPerWorker}
 	switch p := w.pool.Process; {
 	case w.pool.Mode != actors.Process:
 	case p.MaxConcurrency > 0:
@@ -120,7 +120,7 @@ func (w *workers) perWorker(text string) setting {
 
 // moreWorkers returns the setting for the number of workers.
 func (o origin) moreWorkers(w *workers) setting {
-	set := setting{now: w.count, most: min(mostWorkerFactor*w.count, mostWorkers)}
+	set := setting{now: w.count, most: min(maxWorkerFactor*w.count, maxWorkers)}
 	if w.pool.Mode == actors.Process {
 		set.note = " Check first that there is enough memory for that many processes."
 	}

@@ -18,7 +18,7 @@ import (
 type advisor struct {
 	origin   origin
 	measured map[string]*measurement // by pool
-	logged   []string                // the pools whose advice the log has
+	logged   []string                // the pools whose advice has been logged
 }
 
 // advise sets the advice in a report that was made from in. It returns the pools that get advice for the first time.
