@@ -185,27 +185,32 @@ func counted(r *instance.Queues, queue string, into map[string]int) {
 	}
 }
 
-// A replay gets SIGKILL three times, and then SIGINT. Each message is always in one of the queues, and the
+// A replay gets SIGKILL three times and SIGINT once. Each message is always in one of the queues, and the
 // duplicates are fewer than the window of unconfirmed copies.
 func TestDlqReplayKilled(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := declareWithDeadLetters(r)
 		const n = 2000
 		fill(r, instance.Dead(queue), n, func(i int) amqp091.Publishing { return amqp091.Publishing{MessageId: fmt.Sprint(i)} })
-		args := []string{"dlq", "replay", "--url", r.URL, queue, "--all"}
+		// The round at full speed is last, because on a busy machine it may replay everything before the signal.
+		const interrupted, fullSpeed = 2, 3
 		twice := 0
 		for round := range 4 {
 			before := r.Ready(queue)
-			if round == 1 {
-				args = append(args, "--rate", "200/s") // the first one is killed at full speed
+			args := []string{"dlq", "replay", "--url", r.URL, queue, "--all"}
+			if round != fullSpeed {
+				args = append(args, "--rate", "200/s")
 			}
 			p := instance.Spawn(t, t.TempDir(), nil, nil, args...)
 			testenv.Eventually(t, "some are replayed", func() (bool, any) {
 				got := r.Ready(queue)
 				return got >= before+50, got
 			})
-			if round < 3 {
-				p.Kill()
+			if round != interrupted {
+				_ = p.Cmd.Process.Kill() // it may have finished
+				if code := p.Wait(); code > 0 {
+					t.Errorf("round %d: exit %d: %s", round, code, p.Stderr.Tail())
+				}
 			} else {
 				p.Signal(syscall.SIGINT)
 				if code := p.Wait(); code != 1 || !strings.Contains(p.Stderr.String(), "interrupted") {
@@ -221,14 +226,14 @@ func TestDlqReplayKilled(t *testing.T) {
 					t.Errorf("message %s is there %d times", id, c)
 				}
 			}
-			if round == 3 && now > twice {
+			if round == interrupted && now > twice {
 				t.Errorf("an interrupted command has left copies of %d letters that are still there", now-twice)
+			}
+			if now-twice > 256 {
+				t.Errorf("round %d: %d more messages are there twice", round, now-twice)
 			}
 			twice = now
 			t.Logf("round %d: %d replayed, %d there twice", round, r.Ready(queue), twice)
-			if twice > 256*(round+1) {
-				t.Errorf("round %d: %d messages are there twice", round, twice)
-			}
 		}
 		dlqOf(t, r, "replay", queue, "--all").Want(t, 0)
 		r.Holds(instance.Dead(queue), 0)

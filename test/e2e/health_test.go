@@ -178,20 +178,24 @@ func (n *notified) until(want string) {
 func TestSystemd(t *testing.T) {
 	t.Parallel()
 	n := listenNotify(t)
+	e := instance.NewEndpoint(t)
+	e.Hold()
 	a := instance.Start(t, instance.Setup{
-		Pools: "p:\n  queue: work\n  workers: 2\n  tasks: {nap: {builtin: sleep}}\n",
+		Pools: instance.Hook("work", e.URL, "workers: 2"),
 		Env:   n.env(),
 	})
 	n.until("READY=1")
 	n.until("STATUS=2/2 ready, 0 in flight")
 	n.told = nil
 	n.until("WATCHDOG=1")
-	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "nap", "3").Want(t, 0)
+	a.PublishTo("work", 1, "hook")
+	e.HasBegun(t, 1)
 	n.until("STATUS=2/2 ready, 1 in flight")
 	n.told = nil
 	a.Signal(syscall.SIGTERM)
 	n.until("STOPPING=1")
 	n.until("EXTEND_TIMEOUT_USEC=15000000")
+	e.Release()
 	if slices.Contains(n.told, "READY=1") {
 		t.Errorf("ready again while stopping: %q", n.told)
 	}

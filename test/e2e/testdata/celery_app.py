@@ -10,6 +10,7 @@ from celery.exceptions import TaskRevokedError
 
 app = Celery("celery_app", broker=os.environ["AMQP_URL"], backend="rpc://")
 app.conf.worker_send_task_events = True
+app.conf.event_queue_ttl = 600  # main reads the events last, and by default they expire after 5 s
 
 
 @app.task(name="nap", track_started=True)

@@ -22,6 +22,8 @@ def take_turn(wait_for: str = "") -> int:
 
 
 if __name__ == "__main__":
+    # All jobs must be in the queue before the first one ends.
+    app.conf.broker_transport_options = {"confirm_publish": True}
     go = os.environ["NOTES"]
     first = take_turn.delay(go)
     low = [take_turn.apply_async(priority=1) for _ in range(3)]
