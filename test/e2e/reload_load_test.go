@@ -199,15 +199,10 @@ func reloadUnderLoad(t *testing.T, s instance.Setup, queue string) {
 		t.Errorf("reload: got %s", got)
 	}
 	a.Rewrite("slots: 40", "slots: 40\n    max_body: 2MiB")
-	if got := fmt.Sprint(a.Changes("reload")); got != "map[changed:restart]" {
-		t.Errorf("reload: got %s", got)
-	}
+	flowsDuringRestart(t, a, changed, same)
 	flows(t, same)
 	disturbed := ticks.longest(from, time.Now())
 	t.Logf("longest time between two tasks of the other pool: %v without a reload, %v with two", undisturbed, disturbed)
-	if limit := 10 * max(undisturbed, 50*time.Millisecond); disturbed > limit {
-		t.Errorf("the other pool stood still for %v, want less than %v", disturbed, limit)
-	}
 
 	sent := both.end(t)
 	for name, e := range map[string]*instance.Endpoint{"changed": changed, "same": same} {
@@ -230,6 +225,25 @@ func reloadUnderLoad(t *testing.T, s instance.Setup, queue string) {
 		t.Errorf("pool:changed is %s, want 6/6", n.Detail)
 	}
 	a.Stop()
+}
+
+// flowsDuringRestart reloads, and checks that the unchanged pool works while the reload waits for the
+// running jobs of the changed pool.
+func flowsDuringRestart(t *testing.T, a *instance.App, changed, same *instance.Endpoint) {
+	t.Helper()
+	changed.Hold()
+	testenv.Eventually(t, "a job is blocked", func() bool { return len(changed.BegunRuns()) > len(changed.DoneRuns()) })
+	reload := instance.Spawn(t, a.Dir, nil, nil, "reload", "-o", "json", "--socket", a.Socket)
+	a.UntilNode("router:changed", "draining", func(n *supervisor.Node) bool { return n.State == "draining" })
+	flows(t, same)
+	reload.Running()
+	changed.Release()
+	if code := reload.Wait(); code != 0 {
+		t.Fatalf("reload: got exit code %d, want 0", code)
+	}
+	if got := instance.Decode[[]instance.Change](t, reload.Stdout.String()); len(got) != 1 || got[0].Pool != "changed" || got[0].Action != "restart" {
+		t.Errorf("reload: got %+v, want only a restart of the changed pool", got)
+	}
 }
 
 // flows waits until tasks have been done for a while, so that a pause that has just

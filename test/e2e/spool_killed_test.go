@@ -33,8 +33,8 @@ func spoolKilled(t *testing.T, node *testenv.Node) {
 		a.Kill()
 	}
 	a.Again(t, s)
+	instance.AllAcked(t, node, queue) // an unacked job may not have its dead letter yet
 	a.UntilNode("broker", "the spool is empty", func(b *supervisor.Node) bool { return b.Spool != nil && b.Spool.Messages == 0 })
-	r.Holds(queue, 0)
 	letters := r.Drain(instance.Dead(queue))
 	total, ids := len(letters), map[string]bool{}
 	for _, d := range letters {

@@ -103,11 +103,12 @@ func TestSecondSignal(t *testing.T) {
 				a.Signal(sig)
 				a.Says("graceful shutdown")
 				a.Running()
+				// The instance ignores the same signal for 10 ms, and a third signal could kill it while it exits.
+				first := time.Now()
+				testenv.Eventually(t, "a second signal is not a duplicate", func() bool { return time.Since(first) > 50*time.Millisecond })
 				begun := time.Now()
-				testenv.Eventually(t, "it takes the next one for no echo of the first", func() (bool, any) {
-					_ = a.Cmd.Process.Signal(sig) // it may have ended
-					return strings.Contains(a.Stderr.String(), "starting a forced shutdown"), nil
-				})
+				a.Signal(sig)
+				a.Says("starting a forced shutdown")
 				if code := a.Wait(); code != 1 {
 					t.Errorf("exit code: got %d, want 1", code)
 				}

@@ -256,15 +256,33 @@ func TestTopSignal(t *testing.T) {
 func TestTopSamples(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Pools: "p:\n  queue: work\n  workers: 3\n  tasks: {nap: {builtin: sleep}}\n"})
-	w := instance.Spawn(t, a.Dir, nil, nil, "top", "-o", "json", "-n", "50", "--interval", "50ms", "--socket", a.Socket)
+	w := instance.Spawn(t, a.Dir, nil, nil, "top", "-o", "json", "--interval", "50ms", "--socket", a.Socket)
 	testenv.Eventually(t, "there is a first sample", func() (bool, any) { return w.Stdout.String() != "", nil })
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "200", "nap", "0.01").Want(t, 0)
-	if code := w.Wait(); code != 0 {
-		t.Fatalf("exit code: got %d, want 0", code)
+	a.Settled("p", 200)
+	testenv.Eventually(t, "the samples cover all jobs", func() (bool, any) {
+		settled := settledInSamples(t, w.Stdout.String())
+		return settled >= 199, settled
+	})
+	printed := strings.Count(w.Stdout.String(), "\n")
+	testenv.Eventually(t, "there are samples of the idle pool", func() bool { return strings.Count(w.Stdout.String(), "\n") >= printed+3 })
+	w.Stop()
+	if settled := settledInSamples(t, w.Stdout.String()); settled < 199 || settled > 201 {
+		t.Errorf("got %.1f settled, want 200", settled)
 	}
-	var settled float64
-	lines := 0
-	for line := range bytes.Lines([]byte(w.Stdout.String())) {
+	if n := strings.Count(a.Look(0, "top", "-o", "json", "-n", "5", "--interval", "50ms"), "\n"); n != 5 {
+		t.Errorf("got %d samples, want 5", n)
+	}
+	a.Look(2, "top")
+	a.Stop()
+	a.Look(3, "top", "-o", "json")
+}
+
+// settledInSamples adds up the jobs that the pool p has settled, according to the complete lines of top's output.
+func settledInSamples(t *testing.T, output string) (settled float64) {
+	t.Helper()
+	complete := output[:strings.LastIndex(output, "\n")+1]
+	for line := range bytes.Lines([]byte(complete)) {
 		var s struct {
 			Seconds float64
 			Nodes   []struct {
@@ -276,19 +294,13 @@ func TestTopSamples(t *testing.T) {
 		if err := json.Unmarshal(line, &s); err != nil || s.Seconds <= 0 || len(s.Nodes) < 8 {
 			t.Fatalf("not a sample: %v\n%s", err, line)
 		}
-		lines++
 		for _, n := range s.Nodes {
 			if n.ID == "router:p" && n.Settled != nil {
 				settled += *n.Settled * s.Seconds
 			}
 		}
 	}
-	if lines != 50 || settled < 199 || settled > 201 {
-		t.Errorf("got %d samples with %.1f settled, want 50 with 200", lines, settled)
-	}
-	a.Look(2, "top")
-	a.Stop()
-	a.Look(3, "top", "-o", "json")
+	return settled
 }
 
 // BenchmarkTree is the wall time of `tree -o json` with 1,000 workers that are all

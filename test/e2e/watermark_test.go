@@ -13,21 +13,25 @@ import (
 // goes on at low, many times, until all is done.
 func TestWatermarks(t *testing.T) {
 	r, queue := instance.Begin(t)
+	e := instance.NewEndpoint(t)
+	e.Hold()
 	const published, high, low = 10_000, 1000, 400
 	s := instance.Setup{URL: r.URL, Pools: fmt.Sprintf(`p:
   queue: %s
   workers: 8
   slots: 125
   watermarks: {high: %d, low: %d}
-  tasks: {nap: {builtin: sleep}}
-`, queue, high, low)}
+  tasks: {nap: {builtin: sleep}, hook: {http: {url: %q}}}
+`, queue, high, low, e.URL)}
 	// The tasks are there before the consumer, so that it is never the publisher
 	// that sets the pace.
 	a := instance.Start(t, s) // declares the queue
 	a.Stop()
-	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", fmt.Sprint(published), "nap", "0.3").Want(t, 0)
+	instance.PublishNumbers(t, a, "hook", 0, high) // these block, so the pool fills even if the broker delivers slowly
+	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", fmt.Sprint(published-high), "nap", "0.3").Want(t, 0)
 	a.Again(t, s)
-	a.Until("answers", func(*supervisor.Node, int) bool { return true })
+	a.UntilNode("router:p", "paused", func(n *supervisor.Node) bool { return n.State == "paused" })
+	e.Release()
 	peak, pauses, looks := 0, 0, 0
 	testenv.Eventually(t, "all tasks done", func() (bool, any) {
 		a.Running()
