@@ -15,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
 // Each magne.yaml in examples passes `magne-actors check` without a warning. The only complaint allowed is
@@ -51,6 +52,11 @@ const quickstart = "examples/quickstart/magne.yaml"
 // stop, and stays in the queue.
 func TestQuickstartStopsWithARetryWaiting(t *testing.T) {
 	w := newWorld(t)
+	// With the default delay of about a second, the second attempt could run before the stop.
+	t.Setenv("MAGNE_POOLS_WORK_RETRY_INITIAL", "5m")
+	t.Setenv("MAGNE_POOLS_WORK_RETRY_MAX", "5m")
+	t.Setenv("MAGNE_POOLS_WORK_RETRY_HOLD", "10m")
+	t.Setenv("MAGNE_POOLS_WORK_TASKS_NOTIFY_HTTP_URL", "http://"+instance.FreeAddress(t))
 	d := w.start(t, "magne-actors", "run", "-c", quickstart, "--log-level", "debug")
 	d.Says("consuming")
 	w.run(t, "magne-actors", "publish", "-c", quickstart, "notify", "1")
