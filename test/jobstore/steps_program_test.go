@@ -230,10 +230,12 @@ func TestStepsBesideTheRelease(t *testing.T) {
 	testenv.Slow(t)
 	released := filepath.Join(instance.Release(t, "080e6e7c"), "magne-actors")
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
-		top, charges := sqliteStore(t, "keep: 1s, keep_failed: 1s"), filepath.Join(t.TempDir(), "charges")
+		url := "sqlite:" + filepath.Join(t.TempDir(), "jobs.db")
+		charges := filepath.Join(t.TempDir(), "charges")
 		if strings.HasSuffix(t.Name(), "RabbitMQ") {
-			top = fmt.Sprintf("store: {url: %q, keep: 1s, keep_failed: 1s}", testenv.StartPostgres(t).URL)
+			url = testenv.StartPostgres(t).URL
 		}
+		top := fmt.Sprintf("store: {url: %q, keep: 1m, keep_failed: 1m}", url)
 		setup := instance.Setup{URL: r.URL, Top: top, Pools: stepsPool(t, "work", "python", 1, charges, "store: true")}
 		old := setup.Write(t)
 		old.Process = instance.Follow(t, instance.Prepare(old.Dir, released, "run", "-c", old.Config))
@@ -247,13 +249,15 @@ func TestStepsBesideTheRelease(t *testing.T) {
 		current.Look(0, "pause", "work")
 		old.Look(0, "resume", "work")
 		current.Look(0, "publish", "--queue", "work", "--id", "plain", "--wait", "label", "1")
+		awaitRecords(t, old, store.Filter{IDPrefix: "plain", State: store.Done}, 1)
+		age(t, open(t, url), time.Minute)
 		awaitRecords(t, old, store.Filter{IDPrefix: "plain"}, 0) // the sweep has run
 		must(jobsOf(current).Signal(t.Context(), "order", "approved", []byte(`"ada"`)))(t)
 		old.Says("steps")
 		old.Look(0, "pause", "work")
 		wait := instance.Spawn(t, current.Dir, nil, nil, "job", "wait", "order", "-c", current.Config)
 		current.Look(0, "resume", "work")
-		<-wait.Exited
+		want(t, "the exit status of job wait", wait.Wait(), 0)
 		instance.Contains(t, wait.Stdout.String(), "17 ada 10 20")
 		want(t, "charges", string(must(os.ReadFile(charges))(t)), "order\n")
 		r.Holds(instance.Dead("work"), 0)
