@@ -2,6 +2,7 @@ package clienttest_test
 
 import (
 	"cmp"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -33,7 +34,7 @@ func TestCalls(t *testing.T) {
 			a := instance.Start(t, instance.Setup{URL: url, Pools: strings.Replace(pool, "QUEUE", queue, 1)})
 			a.Healthy()
 			for language, client := range clients {
-				got := script(t, env, append(client, cmp.Or(url, "amqp://guest:guest@"+a.Listen+"/"), queue)...)
+				got := script(t, env, append(client, cmp.Or(url, "amqp://guest:guest@"+a.Listen+"/"), queue, filepath.Join(t.TempDir(), "timed-out"))...)
 				if diff := gocmp.Diff(want, got); diff != "" {
 					t.Errorf("%s (-want +got):\n%s", language, diff)
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,6 +12,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// A wait fails if its first connection takes longer than the timeout of 1 s, so these clients connect first.
+const (
+	pythonWaiter = `
+import contextlib, sys
+from magne_actors import Jobs, StoreUnavailable
+jobs = Jobs(sys.argv[1], timeout=1)
+while True:
+    with contextlib.suppress(StoreUnavailable):
+        jobs.status("a")
+        break
+print(jobs.wait("a", timeout=120))
+`
+	nodeWaiter = `
+const jobs = new (require(process.env.SDK).Jobs)(process.argv[1], { timeout: 1 })
+const connect = () => jobs.status('a').catch(connect)
+connect()
+  .then(() => jobs.wait('a', undefined, { timeout: 120 }))
+  .then((result) => console.log(JSON.stringify(result)))
+  .finally(() => jobs.close())
+`
 )
 
 // TestWaitThroughARestart stops an instance together with its embedded broker, for longer than the
@@ -22,11 +46,7 @@ func TestWaitThroughARestart(t *testing.T) {
 	setup := instance.Setup{Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}"}
 	a := instance.Start(t, setup)
 	var clients []*instance.Process
-	for _, words := range [][]string{
-		{python, "-B", "-c", "import sys, magne_actors; print(magne_actors.Jobs(sys.argv[1], timeout=1).wait('a', timeout=120))"},
-		{"node", "-e", "const jobs = new (require(process.env.SDK).Jobs)(process.argv[1], { timeout: 1 }); " +
-			"jobs.wait('a', undefined, { timeout: 120 }).then(r => { console.log(JSON.stringify(r)); return jobs.close() })"},
-	} {
+	for _, words := range [][]string{{python, "-B", "-c", pythonWaiter}, {"node", "-e", nodeWaiter}} {
 		cmd := instance.Prepare(a.Dir, words[0], append(words[1:], "amqp://guest:guest@"+a.Listen+"/")...)
 		cmd.Env = instance.Environment(env...)
 		clients = append(clients, instance.Follow(t, cmd))
@@ -42,7 +62,8 @@ func TestWaitThroughARestart(t *testing.T) {
 	go func() { inGo <- fmt.Sprint(magne.Wait[[]int](ctx, m, "a")) }()
 	testenv.Eventually(t, "all clients are waiting", func() (bool, any) {
 		tasks, err := control.Client{Socket: a.Socket}.Tasks(t.Context())
-		return len(tasks) == 3, err
+		waits := slices.DeleteFunc(tasks, func(task control.Task) bool { return task.Name != store.TaskWait })
+		return len(waits) == 3, err
 	})
 	a.Stop()
 	<-time.After(5 * time.Second) // the length of the outage

@@ -1,5 +1,6 @@
 """A worker whose tasks return results to the clients that call them."""
 
+import os
 import time
 
 from magne_actors import Discard, Worker
@@ -18,8 +19,9 @@ def refuse():
 
 
 @worker.task
-def nap():
-    time.sleep(0.5)
+def wait_for(file):
+    while not os.path.exists(file):
+        time.sleep(0.02)
 
 
 worker.run()
