@@ -9,7 +9,8 @@ import urllib.request
 import prometheus_client
 from celery import Celery, bootsteps, signals
 
-app = Celery("deployed", backend="rpc://")
+# With rpc://, a waiting client of Celery 5.6.3 reconnects every second, and loses a result that arrives meanwhile.
+app = Celery("deployed", backend="file://" + os.path.dirname(os.environ["NOTES"]))
 app.conf.update(worker_soft_shutdown_timeout=600, task_annotations={"limited": {"rate_limit": "1/h"}})
 app.conf.beat_schedule = {
     "tick": {"task": "tick", "schedule": 0.2, "args": [os.environ.get("INSTANCE")], "options": {"queue": "ticks"}}
