@@ -31,6 +31,7 @@ func TestNestJS(t *testing.T) {
 
 	p := instance.Spawn(t, dir, env, nil, "run", "dist/worker.js")
 	p.Says(`"msg":"consuming","pool":"work"`)
+	p.Says("control socket open")
 	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "publish", "--wait", "welcome", "ada").Want(t, 0).Stdout, "Welcome, ada")
 	succeed(t, dir, env, "node", "dist/send.js")
 	p.Stop()
@@ -82,6 +83,7 @@ func TestDjangoTasksAndTheOutboxNeedNoConfigurationFile(t *testing.T) {
 
 	p := instance.Spawn(t, dir, env, nil, "run", "--settings", "settings")
 	p.Says("said through PostgreSQL")
+	p.Says("control socket open")
 	tree := instance.CommandIn(t, dir, env, nil, "tree").Stdout
 	instance.Contains(t, tree, "outbox:default", "outbox:archive")
 	if n := strings.Count(tree, "outbox:"); n != 2 {

@@ -106,6 +106,7 @@ func (s *student) serve(f fence) {
 	cmd := exec.Command("bash", "-c", "exec "+strings.TrimSpace(f.text)+" -o text")
 	cmd.Dir, cmd.Env = s.dir, s.env()
 	s.service = instance.Follow(s.t, cmd)
+	s.service.Says("control socket open")
 }
 
 func (s *student) awaitExit() {

@@ -135,6 +135,7 @@ func TestCeleryControlOutageIsShown(t *testing.T) {
 	first.Says("remote control reaches this worker")
 	second := instance.Launch(t, s)
 	second.Says("remote control does not reach this worker")
+	second.Listening()
 	instance.Contains(t, second.Look(1, "status"), "remote control does not reach this worker")
 	first.Stop()
 	second.Healthy()

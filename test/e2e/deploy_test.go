@@ -140,6 +140,7 @@ func TestThreeDeploymentsFailNoRequestAndRepeatNoJob(t *testing.T) {
 	d.isServed(app)
 	d.remove("slow-import")
 	d.Says(`"msg":"consuming","pool":"work"`)
+	d.Says("control socket open")
 	instance.Contains(t, d.command(0, "publish", "--wait", "record", "in-4"), `"4"`)
 	d.command(0, "job", "signal", "order", "approved", `"yes"`)
 	instance.Contains(t, d.command(0, "job", "wait", "order"), "yes")

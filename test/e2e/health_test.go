@@ -82,6 +82,7 @@ broken:
   on_exhausted: park
 `})
 	a.Ready(503, "pool broken is parked")
+	a.Listening()
 	a.Ready(503, `"pool":"p","queue":"work","ready":true,"state":"idle"`)
 	instance.CommandIn(t, a.Dir, nil, nil, "pause", "p", "--socket", a.Socket).Want(t, 0)
 	a.Ready(503, `"pool":"p","queue":"work","ready":true,"state":"suspended"`)

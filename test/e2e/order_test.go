@@ -39,6 +39,7 @@ func TestOneWorkerKeepsTheOrder(t *testing.T) {
 		if round%3 == 2 {
 			a.Stop()
 			a.Again(t, setup)
+			a.Listening()
 		} else {
 			a.Look(0, "pause", "p")
 			a.Look(0, "resume", "p")
