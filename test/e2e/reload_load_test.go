@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -89,33 +87,6 @@ func (f *feed) end(t *testing.T) int {
 	return f.sent
 }
 
-// clock is when tasks were done.
-type clock struct {
-	mu    sync.Mutex
-	times []time.Time
-}
-
-func (c *clock) answer(http.ResponseWriter, *instance.Request) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.times = append(c.times, time.Now())
-}
-
-// longest returns the longest gap between tasks in an interval, including the gaps at its ends.
-func (c *clock) longest(from, to time.Time) time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var longest time.Duration
-	last := from
-	for _, at := range c.times {
-		if at.Before(from) || at.After(to) {
-			continue
-		}
-		longest, last = max(longest, at.Sub(last)), at
-	}
-	return max(longest, to.Sub(last))
-}
-
 // incarnations returns values that change when a node below id is restarted.
 func incarnations(root *supervisor.Node, id string) map[string]string {
 	all := map[string]string{}
@@ -139,8 +110,7 @@ func incarnations(root *supervisor.Node, id string) map[string]string {
 }
 
 // A pool that a reload changes loses no job. The other pools keep their actors and processes, and keep
-// working. Their longest pause, with and without a reload, is only printed, because it depends on the
-// machine's load.
+// working.
 func TestReloadUnderLoad(t *testing.T) {
 	testenv.Program(t, "bash") // for the workers of mode process
 	t.Run("embedded", func(t *testing.T) {
@@ -159,8 +129,7 @@ func TestReloadUnderLoad(t *testing.T) {
 func reloadUnderLoad(t *testing.T, s instance.Setup, queue string) {
 	t.Helper()
 	repository := testenv.File(t, ".")
-	changed, same, ticks := instance.NewEndpoint(t), instance.NewEndpoint(t), new(clock)
-	same.Answer = ticks.answer
+	changed, same := instance.NewEndpoint(t), instance.NewEndpoint(t)
 	pool := "%s:\n  queue: %s\n  slots: 40\n  workers: 2\n  tasks: {hook: {http: {url: %q}}}\n"
 	s.Pools = fmt.Sprintf(pool, "changed", queue, changed.URL) + fmt.Sprintf(pool, "same", queue+".same", same.URL) + fmt.Sprintf(`procs:
   queue: %s
@@ -186,23 +155,14 @@ func reloadUnderLoad(t *testing.T, s instance.Setup, queue string) {
 	before := incarnations(root, "same")
 	maps.Copy(before, incarnations(root, "procs"))
 
-	// Two commands that change nothing first, because commands take CPU time, too.
-	from := time.Now()
-	a.Look(0, "diff", "-c", a.Config)
-	a.Look(0, "diff", "-c", a.Config)
-	flows(t, same)
-	undisturbed := ticks.longest(from, time.Now())
-
-	from = time.Now()
 	a.Rewrite("workers: 2", "workers: 6") // of the first pool
 	if got := fmt.Sprint(a.Changes("reload")); got != "map[changed:scale]" {
 		t.Errorf("reload: got %s", got)
 	}
+	flows(t, same)
 	a.Rewrite("slots: 40", "slots: 40\n    max_body: 2MiB")
 	flowsDuringRestart(t, a, changed, same)
 	flows(t, same)
-	disturbed := ticks.longest(from, time.Now())
-	t.Logf("longest time between two tasks of the other pool: %v without a reload, %v with two", undisturbed, disturbed)
 
 	sent := both.end(t)
 	for name, e := range map[string]*instance.Endpoint{"changed": changed, "same": same} {
@@ -246,8 +206,7 @@ func flowsDuringRestart(t *testing.T, a *instance.App, changed, same *instance.E
 	}
 }
 
-// flows waits until tasks have been done for a while, so that a pause that has just
-// begun is seen.
+// flows waits until the endpoint has finished more jobs.
 func flows(t *testing.T, e *instance.Endpoint) {
 	t.Helper()
 	e.HasDone(t, len(e.DoneRuns())+100)
