@@ -2327,8 +2327,8 @@ class Scheduler {
 
   #grace() {
     const awaited = this.awaited()
-    const hasOnlyDeadlines = awaited.length > 0 && !this.withoutDeadlines(awaited).length
-    return hasOnlyDeadlines ? GRACE_BESIDE_DEADLINE : GRACE
+    const hasDeadline = awaited.some(({ kind, abortSignal }) => kind === 'sleep' && abortSignal)
+    return hasDeadline && awaited.every(({ inBackground }) => inBackground) ? GRACE_BESIDE_DEADLINE : GRACE
   }
 
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */
@@ -2505,7 +2505,7 @@ class DurableRun {
     scheduler.stop = new Suspended('the job is suspended until its wait is over')
     if (!scheduler.allWait()) {
       this.#warn(
-        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, use sleep in place of a timer, and await waits without wrapping them in new Promise',
+        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, use sleep in place of a timer, and do not wrap a wait in new Promise',
       )
     }
     if (scheduler.branches.failing.size) {

@@ -280,17 +280,18 @@ test('a background wait does not suspend a task that works outside steps', async
   assert.deepEqual([(await jobs.status(id)).state, calls], ['done', []])
 })
 
-for (const [seconds, want] of /** @type {const} */ ([
-  [10, ['ship']],
-  [100, ['warning']],
+for (const [seconds, wait, want] of /** @type {const} */ ([
+  [10, 'sleep', ['ship']],
+  [100, 'sleep', ['warning']],
+  [10, 'waitFor', ['warning']],
 ])) {
-  test(`a task works outside steps for ${seconds} s beside its deadline`, async (context) => {
+  test(`a task works outside steps for ${seconds} s beside a background ${wait}`, async (context) => {
     let now = 0
     const clock = context.mock.method(performance, 'now', () => now)
     const { calls } = await start(async (t, calls) => {
       const deadline = new AbortController()
       const { signal } = deadline
-      t.sleep('deadline', DAY, { signal }).then(() => deadline.abort())
+      t[wait]('deadline', DAY, { signal }).then(() => deadline.abort())
       await t.step('begin', () => 1, { signal })
       await nextTurn()
       now += seconds * 1000

@@ -2800,7 +2800,7 @@ class _Scheduler:
         return Suspended("the job is suspended until its wait is over")
 
     def check_dropped(self) -> Optional[StepError]:
-        """Report the branches that the task has neither awaited nor cancelled. They may wait for a signal."""
+        """Report the branches that the task has neither awaited nor cancelled, unless they wait for a signal."""
         dropped = [o for o in self.operations(_HELD, _OPEN, _STOPPED) if o.task not in self.branches.parents]
         if any(operation.kind not in ("wait", "sleep") for operation in dropped):
             return StepError(

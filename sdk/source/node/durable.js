@@ -111,7 +111,7 @@ class DurableRun {
     scheduler.stop = new Suspended('the job is suspended until its wait is over')
     if (!scheduler.allWait()) {
       this.#warn(
-        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, use sleep in place of a timer, and await waits without wrapping them in new Promise',
+        'the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, use sleep in place of a timer, and do not wrap a wait in new Promise',
       )
     }
     if (scheduler.branches.failing.size) {

@@ -508,8 +508,8 @@ class Scheduler {
 
   #grace() {
     const awaited = this.awaited()
-    const hasOnlyDeadlines = awaited.length > 0 && !this.withoutDeadlines(awaited).length
-    return hasOnlyDeadlines ? GRACE_BESIDE_DEADLINE : GRACE
+    const hasDeadline = awaited.some(({ kind, abortSignal }) => kind === 'sleep' && abortSignal)
+    return hasDeadline && awaited.every(({ inBackground }) => inBackground) ? GRACE_BESIDE_DEADLINE : GRACE
   }
 
   /** Resolves to the milliseconds until a step is retried in this run, if one is. */
