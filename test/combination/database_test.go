@@ -56,7 +56,7 @@ func (c *cluster) exec(statement string) {
 }
 
 // lease is short only if a fault can make jobs wait for its end. On a busy machine, a short lease can expire
-// during a slow write. Another instance then delivers the stored job again, which only a fault may cause.
+// during a slow write. Another instance then delivers the stored job again, which the test allows only after a fault.
 func (s *scenario) lease() time.Duration {
 	if s.has("no faults") && !s.has(outage) {
 		return time.Minute

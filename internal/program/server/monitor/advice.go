@@ -32,7 +32,7 @@ const (
 type usage struct {
 	at                time.Time
 	succeeded, putOff int64
-	limited           int64         // as in workers
+	limited           int64         // jobs that had a limit
 	inJobs            time.Duration // the total duration of the jobs that succeeded
 	cpu               time.Duration // see osproc.CPUDemand
 }
@@ -91,7 +91,7 @@ func (m *measurement) update(now time.Time, s *actors.PoolStats, w *workers, dem
 		}
 		u.cpu += d
 	}
-	u.cpu += u.cpu / time.Duration(len(w.pids)) * time.Duration(w.sharing) // they run the same kind of jobs
+	u.cpu += u.cpu / time.Duration(len(w.pids)) * time.Duration(w.sharing) // assume that shared processes use as much CPU as the others
 	next := measurement{pids: w.pids, slots: w.slots(), start: u}
 	if same {
 		next.factor = raiseFactor(m.start, u, m.slots, min(w.cpus, runtime.GOMAXPROCS(0)))
