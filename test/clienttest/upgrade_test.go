@@ -63,11 +63,20 @@ func (d *deployment) start(a *instance.App, program, sdk release) {
 	a.Healthy()
 }
 
+// oldRefusal is the old release's error for a dead-letter queue that has a consumer. This version's
+// instances renew that queue at intervals, and only later releases' commands wait for a renewal to end.
+const oldRefusal = "somebody else takes messages from"
+
+// run runs a command that must succeed. It repeats the command only after oldRefusal.
 func (d *deployment) run(a *instance.App, program release, args ...string) string {
 	d.t.Helper()
-	p := instance.Follow(d.t, instance.Prepare(a.Dir, program.program, append(args, "--socket", a.Socket)...))
-	if code := p.Wait(); code != 0 {
-		d.t.Fatalf("%s %v: got exit status %d: %s", program.name, args, code, p.Stderr)
+	var p *instance.Process
+	testenv.Eventually(d.t, "the queue has no consumer", func() (bool, any) {
+		p = instance.Follow(d.t, instance.Prepare(a.Dir, program.program, append(args, "--socket", a.Socket)...))
+		return p.Wait() == 0 || !strings.Contains(p.Stderr.String(), oldRefusal), p.Stderr
+	})
+	if p.Code != 0 {
+		d.t.Fatalf("%s %v: got exit status %d: %s%s", program.name, args, p.Code, p.Stdout, p.Stderr)
 	}
 	return p.Stdout.String()
 }
@@ -85,8 +94,10 @@ func (d *deployment) send(sdk release, stage string) {
 // readDead reads the dead letters of each pool, and wants exactly the one with the given id.
 func (d *deployment) readDead(a *instance.App, program release, times int, ids map[string]any) {
 	d.t.Helper()
+	r := instance.Dial(d.t, d.url)
 	for pool, id := range ids {
 		for round := range times {
+			r.Returned(instance.Dead(d.queues[pool]), 1) // the last command waited only 100 ms for that
 			got := instance.Decode[[]struct{ ID, Reason string }](d.t, d.run(a, program, "dlq", "show", pool, "-o", "json"))
 			if len(got) != 1 || got[0].ID != id || got[0].Reason != "discarded" {
 				d.t.Fatalf("%s, read %d of pool %s: got %+v, want the discarded job %v", program.name, round+1, pool, got, id)
@@ -116,8 +127,8 @@ func TestUpgradeAndRollback(t *testing.T) {
 	needModule(t, "pika")
 	old, current := buildPrevious(t), release{"new", instance.Program(t), testenv.File(t, "sdk")}
 	modules, app := amqplib(t), testenv.File(t, "test/clienttest/testdata/upgrade")
-	rabbit := testenv.Private(t, testenv.Options{}).URL
-	for name, url := range map[string]string{"embedded": "", "rabbitmq": rabbit} {
+	rabbit := testenv.Private(t, testenv.Options{})
+	for name, url := range map[string]string{"embedded": "", "rabbitmq": rabbit.URL} {
 		t.Run(name, func(t *testing.T) {
 			d := &deployment{
 				t: t, modules: modules, done: filepath.Join(t.TempDir(), "done"), queues: map[string]string{"python": "py", "node": "js"},
@@ -126,7 +137,10 @@ func TestUpgradeAndRollback(t *testing.T) {
 			d.upgradeAndRollBack(url, old, current)
 		})
 	}
-	t.Run("fleet", func(t *testing.T) { mixedFleet(t, rabbit, old, current) })
+	t.Run("fleet", func(t *testing.T) {
+		_, url := rabbit.VirtualHost(t) // the fleet above may still list its instances
+		mixedFleet(t, url, old, current)
+	})
 }
 
 func (d *deployment) upgradeAndRollBack(url string, old, current release) {
