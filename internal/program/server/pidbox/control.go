@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -44,6 +45,8 @@ func (n *Node) Broadcast(ctx context.Context, ids []string, terminate bool) erro
 // maxMarkWait is how long a slow or unavailable result backend can delay the termination of a task.
 const maxMarkWait = 2 * time.Second
 
+const notMarked = "cannot mark the tasks as revoked in the result backend now; each is marked when a worker receives it"
+
 // revoke prevents the given tasks from starting. With terminate, it also stops those that are
 // running.
 func (n handler) revoke(ctx context.Context, r *request) any {
@@ -52,10 +55,13 @@ func (n handler) revoke(ctx context.Context, r *request) any {
 	n.Log.Info("tasks were revoked", "ids", ids)
 	marked := make(chan struct{})
 	// Goroutines: one that writes to the result backend. It ends before this function returns.
-	go func() {
-		defer close(marked)
+	guard.Go(func() {
 		n.markRevoked(ctx, ids)
-	}()
+		close(marked)
+	}, func(err error) {
+		n.Log.Error(notMarked, "ids", ids, "err", err)
+		close(marked)
+	})
 	defer func() { <-marked }()
 	if r.Method != "terminate" && !r.truth("terminate") {
 		return ok(fmt.Sprintf("tasks %s flagged as revoked", strings.Join(ids, ", ")))
@@ -79,7 +85,7 @@ func (n handler) markRevoked(ctx context.Context, ids []string) {
 		return
 	}
 	if _, err := n.call(ctx, "command", "revoke", object{"task_id": ids}); err != nil {
-		n.Log.Warn("cannot mark the tasks as revoked in the result backend now; each is marked when a worker receives it", "ids", ids, "err", err)
+		n.Log.Warn(notMarked, "ids", ids, "err", err)
 	}
 }
 
@@ -165,7 +171,7 @@ func (n handler) restart(ctx context.Context, _ *request) any {
 	ids := slices.Sorted(maps.Keys(n.processes()))
 	// Goroutines: one that replaces the processes, which takes longer than a client waits. It ends with
 	// the last one or with Serve.
-	go func() {
+	guard.Go(func() {
 		for _, id := range ids {
 			if err := n.System.Recycle(ctx, id); ctx.Err() != nil {
 				return
@@ -173,7 +179,9 @@ func (n handler) restart(ctx context.Context, _ *request) any {
 				n.Log.Warn("pool_restart could not replace a worker process", "worker", id, "err", err)
 			}
 		}
-	}()
+	}, func(err error) {
+		n.Log.Error("pool_restart has not replaced all worker processes; send it again", "err", err)
+	})
 	return ok("reload started")
 }
 
