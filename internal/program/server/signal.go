@@ -54,7 +54,11 @@ type signalled struct {
 	celery       bool          // a pool runs a Celery application, for which SIGTERM never forces a shutdown
 }
 
-// until runs s and handles signals until it has ended.
+// exitTime is how long signals are ignored while the process closes its broker and job store, flushes its
+// traces and log, and exits. After that time a signal kills the process, because one of these steps may hang.
+const exitTime = 5 * time.Second
+
+// until runs s and handles signals until it has ended. Signals are then ignored for exitTime.
 func (in Signals) until(ctx context.Context, s signalled) error {
 	life, over := context.WithCancel(context.WithoutCancel(ctx))
 	defer over()
@@ -87,7 +91,7 @@ func (in Signals) until(ctx context.Context, s signalled) error {
 		}
 	}()
 	err := s.run(ctx)
-	signal.Stop(in.got)
+	time.AfterFunc(exitTime, func() { signal.Stop(in.got) })
 	close(ended)
 	<-answered // it may be writing a dump
 	return err

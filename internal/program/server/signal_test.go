@@ -1,9 +1,12 @@
 package server
 
 import (
+	"context"
 	"os"
+	"os/signal"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -40,4 +43,36 @@ func TestCtrlCForwardedByNpm(t *testing.T) {
 	if last.repeats(syscall.SIGINT, begin.Add(time.Second)) {
 		t.Error("a second Ctrl-C does not force the shutdown")
 	}
+}
+
+func TestALateSignalIsCaughtUnlessTheExitHangs(t *testing.T) {
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+		for after, want := range map[time.Duration]int{exitTime - time.Second: 1, exitTime + time.Second: 0} {
+			in := CatchSignals()
+			synctest.Test(t, func(t *testing.T) {
+				s := signalled{run: func(context.Context) error { return nil }, reloads: new(reloader), stopping: func() {}}
+				if err := in.until(t.Context(), s); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(after)
+			})
+			signalSelf(t, sig)
+			signal.Stop(in.got)
+			if got := len(in.got); got != want {
+				t.Errorf("%v, %v after the shutdown: got %d caught signals, want %d", sig, after, got, want)
+			}
+		}
+	}
+}
+
+// signalSelf sends sig to this process without killing it, and waits until sig is delivered.
+func signalSelf(t *testing.T, sig syscall.Signal) {
+	t.Helper()
+	delivered := make(chan os.Signal, 1)
+	signal.Notify(delivered, sig)
+	defer signal.Stop(delivered)
+	if err := syscall.Kill(os.Getpid(), sig); err != nil {
+		t.Fatal(err)
+	}
+	<-delivered
 }
