@@ -5,6 +5,9 @@ import (
 	"net/http"
 )
 
+// UnknownBroker is the broker's URL in the Configuration of a Go program whose dialer is not an amqp.Dialer.
+const UnknownBroker = "amqp://unknown.invalid/"
+
 // Configuration is an instance's configuration, for commands that need to connect to its broker. It
 // includes the environment variables that the file uses, which may be secrets, so it is served only
 // on the unix socket.

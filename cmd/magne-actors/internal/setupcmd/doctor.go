@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -122,6 +123,10 @@ func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 	x.questions.Want = want
 	x.facts.VHost = q.Vhost()
 	x.facts.User, x.facts.Remote = userOf(q.Dialer.URL)
+	if hasPlaceholderURL(&q.Dialer) {
+		x.facts.Remote = false
+		x.facts.Lint = slices.DeleteFunc(slices.Clone(x.facts.Lint), func(w *config.FieldError) bool { return w.Path == "broker.url" })
+	}
 	if f.environment != "" {
 		if x.facts.Settings, err = settings(e, f.environment); err != nil {
 			return nil, exit.UsageError(err, "on the broker: rabbitmqctl -q environment --formatter json >env.json, then --environment env.json")
@@ -133,6 +138,12 @@ func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 		}
 	}
 	return x, nil
+}
+
+// hasPlaceholderURL reports whether the host in the URL is no machine, because a Go program uses amqp.Local
+// or its own type of dialer.
+func hasPlaceholderURL(d *amqp.Dialer) bool {
+	return d.NetDial != nil && (d.URL == control.UnknownBroker || d.URL == amqp.Local(nil).URL)
 }
 
 func settings(e *term.Env, file string) (*doctor.Settings, error) {

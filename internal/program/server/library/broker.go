@@ -14,10 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 )
-
-// unknownBroker is the URL of a dialer that never connects.
-const unknownBroker = "amqp://unknown.invalid/"
 
 // dialTimeout limits each attempt to connect or to get credentials for a command.
 const dialTimeout = 2 * time.Second
@@ -33,7 +31,7 @@ func dialerOf(d broker.Dialer, own *embedded.Broker) amqp.Dialer {
 	if own != nil {
 		return amqp.Local(own.Dial)
 	}
-	return amqp.Dialer{URL: unknownBroker, NetDial: func(context.Context, string, string) (net.Conn, error) {
+	return amqp.Dialer{URL: control.UnknownBroker, NetDial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, fmt.Errorf("the program's dialer is a %T, and only an amqp.Dialer can inspect queues", d)
 	}}
 }

@@ -61,7 +61,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	of := system.Options(durable.Access{})
 	o.Logger = cmp.Or(o.Logger, of.Logger)
 	s := &Server{options: o, system: system, dialer: dialerOf(of.Dialer, o.Broker), opened: make(chan struct{})}
-	if s.dialer.URL == unknownBroker {
+	if s.dialer.URL == control.UnknownBroker {
 		o.ProbeInterval = 0
 	}
 	s.monitor = monitor.New(monitor.Options{
