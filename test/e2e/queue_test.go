@@ -36,14 +36,20 @@ func TestQueueList(t *testing.T) {
 		instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "hello").Want(t, 0)
 		a.Settled("p", 1)
 
-		got := instance.CommandIn(t, a.Dir, nil, nil, "queue", "list", "-c", a.Config, "-o", "json").Want(t, 0)
+		var got instance.Result
+		var rows []row
+		// On RabbitMQ 4, the renewal of a queue counts as a consumer for a moment.
+		testenv.Eventually(t, "two queues, of which only the first has a consumer", func() (bool, any) {
+			got = instance.CommandIn(t, a.Dir, nil, nil, "queue", "list", "-c", a.Config, "-o", "json").Want(t, 0)
+			rows = instance.Decode[[]row](t, got.Stdout)
+			return len(rows) == 2 && rows[0].Consumers == 1 && rows[1].Consumers == 0, rows
+		})
 		for _, field := range []string{`"name"`, `"ready"`, `"unacked": null`, `"consumers"`} {
 			if strings.Count(got.Stdout, field) != 2 {
 				t.Errorf("-o json has not twice %s: %s", field, got.Stdout)
 			}
 		}
-		rows := instance.Decode[[]row](t, got.Stdout)
-		if len(rows) != 2 || rows[0].Name != name || rows[0].Consumers != 1 || rows[1].Name != instance.Dead(name) || rows[1].Consumers != 0 {
+		if rows[0].Name != name || rows[1].Name != instance.Dead(name) {
 			t.Errorf("queues of the pools: got %+v", rows)
 		}
 		a.Stop()
