@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -139,11 +140,23 @@ func (d *driver) inspect(dead *job, jobs []*job) {
 		d.publish(jobs...)
 		d.mustRun(0, "queue", "list")
 		d.mustRun(0, "delayed", "list")
-		d.mustRun(0, "dlq", "show", pool)
+		d.showDeadLetters()
 		for range deliveryLimitRounds {
 			d.mustRun(0, "dlq", "list")
 			d.mustRun(0, "queue", "peek", d.queue)
 		}
+	})
+}
+
+// showDeadLetters repeats `dlq show` while an instance reads the dead-letter queue. An instance does
+// that when another one has added a dead letter.
+func (d *driver) showDeadLetters() {
+	testenv.Eventually(d.t, "dlq show is the only reader", func() (bool, any) {
+		err := d.run(0, "dlq", "show", pool)
+		if err != nil && !strings.Contains(err.Error(), "another consumer") {
+			d.t.Fatal(err)
+		}
+		return err == nil, err
 	})
 }
 
