@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -55,9 +56,11 @@ func Example_store() {
 	// Output: 2026-11.csv done 1 0
 }
 
-func Example_storeQueued() {
-	// This sample is also a test, which must pass on a busy machine. Your program would use an ordinary context.
-	ctx := queued.WithReplyTimeout(context.Background(), time.Minute)
+// Send waits at most 2 s for a job's record. The simulated clock keeps a busy machine from exceeding that.
+func TestStoreQueued(t *testing.T) { synctest.Test(t, storeQueued) }
+
+func storeQueued(t *testing.T) {
+	ctx := context.Background()
 	db, remove := temporaryDatabase()
 	defer remove()
 	records, err := store.Open(ctx, db, store.Options{})
@@ -84,8 +87,9 @@ func Example_storeQueued() {
 	}
 	status, err := magne.Status(ctx, m, later)
 	check(err)
-	fmt.Println(report, status.State)
-	// Output: scanned films cancelled
+	if report != "scanned films" || status.State != store.Cancelled {
+		t.Errorf("got %q and a job that is %s, want the report and a cancelled job", report, status.State)
+	}
 }
 
 func Example_storeUnique() {

@@ -2,6 +2,7 @@ package doctest
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -84,10 +85,12 @@ func TestGuideSamples(t *testing.T) {
 			t.Run(folder.Name()+"/"+l.name, func(t *testing.T) {
 				t.Parallel()
 				dir := filepath.Join(guide, folder.Name()+"."+l.name) // Node.js finds node_modules in the parent folder
-				if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
-					t.Fatal(err)
-				}
-				runSample(t, dir, l)
+				testenv.Eventually(t, "the job store replies to record_queued in time", func() bool {
+					if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(source))); err != nil {
+						t.Fatal(err)
+					}
+					return runSample(t, dir, l)
+				})
 			})
 		}
 		if !found {
@@ -116,7 +119,8 @@ node_modules/.bin/tsc`
 }
 
 // runSample starts the workers, runs the application and check.sh, and compares what these print with output.txt.
-func runSample(t *testing.T, dir string, l language) {
+// It returns false instead if a sender warns that it has stopped waiting for a job's record, which it does after 2 s.
+func runSample(t *testing.T, dir string, l language) (compared bool) {
 	t.Helper()
 	w := newEmbeddedWorld(t)
 	// /usr/bin has the python3 that can import Debian's pika.
@@ -144,11 +148,10 @@ func runSample(t *testing.T, dir string, l language) {
 		return err == nil, string(out)
 	})
 
-	var got strings.Builder
+	var got, stderr strings.Builder
 	step := func(words ...string) {
 		ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 		defer cancel()
-		var stderr strings.Builder
 		cmd := command(ctx, words...)
 		cmd.Stdout = &got
 		cmd.Stderr = &stderr
@@ -163,9 +166,14 @@ func runSample(t *testing.T, dir string, l language) {
 	if isFile(filepath.Join(dir, "check.sh")) {
 		step("bash", "-euo", "pipefail", "check.sh", l.name)
 	}
+	service.Stop()
+	if strings.Contains(stderr.String(), "jobs may have no record until they start") {
+		t.Log(&stderr)
+		return false
+	}
 	want := read(t, filepath.Join(dir, "output.txt"))
 	if diff := cmp.Diff(want, got.String()); diff != "" || want == "" {
 		t.Errorf("want output.txt, which may not be empty (-output.txt +printed):\n%s\nthe instance's log:\n%s", diff, service.Stderr.Tail())
 	}
-	service.Stop()
+	return true
 }
