@@ -42,7 +42,8 @@ func TestPublishWait(t *testing.T) {
 			if !strings.Contains(line, "--url") {
 				args = append(args, "-c", a.Config)
 			}
-			got := instance.CommandIn(t, a.Dir, nil, nil, args...).Want(t, want.status)
+			// The time of --wait includes the wait for the confirm.
+			got := repeatIfLate(t, "stopped after 0 confirmed", func() instance.Result { return instance.CommandIn(t, a.Dir, nil, nil, args...) }).Want(t, want.status)
 			if !strings.Contains(got.Stdout, want.stdout) || want.stdout == "" && got.Stdout != "" || !strings.Contains(got.Stderr, want.stderr) {
 				t.Errorf("publish %s: got %q, %q", line, got.Stdout, got.Stderr)
 			}

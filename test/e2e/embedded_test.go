@@ -238,7 +238,13 @@ func TestEmbeddedUsers(t *testing.T) {
 	asGuest := "amqp://guest:guest@" + a.Listen + "/"
 	instance.CommandIn(t, t.TempDir(), nil, nil, "publish", "--url", asGuest, "--queue", "p", "hello").Want(t, 3)
 	who := "MAGNE_BROKER_URL=amqp://alice:hunter2@" + a.Listen + "/"
-	instance.CommandIn(t, a.Dir, []string{who}, nil, "publish", "-c", a.Config, "hello").Want(t, 0)
+	// On a busy machine, checking the password can exceed the handshake's 10 s. The broker caches the result for the next login.
+	testenv.Eventually(t, "the login ends in time", func() (bool, any) {
+		began := time.Now()
+		r = instance.CommandIn(t, a.Dir, []string{who}, nil, "publish", "-c", a.Config, "hello")
+		return r.Code != 3 || time.Since(began) < 10*time.Second, r
+	})
+	r.Want(t, 0)
 	a.Settled("p", 2)
 	for _, args := range []string{"queue list", "dlq list", "dlq groups p", "delayed list"} { // only the socket says where the broker is
 		instance.CommandIn(t, t.TempDir(), nil, nil, append(strings.Fields(args), "--socket", a.Socket)...).Want(t, 0)

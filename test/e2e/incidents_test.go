@@ -450,7 +450,10 @@ func TestNoAlarmWhenHealthy(t *testing.T) {
 	s.Look(0, "worker", "restart", "work")
 	s.Look(0, "restart", "work")
 	s.Rewrite("20/s", "25/s")
-	s.Look(0, "reload")
+	// The changed file raises a warning after 5 s, and a command can take that long to start.
+	if _, err := (control.Client{Socket: s.Socket}).Do(t.Context(), control.Command{Verb: "reload"}); err != nil {
+		t.Fatal(err)
+	}
 	quietUntil(150)
 	s.Stop()
 	s.Again(t, setup)

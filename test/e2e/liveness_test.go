@@ -3,9 +3,11 @@ package e2e_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -44,11 +46,13 @@ func TestAckTimeout(t *testing.T) {
 		r.Task(queue, "hook", i)
 	}
 	e.HasBegun(t, 11)
+	// The other jobs reach the ack timeout 10 s after the slow one. Polling with a command can take longer than that.
 	testenv.Eventually(t, "the broker closes the channel of the slow one", func() (bool, any) {
-		out := instance.Command(t, nil, "events", "router:p", "--socket", a.Socket).Want(t, 0).Stdout
-		return strings.Contains(out, "task_old") && strings.Contains(out, "isolated") && strings.Contains(out, "ack_timeout"), out
+		events, err := control.Client{Socket: a.Socket}.Events(t.Context(), 0)
+		return slices.ContainsFunc(events, func(e control.Event) bool { return e.Type == "ack_timeout" }), fmt.Sprint(events, err)
 	})
 	close(quick)
+	instance.Contains(t, a.Look(0, "events", "router:p"), "task_old", "isolated", "ack_timeout")
 	e.HasDone(t, 10)
 	a.UntilNode("router:p", "its consumer as before", func(n *supervisor.Node) bool { return n.State == "consuming" })
 	for key, runs := range e.BegunRuns() {

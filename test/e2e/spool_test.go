@@ -198,7 +198,9 @@ func publishWaitsForTheAlarm(t *testing.T, node *testenv.Node) {
 func publishTimesOutDuringAlarm(t *testing.T, node *testenv.Node) {
 	t.Helper()
 	publish := func(timeout, number string, code int) string {
-		r := instance.Command(t, nil, "publish", "--url", node.URL, "--queue", "missing", "--codec", "magne", "--timeout", timeout, "-n", number, "t").Want(t, code)
+		r := repeatIfLate(t, "no connection in", func() instance.Result { // the timeout also applies to the login
+			return instance.Command(t, nil, "publish", "--url", node.URL, "--queue", "missing", "--codec", "magne", "--timeout", timeout, "-n", number, "t")
+		}).Want(t, code)
 		return r.Stdout + r.Stderr
 	}
 	instance.Alarm(t, node, true)

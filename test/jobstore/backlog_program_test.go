@@ -37,7 +37,7 @@ func newLimitedApp(t *testing.T, r *instance.Queues) *limitedApp {
 	}
 	l.setup = instance.Setup{
 		URL: r.URL, Pools: instance.Hook("work", l.endpoint.URL, "store: true\nslots: 4"),
-		Top: fmt.Sprintf("store: {url: %q, lease: 3s}\nshutdown: 100ms\nthrottles: {'task:hook': {running: %d}}", l.url, backlogRunning),
+		Top: fmt.Sprintf("store: {url: %q, lease: 15s}\nshutdown: 100ms\nthrottles: {'task:hook': {running: %d}}", l.url, backlogRunning),
 	}
 	return l
 }
@@ -95,11 +95,13 @@ func TestABacklogSurvivesAKill(t *testing.T) {
 	testenv.Slow(t)
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		l := newLimitedApp(t, r)
+		l.setup.Top = strings.Replace(l.setup.Top, "lease: 15s", "lease: 3s", 1) // the next instance waits for these leases
 		a := instance.Start(t, l.setup)
 		l.storeBacklog(a)
 		l.send(a) // these are on their way to the store
 		a.Kill()
 		a.Rewrite(fmt.Sprint("running: ", backlogRunning), "running: 4") // the killed instance keeps its permits for 25 s
+		a.Rewrite("lease: 3s", "lease: 15s")
 		a.Again(t, l.setup)
 		l.finish(a, backlogRunning)
 	})

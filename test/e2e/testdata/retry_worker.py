@@ -7,6 +7,9 @@ import time
 
 from magne_worker import Retry, Worker, current
 
+# Only the task slow may reach a short timeout of the pool, even on a busy machine.
+LONG_TIMEOUT = 60
+
 worker = Worker(concurrency=int(os.environ.get("CONCURRENCY", "1")))
 record = os.open(os.environ["RECORD"], os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 
@@ -39,7 +42,7 @@ def poison():
     os.kill(os.getpid(), signal.SIGSEGV)
 
 
-@worker.task
+@worker.task(timeout=LONG_TIMEOUT)
 def late(n, times):
     """Asks to run later, the given number of times."""
     note(b"begin", n)
@@ -54,7 +57,7 @@ def slow():
     time.sleep(100)
 
 
-@worker.task
+@worker.task(timeout=LONG_TIMEOUT)
 def limited():
     raise Limited("429")
 
