@@ -34,6 +34,8 @@ type Options struct {
 	Plugins []string
 	// Boot is the timeout for booting. The default of 5 minutes allows for a heavily loaded machine.
 	Boot time.Duration
+
+	tempParent string // where to create the temporary directory; "" is the system's default
 }
 
 // Node is a private RabbitMQ node. Its methods are not safe for concurrent use.
@@ -68,7 +70,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{Dir: o.Dir, Version: install.version, opts: o, install: install, temp: o.Dir == ""}
 	if n.temp {
-		if n.Dir, err = os.MkdirTemp("", "magne-rabbitmq-"); err != nil {
+		if n.Dir, err = os.MkdirTemp(o.tempParent, "magne-rabbitmq-"); err != nil {
 			return nil, fmt.Errorf("testenv: %w", err)
 		}
 	}

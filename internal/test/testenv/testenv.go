@@ -95,6 +95,11 @@ func sharedNode(t testing.TB, o Options) *Node {
 	skipForeign(t)
 	install, err := findInstallation(o.Version)
 	check(t, err)
+	// A quorum queue syncs its log for each operation. While other tests write to the disk, one sync
+	// can take 200 ms instead of 1 ms. A benchmark must include the cost of the disk.
+	if _, benchmark := t.(*testing.B); !benchmark {
+		o.tempParent = memoryDir()
+	}
 	start, _ := shared.LoadOrStore(sharedKey{install, o.Config},
 		sync.OnceValues(func() (*Node, error) { return Start(context.Background(), o) }))
 	n, err := start.(func() (*Node, error))()
