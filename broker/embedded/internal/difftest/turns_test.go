@@ -1,11 +1,13 @@
 package difftest
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestNextConsumerOfQuorumQueue records a known difference. When several consumers of one
@@ -36,16 +38,33 @@ func TestNextConsumerOfQuorumQueue(t *testing.T) {
 		"rabbitmq": {rabbit(t), []string{"c0", "c1", "c1"}},
 		"embedded": {embeddedBroker(t), []string{"c0", "c1", "c0"}},
 	} {
-		w := newWorld(t, c.broker)
-		trace, err := w.run("next.", true, ops)
-		var got []string
-		for _, line := range trace {
-			if _, rest, ok := strings.Cut(line, " deliver "); ok {
-				got = append(got, strings.Fields(rest)[0])
-			}
-		}
-		if err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("%s: got deliveries to %v, %v, want %v\n%s", name, got, err, c.want, strings.Join(trace, "\n"))
+		got, trace := deliveries(t, newWorld(t, c.broker), ops, len(c.want))
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got deliveries to %v, want %v\n%s", name, got, c.want, strings.Join(trace, "\n"))
 		}
 	}
+}
+
+// deliveries runs ops on quorum queues, and returns the consumer of each delivery. A run waits only briefly after each
+// operation, so it is repeated if one of the n deliveries came too late to be seen or settled.
+func deliveries(t *testing.T, w *world, ops []op, n int) (consumers, trace []string) {
+	t.Helper()
+	runs := 0
+	testenv.Eventually(t, fmt.Sprintf("a run with %d deliveries", n), func() (bool, any) {
+		runs++
+		var err error
+		if trace, err = w.run(fmt.Sprintf("next%d.", runs), true, ops); err != nil {
+			t.Fatalf("%v\n%s", err, strings.Join(trace, "\n"))
+		}
+		consumers = nil
+		for _, line := range trace {
+			if _, rest, ok := strings.Cut(line, " deliver "); ok {
+				consumers = append(consumers, strings.Fields(rest)[0])
+			}
+		}
+		text := strings.Join(trace, "\n")
+		settled := strings.Count(text, "-> sent #")
+		return len(consumers) >= n && settled == n-1, text
+	})
+	return consumers, trace
 }
