@@ -77,7 +77,8 @@ func TestFleetCommands(t *testing.T) {
 		t.Errorf("got the runs %v, want only the first", got)
 	}
 	e.Release()
-	said(b, 0, "dlq replay p --reason cancelled")
+	// An instance reads the dead-letter queue once when the other one has added a dead letter.
+	repeatIfLate(t, "another consumer", func() instance.Result { return withConfig(b, "dlq replay p --reason cancelled") }).Want(t, 0)
 	e.HasDone(t, 2)
 
 	testenv.Freeze(b.Cmd.Process)

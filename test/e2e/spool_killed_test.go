@@ -35,6 +35,8 @@ func spoolKilled(t *testing.T, node *testenv.Node) {
 	a.Again(t, s)
 	instance.AllAcked(t, node, queue) // an unacked job may not have its dead letter yet
 	a.UntilNode("broker", "the spool is empty", func(b *supervisor.Node) bool { return b.Spool != nil && b.Spool.Messages == 0 })
+	a.Stop() // an instance may read dead letters that its pools have not counted
+	r.Returned(instance.Dead(queue), n)
 	letters := r.Drain(instance.Dead(queue))
 	total, ids := len(letters), map[string]bool{}
 	for _, d := range letters {
@@ -44,5 +46,4 @@ func spoolKilled(t *testing.T, node *testenv.Node) {
 		t.Errorf("%d different ids of %d dead letters, want %d", len(ids), total, n)
 	}
 	t.Logf("%d dead letters, %d of them twice", total, total-n)
-	a.Stop()
 }

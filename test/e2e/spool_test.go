@@ -106,6 +106,8 @@ func spoolDuringAlarm(t *testing.T, node *testenv.Node) {
 	instance.Alarm(t, node, false)
 	a.Again(t, s)
 	a.UntilNode("broker", "the spool is empty", func(b *supervisor.Node) bool { return b.Spool != nil && b.Spool.Messages == 0 })
+	a.Stop() // an instance may read dead letters that its pools have not counted
+	r.Returned(instance.Dead(queue), n)
 	// What the broker had read before it blocked may be there twice: the instance
 	// was killed before it could see the confirms.
 	const twice = 4
@@ -120,7 +122,6 @@ func spoolDuringAlarm(t *testing.T, node *testenv.Node) {
 	if len(ids) != n {
 		t.Errorf("%d different ids of %d dead letters", len(ids), n)
 	}
-	a.Stop()
 }
 
 // TestPublishSpool: publish without a broker, and what becomes of it.

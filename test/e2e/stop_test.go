@@ -103,7 +103,7 @@ func TestSecondSignal(t *testing.T) {
 				a.Signal(sig)
 				a.Says("graceful shutdown")
 				a.Running()
-				// The instance ignores the same signal for 10 ms, and a third signal could kill it while it exits.
+				// The instance ignores the same signal for 10 ms.
 				first := time.Now()
 				testenv.Eventually(t, "a second signal is not a duplicate", func() bool { return time.Since(first) > 50*time.Millisecond })
 				begun := time.Now()
