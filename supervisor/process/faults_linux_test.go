@@ -61,7 +61,7 @@ func TestFaultsInATask(t *testing.T) {
 				tt.soon(&o)
 			}
 			g := newRig(t, rigOptions{options: o})
-			if err := g.persist("ok"); err != nil {
+			if err := g.runHealthyTask(); err != nil {
 				t.Fatalf("before: %v", err)
 			}
 			pid := g.pid()
@@ -76,7 +76,7 @@ func TestFaultsInATask(t *testing.T) {
 			if tt.why != "" || tt.task == "two replies" {
 				g.await("another process", func() bool { n := g.node(0); return n.PID != nil && *n.PID != pid })
 			}
-			if err := g.persist("ok"); err != nil {
+			if err := g.runHealthyTask(); err != nil {
 				t.Errorf("after: %v", err)
 			}
 			if err := g.stop(); err != nil {
@@ -92,6 +92,20 @@ func TestFaultsInATask(t *testing.T) {
 			t.Errorf("%d descriptors, before %d", after, before)
 		}
 	})
+}
+
+// runHealthyTask runs the task "ok". On a busy machine even that task can exceed a short timeout or
+// watchdog limit, and then it gets up to three attempts.
+func (g *rig) runHealthyTask() (err error) {
+	g.t.Helper()
+	for range 3 {
+		err = g.persist("ok")
+		lost, ok := errors.AsType[*process.LostError](err)
+		if !ok || lost.Why != process.WhyTimeout && lost.Why != process.WhyWatchdog {
+			break
+		}
+	}
+	return err
 }
 
 func hardTimeout(o *process.Options) { o.Timeout.Hard = 200 * time.Millisecond }
@@ -219,9 +233,12 @@ func TestCancel(t *testing.T) {
 	o := options("worker")
 	g := newRig(t, rigOptions{options: o})
 	g.ready()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := g.slots[0].Run(ctx, message("sleep", "300")); err != nil {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	result := make(chan error, 1)
+	release := g.hold(ctx, result)
+	cancel(context.DeadlineExceeded)
+	release()
+	if err := <-result; err != nil {
 		t.Errorf("a worker that does not listen, and finishes nevertheless: got %v", err)
 	}
 	ctx2, cancel2 := context.WithCancel(t.Context())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -196,6 +197,23 @@ func (g *rig) persist(name string, args ...string) error {
 		err := g.do(name, args...)
 		if !errors.Is(err, process.ErrNotStarted) {
 			return err
+		}
+	}
+}
+
+// hold starts a task in the first slot, and returns when it runs. The task ends 200 ms after release is
+// called, so that a stop or a cancellation at that moment still finds it running.
+func (g *rig) hold(ctx context.Context, result chan<- error) (release func()) {
+	g.t.Helper()
+	file := filepath.Join(g.t.TempDir(), "held")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		g.t.Fatal(err)
+	}
+	go func() { result <- g.slots[0].Run(ctx, message("held", strconv.Quote(file))) }()
+	g.await("busy", func() bool { return g.node(0).Task != "" })
+	return func() {
+		if err := os.Remove(file); err != nil {
+			g.t.Fatal(err)
 		}
 	}
 }

@@ -116,6 +116,13 @@ func (w *badWorker) run(f mwp.Frame) {
 		var ms int
 		_ = json.Unmarshal(body.Args[0], &ms)
 		<-time.After(time.Duration(ms) * time.Millisecond)
+	case "held": // see rig.hold
+		var file string
+		_ = json.Unmarshal(body.Args[0], &file)
+		for _, err := os.Stat(file); err == nil; _, err = os.Stat(file) {
+			<-time.After(10 * time.Millisecond)
+		}
+		<-time.After(200 * time.Millisecond)
 	case "env":
 		w.say(mwp.Frame{Type: mwp.Error, ID: f.ID, Message: strings.Join(os.Environ(), "\n")})
 		return

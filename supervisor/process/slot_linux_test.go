@@ -239,8 +239,7 @@ func TestRecycleAndReplace(t *testing.T) {
 	g.ready()
 	// A task that runs meanwhile is finished by the old process.
 	slow := make(chan error, 1)
-	go func() { slow <- g.do("sleep", "2000") }()
-	g.await("busy", func() bool { return g.node(0).Task != "" })
+	release := g.hold(t.Context(), slow)
 	if err := g.slots[0].Recycle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -248,6 +247,7 @@ func TestRecycleAndReplace(t *testing.T) {
 	if err := g.do("ok"); err != nil {
 		t.Errorf("beside it: got %v", err)
 	}
+	release()
 	if err := <-slow; err != nil {
 		t.Errorf("the slow one: got %v", err)
 	}
@@ -290,8 +290,8 @@ func TestDrain(t *testing.T) {
 	g := newRig(t, rigOptions{options: options("worker")})
 	g.ready()
 	slow := make(chan error, 1)
-	go func() { slow <- g.do("sleep", "200") }()
-	g.await("busy", func() bool { return g.node(0).Task != "" })
+	release := g.hold(t.Context(), slow)
+	release()
 	if err := g.stop(); err != nil {
 		t.Error(err)
 	}
@@ -442,7 +442,9 @@ func TestFloods(t *testing.T) {
 
 func TestInspect(t *testing.T) {
 	o := options("worker")
-	o.Timeout.Hard = 200 * time.Millisecond
+	o.Timeout.Soft = time.Hour
+	o.Timeout.Hard = time.Hour + 200*time.Millisecond // shortens the time that a cancelled task gets
+	o.Timeout.KillAfter = testenv.Timeout             // the worker exits when it has printed its stacks
 	o.Timeout.DumpSignal = syscall.SIGQUIT
 	g := newRig(t, rigOptions{options: o})
 	if err := g.persist("ok"); err != nil {
@@ -459,11 +461,13 @@ func TestInspect(t *testing.T) {
 	}
 	g.await("a sample", func() bool { return g.node(0).RSS > 1<<20 })
 	done := make(chan error, 1)
-	go func() { done <- g.do("hangs") }()
+	ctx, cancel := context.WithCancelCause(t.Context())
+	go func() { done <- g.slots[0].Run(ctx, message("hangs")) }()
 	g.await("busy", func() bool { return strings.HasPrefix(g.node(0).Detail, "busy hangs") })
 	if n := g.node(0); n.Task != "id-hangs" || n.TaskSince == nil || time.Since(*n.TaskSince) > testenv.Timeout {
 		t.Errorf("busy: got %+v", n)
 	}
+	cancel(context.DeadlineExceeded)
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "timeout") {
 		t.Errorf("got %v", err)
 	}
