@@ -14,11 +14,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// crowded has many clients ask once and stay, and returns how many of them the server has
-// kept.
-func crowded(t *testing.T, address, path string, code int) int {
+// crowded has many clients send one request and stay connected. It waits until the server keeps at most
+// limit connections. The server's idle timeout is longer than that wait.
+func crowded(t *testing.T, address, path string, code int, limit int64) {
 	t.Helper()
 	const clients = 3 * maxConns
 	conns := make([]net.Conn, clients)
@@ -38,27 +40,26 @@ func crowded(t *testing.T, address, path string, code int) int {
 		conns[i] = conn
 	}
 	var kept atomic.Int64
+	kept.Store(clients)
 	var all sync.WaitGroup
-	deadline := time.Now().Add(300 * time.Millisecond)
+	t.Cleanup(all.Wait)
 	for _, conn := range conns {
 		all.Go(func() {
-			_ = conn.SetReadDeadline(deadline)
-			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-				kept.Add(1)
+			if _, err := conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
+				kept.Add(-1)
 			}
 		})
 	}
-	all.Wait()
-	return int(kept.Load())
+	testenv.Eventually(t, fmt.Sprintf("at most %d connections are open", limit), func() (bool, any) {
+		return kept.Load() <= limit, kept.Load()
+	})
 }
 
 // TestManyClients: those that stay do not take all descriptors, everybody gets an answer,
 // and who has no token does not stay at all.
 func TestManyClients(t *testing.T) {
 	address, _ := overTCP(t, TCP{Address: "127.0.0.1:0", Token: token}, Source{Tree: sampleTree})
-	if kept := crowded(t, address, "/livez", http.StatusUnauthorized); kept != 0 {
-		t.Errorf("without a token: %d stay", kept)
-	}
+	crowded(t, address, "/livez", http.StatusUnauthorized, 0)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -67,9 +68,7 @@ func TestManyClients(t *testing.T) {
 	go func() {
 		_ = AnswerOn(t.Context(), l, &http.Server{Handler: newHandler(t.Context(), Source{Tree: sampleTree})}, log)
 	}()
-	if kept := crowded(t, l.Addr().String(), "/livez", http.StatusOK); kept > maxConns/2+1 {
-		t.Errorf("%d stay, want at most %d", kept, maxConns/2)
-	}
+	crowded(t, l.Addr().String(), "/livez", http.StatusOK, maxConns/2+1)
 }
 
 // TestSilentClients checks that clients that send nothing count towards the limit of connections.
