@@ -22,7 +22,7 @@ import (
 func TestConfirmIsMissing(t *testing.T) {
 	n := testenv.SharedNode(t)
 	var lose atomic.Int32
-	s := dial(t, amqp.Dialer{URL: n.URL, ConfirmTimeout: time.Second, NetDial: func(ctx context.Context, network, address string) (net.Conn, error) {
+	s := dial(t, amqp.Dialer{URL: n.URL, ConfirmTimeout: 5 * time.Second, NetDial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, address)
 		return newEdited(c, func(frame []byte) []byte {
 			a := answerIn(frame)
