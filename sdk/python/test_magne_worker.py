@@ -449,18 +449,20 @@ class Running(unittest.TestCase):
 
     def test_beats_while_busy_only(self):
         with Supervisor("""
-            import time
+            import os, time
             worker = Worker()
             @worker.task
-            def f(): time.sleep(0.3)
+            def f(path):
+                while os.path.exists(path): time.sleep(0.01)
             worker.run()
         """) as s:
             s.hello(beat_ms=20)
-            s.task("f")
-            beats = 0
-            while s.read()[0]["t"] == "beat":
-                beats += 1
-            self.assertGreaterEqual(beats, 3)
+            with tempfile.NamedTemporaryFile() as file:
+                s.task("f", file.name)
+                self.assertEqual([s.read()[0]["t"] for _ in range(3)], ["beat"] * 3)
+            s.wait("ok")
+            if select.select([s.of], [], [], 0.1)[0]:  # the thread was about to send a beat when the task ended
+                self.assertEqual((s.read()[0]["t"], s.buffer), ("beat", b""))
             self.assertFalse(select.select([s.of], [], [], 0.1)[0], "a beat while idle")
 
     def test_fds_do_not_leak(self):
