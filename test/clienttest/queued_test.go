@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -51,7 +52,12 @@ func queuedJobs(t *testing.T, r *instance.Queues, env []string, program ...strin
 	}
 
 	succeed(t, dir, env, append(program, "stopped")...)
-	r.Holds("work", 0)
+	// A duplicate that has arrived before its job started is deferred for a few seconds, and may have returned by now.
+	for _, d := range r.Drain("work") {
+		if d.Headers[delayqueue.HeaderCopies] == nil {
+			t.Errorf("got the job %q in the queue, want none from a send that was delayed or refused", d.MessageId)
+		}
+	}
 	a.Again(t, setup)
 	a.Healthy()
 	testenv.Eventually(t, "the jobs that were sent without an instance have records", func() (bool, any) {
