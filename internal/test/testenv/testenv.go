@@ -25,8 +25,9 @@ const DenyTransientQueues = "deprecated_features.permit.transient_nonexcl_queues
 var shared sync.Map // maps sharedKey to func() (*Node, error)
 
 type sharedKey struct {
-	install installation
-	config  string
+	install   installation
+	config    string
+	benchmark bool
 }
 
 // RabbitMQ returns the URL of a broker for t: MAGNE_TEST_AMQP_URL, or else that
@@ -97,10 +98,11 @@ func sharedNode(t testing.TB, o Options) *Node {
 	check(t, err)
 	// A quorum queue syncs its log for each operation. While other tests write to the disk, one sync
 	// can take 200 ms instead of 1 ms. A benchmark must include the cost of the disk.
-	if _, benchmark := t.(*testing.B); !benchmark {
+	_, benchmark := t.(*testing.B)
+	if !benchmark {
 		o.tempParent = memoryDir()
 	}
-	start, _ := shared.LoadOrStore(sharedKey{install, o.Config},
+	start, _ := shared.LoadOrStore(sharedKey{install, o.Config, benchmark},
 		sync.OnceValues(func() (*Node, error) { return Start(context.Background(), o) }))
 	n, err := start.(func() (*Node, error))()
 	check(t, err)
