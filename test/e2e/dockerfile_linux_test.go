@@ -43,7 +43,7 @@ func (b *imageBuild) start(script string) *instance.Process {
 func (b *imageBuild) run(script string) string {
 	b.Helper()
 	p := b.start(script)
-	if code := p.Wait(); code != 0 {
+	if code := p.WaitUpTo(10 * testenv.Timeout); code != 0 { // some steps compile or install
 		b.Fatalf("%s: got exit status %d:\n%s%s", script, code, p.Stdout, p.Stderr)
 	}
 	return p.Stdout.String()

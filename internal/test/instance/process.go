@@ -141,10 +141,16 @@ func (p *Process) Signal(sig os.Signal) {
 // Wait blocks until the process has ended, and returns its exit code.
 func (p *Process) Wait() int {
 	p.T.Helper()
+	return p.WaitUpTo(testenv.Timeout)
+}
+
+// WaitUpTo is like Wait, for a process that can need more than testenv.Timeout.
+func (p *Process) WaitUpTo(limit time.Duration) int {
+	p.T.Helper()
 	select {
 	case <-p.Exited:
-	case <-time.After(testenv.Timeout):
-		p.T.Fatalf("%s has not ended after %v", p.Cmd, testenv.Timeout)
+	case <-time.After(limit):
+		p.T.Fatalf("%s has not ended after %v", p.Cmd, limit)
 	}
 	return p.Code
 }
