@@ -17,7 +17,8 @@
 # verdict: 0 done, 75 retry (magne_retry SECONDS TEXT says when and why), 65 and 78
 # dead-letter, anything else a failed attempt. Environment: MAGNE_TASK_ID,
 # MAGNE_TASK_NAME, MAGNE_TASK_ATTEMPT, MAGNE_TASK_DEADLINE_MS (empty without a
-# deadline) and MAGNE_TASK_HEADER, the frame's header, JSON.
+# deadline) and MAGNE_TASK_HEADER, the frame's header, JSON. MAGNE_TASK_ID is not the
+# job's id: each worker counts its tasks from 1, so use mktemp for unique file names.
 #
 # What a task writes to fd 4 goes to whoever has called it and waits: JSON, or a text. The
 # environment has the variables that process.env and process.env_inherit of magne.yaml
@@ -131,12 +132,17 @@ magne_run() {
     if [ ! -e "$magne_pipe" ]; then exec 5>&4; fi # without /proc, use fd 5; commands that tasks run inherit it
     magne_send "{\"t\":\"hello\",\"proto\":1,\"tasks\":[$magne_names],\"concurrency\":1,\"sdk\":\"sh/$magne_version\",\"pid\":$$}"
     while IFS= read -r magne_line <&3; do
+        # A cleaner of old files may have removed the directory while the worker was idle.
+        [ -d "$magne_dir" ] || magne_dir=$(mktemp -d) || exit 75
         magne_len=${magne_line##*\"len\":} # a len inside hdr is a string
         magne_len=${magne_len%%[!0-9]*}
         magne_body=/dev/null
         if [ "${magne_len:-0}" -gt 0 ]; then
             magne_body=$magne_dir/body
-            magne_read
+            magne_read || {
+                echo "magne_run: cannot write the job's arguments to $magne_dir: free some space, or set TMPDIR" >&2
+                exit 75
+            }
         fi
         # The supervisor writes t first, then id, then name.
         case $magne_line in
@@ -145,7 +151,11 @@ magne_run() {
             magne_number n
             magne_send "{\"t\":\"pong\",\"n\":${magne_value:-0}}"
             ;;
-        '{"t":"welcome"'*'"caps":['*'"send"'*) magne_takes_jobs=1 ;;
+        '{"t":"welcome"'*)
+            magne_number max_body
+            magne_max_body=$magne_value
+            case $magne_line in *'"caps":['*'"send"'*) magne_takes_jobs=1 ;; esac
+            ;;
         '{"t":"drain"'*) break ;;
         esac
     done
@@ -159,11 +169,11 @@ magne_read() {
         head -c "$magne_len" <&3 >"$magne_body"
         return
     fi
-    : >"$magne_body"
+    true >"$magne_body" || return
     while [ "$magne_len" -gt 0 ]; do
-        dd bs="$magne_len" count=1 <&3 >"$magne_dir/part" 2>/dev/null
+        dd bs="$magne_len" count=1 <&3 >"$magne_dir/part" 2>/dev/null || return
         [ -s "$magne_dir/part" ] || exit 0 # the supervisor is gone
-        cat "$magne_dir/part" >>"$magne_body"
+        cat "$magne_dir/part" >>"$magne_body" || return
         magne_len=$((magne_len - $(wc -c <"$magne_dir/part")))
     done
 }
@@ -216,20 +226,31 @@ $MAGNE_TASK_NAME="}
         : >"$magne_dir/jobs"
     fi
     case $magne_code in
-    0)
-        if [ -s "$magne_dir/result" ]; then
-            printf '{"t":"ok","id":%d,"len":%d}\n' "$MAGNE_TASK_ID" "$(wc -c <"$magne_dir/result")" >&4
-            cat "$magne_dir/result" >&4
-        else
-            magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID}"
-        fi
-        ;;
+    0) magne_ok ;;
     75)
         magne_after=$(cat "$magne_dir/after" 2>/dev/null)
         magne_send "{\"t\":\"retry\",\"id\":$MAGNE_TASK_ID,\"after_ms\":${magne_after:-0},\"msg\":\"$(magne_text "$(cat "$magne_dir/why" 2>/dev/null)")\"}"
         ;;
     *) magne_error "$magne_code" "exit status $magne_code" ;;
     esac
+}
+
+# magne_ok replies for a task that has returned 0.
+magne_ok() {
+    if [ ! -e "$magne_dir/result" ]; then
+        magne_error 1 "the task's result and child jobs are lost, because files in $(magne_text "$magne_dir") were removed while it ran: set TMPDIR to a directory that is not cleaned"
+        return
+    fi
+    magne_len=0
+    [ ! -s "$magne_dir/result" ] || magne_len=$(($(wc -c <"$magne_dir/result")))
+    if [ "$magne_len" -eq 0 ]; then
+        magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID}"
+    elif [ "$magne_len" -gt "${magne_max_body:-$magne_len}" ]; then
+        magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID,\"msg\":\"the result has $magne_len bytes, which is more than the pool's max_body\"}"
+    else
+        printf '{"t":"ok","id":%d,"len":%d}\n' "$MAGNE_TASK_ID" "$magne_len" >&4
+        cat "$magne_dir/result" >&4
+    fi
 }
 
 # magne_mark MARK tells the supervisor which task prints the following lines, unless they go to a
@@ -258,10 +279,12 @@ magne_number() {
     esac
 }
 
-# magne_text TEXT prints it as the inside of a JSON string of at most 1000
-# characters: printable ASCII, because a shell cannot tell what is UTF-8.
+# magne_text TEXT prints it as the inside of a JSON string, with ... for what follows the
+# first 1000 bytes. Bytes other than printable ASCII become ?, because a shell cannot tell
+# what is UTF-8.
 magne_text() {
-    printf '%.1000s' "$1" | tr '\n\t' '  ' | LC_ALL=C tr -cd '\040-\176' | sed 's/["\\]/\\&/g'
+    printf '%.1000s' "$1" | LC_ALL=C tr '\n\r\t' '   ' | LC_ALL=C tr -c '\040-\176' '?' | sed 's/["\\]/\\&/g'
+    [ "$(printf '%.1001s' "$1" | wc -c)" -le 1000 ] || printf ...
 }
 
 # magne_string TEXT prints all of it as a JSON string.

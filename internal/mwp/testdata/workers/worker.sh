@@ -15,7 +15,11 @@ talk() {
     magne_log warning 'say "hi"'
 }
 fds() { ls -l /proc/self/fd >&4; }
-for name in nothing raw fail discard talk fds; do
+directory() { printf %s "$magne_dir" >&4; }
+cleaned() { echo 1 >&4; rm -r "$magne_dir"; }
+zeros() { head -c "$(cat)" /dev/zero >&4; }
+say() { magne_log info "$(cat)"; }
+for name in nothing raw fail discard talk fds directory cleaned zeros say; do
     magne_task "$name"
 done
 magne_task echo echo_args
