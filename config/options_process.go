@@ -47,6 +47,9 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		},
 		MaxBody: max(defaultFrame, 2*p.MaxBody), MaxLost: p.MaxLost, Log: p.Logs.options(), Logger: log,
 	}
+	if p.Mode == modeOneshot { // it has no frames, so this limits only the result
+		o.Process.MaxBody = p.MaxBody
+	}
 	if p.App != "" { // the frameworks wait for their shutdown hooks
 		o.Process.ExitTimeout = min(drain, max(f.Shutdown, appExit))
 	}

@@ -16,7 +16,8 @@
 // The scope of a process is the set of processes that are killed with it. It is either the process's
 // cgroup, or its process group and all its descendants, including those that called setsid or
 // outlived their parent. When Done is closed, every process in the scope has exited and been reaped,
-// the Exit is available, and all output has been read.
+// the Exit is available, and all output has been read. When a process with Spec.Stdin exits, its
+// descendants get 0.1 s to exit too before they are killed, and the methods of its Proc may block that long.
 //
 // If this program dies, even by kill -9, the kernel kills the processes that it started (PDEATHSIG).
 // Their descendants are killed by the guard, a shell script that waits for a pipe from this program

@@ -103,6 +103,7 @@ func (p *Proc) await() error {
 // the zombie is reaped, the id of its process group cannot be reused.
 func (p *Proc) collect() (status unix.WaitStatus, usage unix.Rusage, err error) {
 	if p.scope != ScopeProcess {
+		p.awaitLeftovers()
 		p.known.add(p.cgroup.members()) // note the members now: once they are zombies, the cgroup no longer lists them
 		p.signalScope(unix.SIGKILL)
 	}

@@ -151,6 +151,7 @@ func (p *Proc) tryReap() (ended bool, err error) {
 	}
 	p.reaped = true
 	if p.scope != ScopeProcess {
+		p.awaitLeftovers()
 		p.signalScope(unix.SIGKILL)
 		p.known[p.pid] = p.started
 		if snapshot := p.host.lastPS.Load(); snapshot != nil { // use the previous ps output, because the children have a new parent by now
@@ -158,6 +159,15 @@ func (p *Proc) tryReap() (ended bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// countLeftovers returns how many processes in the group of an exited process still run.
+func (p *Proc) countLeftovers() int {
+	if unix.Kill(-p.pid, 0) != nil { // the usual case, which avoids running ps
+		return 0
+	}
+	p.trackDescendants()
+	return len(p.living)
 }
 
 // collect returns the status and usage that await has stored.

@@ -45,6 +45,7 @@ type Proc struct {
 	signalSent    syscall.Signal
 	stopRequested time.Time   // time of the first Terminate or Kill
 	kill          *time.Timer // sends SIGKILL when the grace period ends
+	leftovers     int         // see awaitLeftovers
 	exit          Exit
 
 	handle // platform-specific state
@@ -174,7 +175,7 @@ func (p *Proc) wait() {
 func (p *Proc) finish() {
 	e := p.reap()
 	p.fallback.close()
-	e.Swept = p.sweep()
+	e.Swept = max(p.sweep(), p.leftovers)
 	for _, f := range p.logs { // a process outside the scope may hold the pipe open, so do not wait for EOF forever
 		if f != nil {
 			_ = f.SetReadDeadline(time.Now().Add(ReadAfterExit))
@@ -196,6 +197,27 @@ func (p *Proc) finish() {
 	}
 	p.closeHandle()
 	close(p.done)
+}
+
+// leftoverGrace is how long descendants may outlive a command. Some are already exiting, such as one that
+// the command has just signalled, or whose output it has read to the end.
+const leftoverGrace = 100 * time.Millisecond
+
+// awaitLeftovers waits briefly for the descendants of a command that has exited, and counts those that
+// remain. The count of sweep is not enough, because it misses those that die with the process group.
+// Long-running workers have no Stdin, and are not waited for. The caller holds p.mu.
+func (p *Proc) awaitLeftovers() {
+	if p.Stdin == nil {
+		return
+	}
+	end := time.Now().Add(leftoverGrace)
+	for {
+		last := p.killed || time.Now().After(end)
+		if p.leftovers = p.countLeftovers(); p.leftovers == 0 || last {
+			return
+		}
+		<-time.After(leftoverGrace / 20)
+	}
 }
 
 // reap reaps the process and kills the rest of its process group.

@@ -268,6 +268,14 @@ func (p *Proc) sweep() int {
 	})
 }
 
+// countLeftovers returns how many processes in the cgroup or session of an exited process still run.
+func (p *Proc) countLeftovers() int {
+	if p.cgroup != nil {
+		return len(p.cgroup.members())
+	}
+	return len(p.host.orphans(func(_ procID, s procStat) bool { return s.state != 'Z' && s.session == p.session }))
+}
+
 // knownProcs is the set of descendants that were seen while a process was running. When it exits they
 // become children of this program, and may have no other link to it.
 type knownProcs map[procID]bool

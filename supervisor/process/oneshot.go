@@ -17,8 +17,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// MaxResult is the maximum size of a oneshot process's result, in bytes. Anything that the process
-// writes beyond that is read and discarded.
+// MaxResult is how many bytes of a oneshot process's result are logged at debug level. The limit of the
+// result itself is Options.MaxBody.
 const MaxResult = 64 << 10
 
 // Oneshot runs each task in a new process, such as a shell script.
@@ -36,8 +36,9 @@ const MaxResult = 64 << 10
 //     id, queue, pool, attempt, redelivered, deadline_ms and headers.
 //
 // The process does not have to read any of this. Its output is logged line by line. What it writes to
-// fd 4, up to MaxResult bytes, is the task's result. The result is returned to a caller that waits
-// for it, and is logged at debug level.
+// fd 4 is the task's result. If that exceeds Options.MaxBody, the task still succeeds, and whoever needs
+// the result gets an error instead. Background processes that outlive the process are killed, with a
+// warning in the log if the task has succeeded.
 //
 // The exit status determines the outcome. 0 means success, 75 (EX_TEMPFAIL) requests a retry, and 65
 // (EX_DATAERR) and 78 (EX_CONFIG) are permanent failures. Any other status is a failed attempt, with
@@ -74,6 +75,7 @@ type oneshotRun struct {
 // NewOneshot returns a Oneshot. It starts nothing.
 func NewOneshot(o Options) *Oneshot {
 	o.Timeout.KillAfter = cmp.Or(o.Timeout.KillAfter, 2*time.Second)
+	o.MaxBody = cmp.Or(o.MaxBody, 16<<20)
 	o.Spec.Transport = osproc.Frames
 	o.Spec.Stdin = true
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
@@ -130,19 +132,24 @@ func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 	run := &oneshotRun{p.PID(), m.Name, cmp.Or(m.ID, m.Name), time.Now()}
 	s.newest.Store(run)
 	job.lines.started(run.pid)
-	pipes := job.feed(p)
+	pipes := job.feed(p, s.o.MaxBody)
 	why := s.await(ctx, p)
 	exit := s.redact.exit(p.Exit())
 	job.lines.reportDropped(exit.Dropped, int64(run.pid))
-	result := pipes.close()
+	result, tooLarge := pipes.close()
 	err = outcomeOf(exit, why)
 	s.newest.CompareAndSwap(run, nil)
 	s.recordExit(run, exit, why, err)
 	if r, ok := ctx.Value(task.ResultKey{}).(task.Returner); ok && err == nil {
-		r.Return(result, nil)
+		r.Return(result, tooLarge)
 	}
-	if len(result) > 0 {
-		job.lines.log.DebugContext(ctx, "the task returned a result", "pid", p.PID(), "result", s.redact.text(string(result)))
+	log := job.lines.log
+	if err == nil && exit.Swept > 0 {
+		log.WarnContext(ctx, "the job's program exited before its background processes, which were killed, so their work may be incomplete; "+
+			"make the program wait for them (in a shell script, end with `wait`)", "pid", p.PID(), "processes", exit.Swept)
+	}
+	if len(result) > 0 && log.Enabled(ctx, slog.LevelDebug) {
+		log.DebugContext(ctx, "the task returned a result", "pid", p.PID(), "result", clip.Text(s.redact.text(string(result)), MaxResult))
 	}
 	return err
 }

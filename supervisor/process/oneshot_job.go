@@ -2,6 +2,7 @@ package process
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -138,16 +139,18 @@ type pipes struct {
 	p       *osproc.Proc
 	written chan struct{} // receives one value when stdin is done and one when fd 3 is
 	result  chan []byte
+
+	tooLarge error // set by read before it sends the result
 }
 
 // feed starts writing the arguments and the metadata, and reading the result. Each pipe gets its own
 // goroutine, because a pipe holds only 64 KiB and the process may use them in any order.
-func (j *job) feed(p *osproc.Proc) *pipes {
+func (j *job) feed(p *osproc.Proc, maxResultBytes int) *pipes {
 	x := &pipes{p: p, written: make(chan struct{}, 2), result: make(chan []byte, 1)}
 	// Goroutines: one for each pipe. They end when the process has exited, and run no user code.
 	go x.write(p.Stdin, j.body)
 	go x.write(p.In, j.metadata)
-	go x.read()
+	go x.read(maxResultBytes)
 	return x
 }
 
@@ -161,26 +164,30 @@ func (x *pipes) write(w io.WriteCloser, text []byte) {
 	_, _ = w.Write(text)
 }
 
-// read collects the result from fd 4. It keeps reading beyond MaxResult, so that the process does not
+// read collects the result from fd 4. It keeps reading beyond the limit, so that the process does not
 // block.
-func (x *pipes) read() {
+func (x *pipes) read(limit int) {
 	var kept []byte
 	defer func() { x.result <- kept }()
 	out := &osproc.PipeReader{File: x.p.Out}
-	kept, _ = io.ReadAll(io.LimitReader(out, MaxResult)) // keep what was read before an error
-	_, _ = io.Copy(io.Discard, out)
+	kept, _ = io.ReadAll(io.LimitReader(out, int64(limit))) // keep what was read before an error
+	if excess, _ := io.Copy(io.Discard, out); excess > 0 {
+		x.tooLarge = fmt.Errorf("the result has %d bytes, the pool's max_body is %d: "+
+			"raise that limit, or save the data elsewhere and return a reference", int64(len(kept))+excess, limit)
+		kept = nil
+	}
 }
 
 // close returns the result of a process that has exited. It sets deadlines on the pipes, because a
 // surviving descendant may hold them open.
-func (x *pipes) close() []byte {
+func (x *pipes) close() (result []byte, tooLarge error) {
 	soon := time.Now().Add(osproc.ReadAfterExit)
 	_ = x.p.Out.SetReadDeadline(soon)
 	_ = x.p.In.SetWriteDeadline(soon) // usually closed already
 	_ = x.p.Stdin.SetWriteDeadline(soon)
-	result := <-x.result
+	result = <-x.result
 	<-x.written
 	<-x.written
 	_ = x.p.Out.Close()
-	return result
+	return result, x.tooLarge
 }

@@ -22,7 +22,7 @@ func TestResultIsReadAfterTheDeadline(t *testing.T) {
 	in.WriteString("result")
 	out.SetReadDeadline(time.Now().Add(-time.Second))
 	x := &pipes{p: &osproc.Proc{Out: out}, result: make(chan []byte, 1)}
-	x.read()
+	x.read(1 << 20)
 	if got := <-x.result; string(got) != "result" {
 		t.Errorf("got %q, want the result that was in the pipe", got)
 	}

@@ -190,7 +190,7 @@ func TestOneshotVerdict(t *testing.T) {
 	}
 }
 
-// TestOneshotPipes checks that a process may ignore its input, write more than MaxResult, or close
+// TestOneshotPipes checks that a process may ignore its input, write more than a pipe holds, or close
 // its pipes.
 func TestOneshotPipes(t *testing.T) {
 	big := json.RawMessage(`["` + strings.Repeat("x", 1<<20) + `"]`)
@@ -214,8 +214,53 @@ func TestOneshotResult(t *testing.T) {
 		t.Fatalf("got %v", records)
 	}
 	got, _ := records[0]["result"].(string)
-	if want := "the [redacted] resultxxx"; !strings.HasPrefix(got, want) || len(got) != process.MaxResult+len("[redacted]")-len("s3cret") {
+	if want := "the [redacted] resultxxx"; !strings.HasPrefix(got, want) || len(got) != process.MaxResult+len("...") {
 		t.Errorf("got %d bytes: %.60s", len(got), got)
+	}
+}
+
+// oneshotResult implements task.Returner.
+type oneshotResult struct {
+	size int
+	err  error
+}
+
+func (r *oneshotResult) Return(result []byte, err error) { *r = oneshotResult{len(result), err} }
+
+func TestOneshotResultIsWholeOrAnError(t *testing.T) {
+	const limit = 200_000
+	for written, want := range map[int]int{0: 0, limit: limit, limit + 1: 0, 10 * limit: 0} {
+		s, _ := oneshot(t, fmt.Sprintf("head -c %d /dev/zero >&4", written), func(o *process.Options) { o.MaxBody = limit })
+		var got oneshotResult
+		if err := s.Run(context.WithValue(t.Context(), task.ResultKey{}, &got), &task.Message{Name: "x"}); err != nil {
+			t.Fatal(err)
+		}
+		if got.size != want || (written > limit) != strings.Contains(fmt.Sprint(got.err), fmt.Sprint(written, " bytes")) {
+			t.Errorf("%d bytes written: got %d and error %v, want %d", written, got.size, got.err, want)
+		}
+	}
+}
+
+func TestOneshotReportsKilledBackgroundProcesses(t *testing.T) {
+	for script, want := range map[string]string{
+		"sleep 600 &":             "WARN 1",
+		"sleep 600 & sleep 600 &": "WARN 2",
+		"sleep 600 & exit 1":      "",
+		"true & true & wait":      "",
+		"echo | cat >/dev/null":   "",
+		"sleep 600 & kill -9 $!":  "",
+	} {
+		s, log := oneshot(t, script)
+		_ = s.Run(t.Context(), &task.Message{Name: "x"})
+		var got []string
+		for _, r := range log.records(t) {
+			if r["processes"] != nil {
+				got = append(got, fmt.Sprint(r["level"], " ", r["processes"]))
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
 	}
 }
 
