@@ -111,7 +111,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 				Pool:    "script",
 				Spec:    process.Spec{Command: []string{"./script.sh"}, Env: []string{"HOME=/home/app", "PATH=/bin"}, Rlimits: map[string]uint64{}, Transport: osproc.Frames},
 				Timeout: process.Timeout{Hard: 8 * time.Second, KillAfter: 3 * time.Second}, DrainTimeout: 365 * 24 * time.Hour,
-				MaxBody: 16 << 20, MaxLost: 3, Log: process.Log{MaxLine: 16 << 10, Rate: 500, Burst: 1000, Tail: 64},
+				MaxBody: 1 << 20, MaxLost: 3, Log: process.Log{MaxLine: 16 << 10, Rate: 500, Burst: 1000, Tail: 64},
 			},
 			WorkerRestart: supervisor.Transient, WorkerShutdown: supervisor.Infinity,
 		}},
