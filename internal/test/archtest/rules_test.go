@@ -49,10 +49,11 @@ func Project() Rules {
 			"internal/filelock":   nil,
 			"internal/chans":      nil,
 			"internal/clip":       nil,
-			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/version", "task"},
+			"sdk/child":           {"internal/clip", "internal/durable", "internal/mwp", "internal/stop", "internal/version", "task"},
 			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobschema", "internal/rawjson"},
 			"internal/durable":    nil,
 			"internal/jobschema":  nil,
+			"internal/stop":       {"task"},
 			"task":                {"internal/clip", "internal/durable", "internal/rawjson"},
 			"internal/rawjson":    nil,
 			"task/builtin":        {"task", "internal/clip"},
@@ -64,10 +65,10 @@ func Project() Rules {
 		Seams: map[string][]string{
 			"actors/internal/requests":    {"broker", "internal/delayqueue", "internal/durable", "internal/job", "store", "task"},
 			"actors/internal/waitingjobs": {"broker", "internal/clip", "internal/delayqueue", "internal/dlq", "internal/durable", "store", "supervisor"},
-			"actors/internal/steps":       {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "store", "supervisor/process", "task"},
+			"actors/internal/steps":       {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "internal/stop", "store", "supervisor/process", "task"},
 			"broker/amqp":                 {"broker", "internal/align", "internal/brokerlimit", "internal/chans", "internal/delayqueue"},
 			"broker/embedded":             {"internal/align", "internal/filelock", "internal/version"},
-			"supervisor":                  {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
+			"supervisor":                  {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/stop", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{
 			// The program is built on actors, so no library may depend on it. The packages
