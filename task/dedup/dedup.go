@@ -40,7 +40,8 @@ var ErrLostLease = errors.New("the lease of the task was lost")
 // server's, if there is a server.
 type Store interface {
 	// Begin acquires the key for the duration of the lease, unless the key is done or another
-	// caller's lease is still valid. The Token is 0 unless the state is Fresh.
+	// caller's lease is still valid. The Token is 0 unless the state is Fresh. The caller must
+	// not pass an empty key, which all jobs without an ID would share.
 	Begin(ctx context.Context, key string, lease time.Duration) (State, Token, error)
 
 	// Renew restarts the lease from now. The error wraps ErrLostLease if the token no longer holds

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"runtime/debug"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -19,7 +21,7 @@ type Options struct {
 	// Wait is the delay before a message is retried if its task is running elsewhere. Default:
 	// Lease/3.
 	Wait time.Duration
-	// Key returns a message's deduplication key; by default its queue, name and ID. A message whose
+	// Key returns a message's deduplication key; the default is KeyOf. A message whose
 	// key is "" is not deduplicated. Do not include the attempt number: a task that has succeeded is
 	// done, in whichever attempt.
 	Key func(m *task.Message) string
@@ -34,12 +36,18 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// KeyOf is the key of a message when Options.Key is nil; "" without an ID.
+// KeyOf returns the idempotency key of a job, or "" if it has no ID. The key is the same in every run
+// of the job. It consists of the queue, the name and the ID, and of the revision if the job was sent
+// with magne.Replace or magne.UnlessPending, which use one ID for many jobs.
 func KeyOf(m *task.Message) string {
 	if m.ID == "" {
 		return ""
 	}
-	return m.Queue + "/" + m.Name + "/" + m.ID
+	key := m.Queue + "/" + m.Name + "/" + m.ID
+	if revision := m.Headers[durable.HeaderRevision]; revision != "" {
+		return url.QueryEscape(key) + "@" + revision // without slashes, it cannot equal the key of a plain ID
+	}
+	return key
 }
 
 // New returns middleware that runs a handler only if the store returns Fresh. A message that is
@@ -88,7 +96,7 @@ var errNoResult = errors.New("the task has already run, and dedup does not store
 // Send rejects task.Send. The key is marked as done before child jobs are published, so a crash in
 // between would lose them.
 func (*holding) Send(task.Job) (string, error) {
-	return "", errors.New("task.Send is not supported with dedup, which marks a task done before its child jobs are published: send them with a publisher, with ids derived from the task's id")
+	return "", errors.New("task.Send is not supported with dedup, which marks a task done before its child jobs are published: send them with a publisher, with ids derived from dedup.KeyOf")
 }
 
 // TokenOf returns the key and fencing token of the running handler. ok is false if the handler does

@@ -58,8 +58,8 @@ func Project() Rules {
 			"internal/rawjson":    nil,
 			"task/builtin":        {"task", "internal/clip"},
 			"task/codec":          {"task", "internal/rawjson"},
-			"task/dedup":          {"task"},
-			"task/dedup/sqlstore": {"task/dedup"},
+			"task/dedup":          {"internal/durable", "task"},
+			"task/dedup/sqlstore": {"task", "task/dedup"},
 			"task/httptask":       {"task", "internal/clip"},
 		},
 		Seams: map[string][]string{

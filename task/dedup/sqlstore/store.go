@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/dedup"
 )
 
@@ -83,7 +84,7 @@ func (s *Store) Sweep(ctx context.Context, keep time.Duration) (int64, error) {
 // committed. false means that the key was already done, so effect was not called, or was rolled back
 // because another caller was faster. If effect returns an error, everything is rolled back. Work that
 // effect does outside tx is not covered. Once blocks while another transaction is marking the same
-// key.
+// key. Like Mark, it refuses an empty key.
 func (s *Store) Once(ctx context.Context, key string, effect func(ctx context.Context, tx *sql.Tx) error) (ran bool, err error) {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -106,7 +107,13 @@ func (s *Store) Once(ctx context.Context, key string, effect func(ctx context.Co
 // Mark marks the key as done in the caller's transaction. It returns false if the key was already
 // done; the caller should then roll back. Call Mark first: the row lock blocks other transactions for
 // the same key until tx ends.
+//
+// For an empty key, which dedup.KeyOf returns for a job without an ID, Mark returns a task.Discard
+// error. A second run of such a job cannot be told from another job.
 func (s *Store) Mark(ctx context.Context, tx *sql.Tx, key string) (bool, error) {
+	if key == "" {
+		return false, task.Discard(errors.New("sqlstore: the key is empty: send the job with an id, or derive the key from its arguments"))
+	}
 	r, err := tx.ExecContext(ctx, s.q("UPDATE @ SET done = 1, until = NOW WHERE id = ? AND done = 0"), idOf(key))
 	if n, failed := affected(r, err); failed != nil || n > 0 {
 		return n > 0, wrap("mark", key, failed)
