@@ -363,8 +363,9 @@ func taskKeys() []key {
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http", kind: section, optional: true, only: "notify",
-			doc: "Send the job to an HTTP endpoint (a webhook). 2xx is success. After 429 or 503, the job runs again after Retry-After without using up an attempt. " +
-				"After any other 5xx or no response, it is retried. After any other status, it is dead-lettered. If the pool has no timeout, the request times out after 10 minutes.",
+			doc: "Send the job to an HTTP endpoint (a webhook). A complete 2xx response is success, and its JSON body is the result. " +
+				"After 429 or 503, the job runs again after Retry-After without using up an attempt. " +
+				"After 408, any other 5xx, an incomplete response or none, it is retried. After any other status, it is dead-lettered. If the pool has no timeout, the request times out after 10 minutes.",
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http.url", kind: secret, required: true, shown: "http://127.0.0.1:8080/hooks/{task}",
@@ -373,7 +374,7 @@ func taskKeys() []key {
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http.method", kind: text, def: "POST",
-			enum: []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, doc: "Request method. GET, HEAD and DELETE send no body.",
+			enum: []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, doc: "Request method. GET, HEAD and DELETE send no body, so the endpoint does not get the job's arguments.",
 		},
 		{path: "pools.<pool>.tasks.<task>.http.headers", kind: names, doc: "Additional request headers, by name."},
 		{

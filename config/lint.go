@@ -28,6 +28,7 @@ func (l *linter) all() {
 		l.priorities(p)
 		l.fair(p)
 		l.times(p)
+		l.httpRetries(p)
 		l.sizes(p)
 		l.magne(p)
 		l.delayed(p)
@@ -91,6 +92,30 @@ func (l *linter) times(p *Pool) {
 	if p.Mode == modeProcess && p.Shutdown > 0 && hard > p.Shutdown {
 		l.read.warn(at+".shutdown", "%v is shorter than timeout.hard (%v): when a process is replaced or scaled away, a job that still runs then is cut off and runs again; "+
 			"raise it to %v", short(p.Shutdown), short(hard), short(hard))
+	}
+}
+
+// httpRetries warns about statuses in retry_on for which an HTTP task discards its job.
+func (l *linter) httpRetries(p *Pool) {
+	lists := map[string][]string{}
+	for name, t := range p.Tasks {
+		own := poolPath(p.Name) + ".retry.tasks" + component(name) + ".retry_on"
+		switch {
+		case t.HTTP == nil:
+		case l.read.given(own):
+			lists[own] = p.Retry.Tasks[name].RetryOn
+		default:
+			lists[poolPath(p.Name)+".retry.retry_on"] = p.Retry.RetryOn
+		}
+	}
+	for _, at := range sortedNames(lists) {
+		discarded := slices.DeleteFunc(slices.Clone(lists[at]), func(kind string) bool {
+			return kind == "http_408" || kind == "http_429" || !strings.HasPrefix(kind, "http_3") && !strings.HasPrefix(kind, "http_4")
+		})
+		if len(discarded) > 0 {
+			l.read.warn(at, "%s: a 3xx or 4xx status other than 408 and 429 is never retried, and the job becomes a dead letter; "+
+				"let the endpoint or its proxy respond with 503 instead", strings.Join(discarded, ", "))
+		}
 	}
 }
 

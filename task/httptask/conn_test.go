@@ -2,47 +2,39 @@ package httptask_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/httptask"
 )
 
-// Timeout is about the headers; the answer is decided once they are there.
-func TestBodyMayTrickle(t *testing.T) {
-	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).Flush()
-		hangUp(r)
-	})
-	start := time.Now()
-	err := mustNew(t, httptask.Options{URL: url}).Handle(t.Context(), &task.Message{Name: "a"})
-	if d := time.Since(start); err != nil || d > testenv.Timeout {
-		t.Errorf("got %v after %v, want nil after about 1s", err, d)
-	}
-}
-
-func TestHugeAnswer(t *testing.T) {
+func TestHugeResponseIsReadToItsEndWithBoundedMemory(t *testing.T) {
+	const size = 64 << 20
 	sent := make(chan int64, 1)
 	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		n, _ := io.Copy(w, io.LimitReader(zeros{}, 1<<30))
+		n, _ := io.Copy(w, io.LimitReader(zeros{}, size))
 		sent <- n
 	})
-	if err := mustNew(t, httptask.Options{URL: url}).Handle(t.Context(), &task.Message{Name: "a"}); err != nil {
-		t.Fatal(err)
-	}
-	// The rest is what the two sockets buffer.
-	if n := <-sent; n > 64<<20 {
-		t.Errorf("got %d bytes read, want a bound", n)
+	for _, ctx := range []context.Context{t.Context(), new(result).in(t.Context())} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := mustNew(t, httptask.Options{URL: url}).Handle(ctx, &task.Message{Name: "a"}); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		if n, used := <-sent, after.TotalAlloc-before.TotalAlloc; n != size || used > size/4 {
+			t.Errorf("got %d bytes sent and %d allocated, want %d sent and few allocated", n, used, size)
+		}
 	}
 }
 

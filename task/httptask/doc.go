@@ -8,7 +8,8 @@
 //
 // The body is one JSON object with the keys task, id, args, kwargs, headers,
 // attempt and queue; args is always an array, kwargs and headers are always
-// objects. GET, HEAD and DELETE are sent without a body. The headers are
+// objects. GET, HEAD and DELETE are sent without a body, so the endpoint does not
+// get the arguments. The headers are
 // X-Magne-Task, X-Magne-Id, X-Magne-Attempt, X-Magne-Queue, and Idempotency-Key
 // with the message's id; the two with the id are absent when it has none. Bytes
 // in them that a header cannot carry, and "%", are percent-encoded. The message's
@@ -23,6 +24,7 @@
 //
 //	2xx                           done
 //	429, 503                      task.Retry, after the time in Retry-After if any: no attempt is used up
+//	408, an incomplete 2xx        a failed attempt
 //	3xx, other 4xx                task.Discard
 //	other 5xx, timeout, no reply  a failed attempt
 //
@@ -30,9 +32,12 @@
 // a type of net/http without an answer.
 //
 // Redirects are not followed: a POST would arrive as a GET, and somewhere else
-// than configured. The status alone decides; the response body is read only
-// so far that the connection can be used again, and quoted in part in the error
-// of a task that did not succeed.
+// than configured.
+//
+// A task lasts until its 2xx response has ended. A body that is valid JSON is the
+// task's result, if it is within the size limits of the pool and its job store. Any
+// other body is discarded, and the task succeeds without a result. For other
+// statuses, only the start of the body is read, and quoted in the error.
 //
 // # Guarantees
 //

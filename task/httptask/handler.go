@@ -2,6 +2,7 @@ package httptask
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +21,7 @@ import (
 
 const (
 	excerptSize = 256            // bytes of a response body that an error quotes
-	drainSize   = 64 << 10       // bytes read so that the connection can be used again
+	drainSize   = 64 << 10       // bytes of an error response that are read so that the connection can be used again
 	drainTime   = time.Second    // the time limit for reading those bytes
 	maxAfter    = 24 * time.Hour // caps Retry-After: some servers send the year 9999, and an early retry uses up no attempt
 )
@@ -41,19 +42,22 @@ func (h *handler) Handle(ctx context.Context, m *task.Message) error {
 	if err != nil {
 		return task.Discard(err)
 	}
-	stop := func() bool { return true }
 	if h.timeout > 0 {
-		stop = time.AfterFunc(h.timeout, func() { cancel(fmt.Errorf("no answer within %v", h.timeout)) }).Stop
+		defer time.AfterFunc(h.timeout, func() { cancel(fmt.Errorf("no answer within %v", h.timeout)) }).Stop()
 	}
-	resp, err := h.transport.RoundTrip(req) //nolint:bodyclose // drain closes it
-	stop()
+	resp, err := h.transport.RoundTrip(req)
 	if err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		return fmt.Errorf("httptask: %s %s: %w", h.method, redact(req.URL), err)
+		return fmt.Errorf("httptask: %s %s: %w", h.method, redact(req.URL), cmp.Or(context.Cause(ctx), err))
 	}
-	return verdict(h.method, req.URL, resp, drain(resp.Body, cancel), time.Now())
+	defer resp.Body.Close()
+	if resp.StatusCode < 200 || resp.StatusCode >= 300 {
+		return verdict(h.method, req.URL, resp, drain(resp.Body, cancel), time.Now())
+	}
+	if err := readResult(ctx, resp); err != nil {
+		return fmt.Errorf("httptask: %s %s: the response with status %d is incomplete (check the endpoint's log and the timeouts): %w",
+			h.method, redact(req.URL), resp.StatusCode, cmp.Or(context.Cause(ctx), err))
+	}
+	return nil
 }
 
 // body is the JSON request body. Args, Kwargs and Headers are never null, so the endpoint need not
@@ -146,24 +150,22 @@ func headerValue(s string) string {
 	return b.String()
 }
 
-// drain reads enough of the response body to reuse the connection, closes it, and returns its first
+// drain reads enough of an error response to reuse the connection, and returns its first
 // bytes. If the body arrives too slowly, drain cancels the request.
-func drain(r io.ReadCloser, cancel context.CancelCauseFunc) []byte {
+func drain(r io.Reader, cancel context.CancelCauseFunc) []byte {
 	timer := time.AfterFunc(drainTime, func() { cancel(errors.New("timed out reading the response body")) })
 	defer timer.Stop()
-	defer r.Close()
 	// Errors do not matter: the status has been read, and it decides.
 	excerpt, _ := io.ReadAll(io.LimitReader(r, excerptSize))
-	_, _ = io.CopyN(io.Discard, r, drainSize)
+	if more, _ := io.CopyN(io.Discard, r, drainSize); more > 0 {
+		excerpt = append(excerpt, "..."...)
+	}
 	return excerpt
 }
 
-// verdict maps the response to the task's outcome. It is a pure function.
+// verdict maps a response other than 2xx to the task's outcome. It is a pure function.
 func verdict(method string, u *url.URL, resp *http.Response, excerpt []byte, now time.Time) error {
 	code := resp.StatusCode
-	if code >= 200 && code < 300 {
-		return nil
-	}
 	err := fmt.Errorf("httptask: %s %s: %s", method, redact(u), strings.TrimSpace(strconv.Itoa(code)+" "+http.StatusText(code)))
 	if text := printable(excerpt); text != "" {
 		err = fmt.Errorf("%w: %s", err, text)
@@ -174,7 +176,7 @@ func verdict(method string, u *url.URL, resp *http.Response, excerpt []byte, now
 		return task.Retry(err, retryAfter(resp.Header.Get("Retry-After"), now))
 	case code >= 300 && code < 400:
 		return task.Discard(fmt.Errorf("%w (redirects are not followed)", err))
-	case code >= 400 && code < 500:
+	case code >= 400 && code < 500 && code != http.StatusRequestTimeout:
 		return task.Discard(err)
 	}
 	return err

@@ -140,6 +140,7 @@ func TestAnswers(t *testing.T) {
 		{307, "", task.KindDiscard, 0},
 		{400, "", task.KindDiscard, 0},
 		{404, "5", task.KindDiscard, 0},
+		{408, "", task.KindFailed, 0},
 		{418, "", task.KindDiscard, 0},
 		{429, "", task.KindRetry, 0},
 		{429, "7", task.KindRetry, 7 * time.Second},
@@ -200,7 +201,7 @@ func TestErrorsQuoteOnlyTheStartOfTheResponse(t *testing.T) {
 		t.Fatal("got no error")
 	}
 	want := "httptask: POST " + url + "/...: 422 Unprocessable Entity: no [31msuch width xxx"
-	if !strings.HasPrefix(err.Error(), want) || len(err.Error()) > 400 {
+	if !strings.HasPrefix(err.Error(), want) || !strings.HasSuffix(err.Error(), "x...") || len(err.Error()) > 400 {
 		t.Errorf("got %v, want it short and to begin with %v", err, want)
 	}
 }

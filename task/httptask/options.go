@@ -34,7 +34,7 @@ type Options struct {
 	// idle connections kept.
 	MaxConcurrent int
 
-	// Timeout limits the time from the start of a request to the response headers, in addition to the
+	// Timeout limits the time from the start of a request to the end of the response, in addition to the
 	// task's deadline. 0 means no additional limit.
 	Timeout time.Duration
 }
@@ -97,7 +97,7 @@ func newTransport(maxConcurrent int) *http.Transport {
 		MaxIdleConnsPerHost:    cmp.Or(maxConcurrent, 64),
 		IdleConnTimeout:        90 * time.Second,
 		MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression:     true, // the response body is discarded, so it need not be decompressed
+		DisableCompression:     true, // otherwise a complete response with invalid gzip data would fail the attempt
 	}
 }
 
