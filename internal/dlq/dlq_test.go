@@ -287,3 +287,11 @@ func TestUndelivered(t *testing.T) {
 		t.Errorf("headers that were dropped: got %v", err)
 	}
 }
+
+func TestShortenedHeadersAreMarked(t *testing.T) {
+	longest := strings.Repeat("x", 4<<10)
+	l := dlq.Read(&broker.Delivery{Properties: broker.Properties{Headers: map[string]any{"x-error": longest + "x", "task": longest}}})
+	if l.Error != longest+"..." || l.Task != longest {
+		t.Errorf("got %d and %d bytes, want a mark after the error only", len(l.Error), len(l.Task))
+	}
+}

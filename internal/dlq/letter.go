@@ -156,22 +156,25 @@ func taskOf(d *broker.Delivery) string {
 	if err == nil && len(plain) <= maxTaskBody && json.Unmarshal(plain, &body) == nil {
 		switch {
 		case body.Task != "":
-			return clip.Prefix(body.Task, maxErrorText)
+			return shorten(body.Task)
 		case body.Func != "":
-			return clip.Prefix(body.Func, maxErrorText)
+			return shorten(body.Func)
 		case body.Actor != "":
-			return clip.Prefix(body.Actor, maxErrorText)
+			return shorten(body.Actor)
 		}
 	}
-	return clip.Prefix(d.Type, maxErrorText)
+	return shorten(d.Type)
 }
+
+// shorten returns s as valid UTF-8, with a mark if it was too long.
+func shorten(s string) string { return strings.ToValidUTF8(clip.Text(s, maxErrorText), "") }
 
 func text(h map[string]any, name string) string {
 	switch v := h[name].(type) {
 	case string:
-		return clip.Prefix(v, maxErrorText)
+		return shorten(v)
 	case []byte: // some clients write all strings as bytes
-		return clip.Prefix(string(v), maxErrorText)
+		return shorten(string(v))
 	}
 	return ""
 }

@@ -165,5 +165,5 @@ func reasonIn(output string) string {
 			reason = line
 		}
 	}
-	return clip.Prefix(strings.TrimSpace(reason), 300)
+	return clip.Text(strings.TrimSpace(reason), 300)
 }
