@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/spool"
+	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -50,9 +53,6 @@ func TestBurstOutlivesRestarts(t *testing.T) {
 			r.expect(r.system.Restart(t.Context(), id))
 		}
 		wait(5 * time.Second)
-		if !isDone(r.system.pools.all()[1].drained) {
-			t.Fatal("b has not found its queue empty")
-		}
 		r.expect(r.system.Restart(t.Context(), "pools")) // b has nothing to do any more
 		r.expect(<-r.result)
 		if n := r.broker.Len("work") + r.broker.Len("b"); n != 0 || r.broker.Acked() != 23 {
@@ -115,6 +115,147 @@ func TestBurstThatCannotBegin(t *testing.T) {
 		begin := time.Now()
 		if err := <-r.result; err == nil || !strings.Contains(err.Error(), `its queue "work" cannot be consumed`) || time.Since(begin) > time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(begin))
+		}
+	})
+}
+
+// passingBurst starts a burst with one job. Its task calls each, and sends a job to the other of two pools,
+// until ten have run. wantAll waits for the end of the burst and checks that.
+func passingBurst(t *testing.T, each func(context.Context), change func(*Options)) (r *rig, wantAll func()) {
+	t.Helper()
+	const jobs = 10
+	var runs atomic.Int64
+	b := napsIn("b")
+	b.Mux = handlers(map[string]task.HandlerFunc{"pass": func(ctx context.Context, m *task.Message) (err error) {
+		each(ctx)
+		if runs.Add(1) < jobs {
+			_, err = task.Send(ctx, task.Job{Queue: map[string]string{"work": "b", "b": "work"}[m.Queue], Name: "pass"})
+		}
+		return err
+	}})
+	r = start(t, Pool{Name: "a", Mux: b.Mux}, func(o *Options) {
+		queues := o.Dialer.(*fakebroker.Broker)
+		o.Pools = append(o.Pools, b)
+		o.Burst = func(_ context.Context, queue string) (int, error) { return queues.Len(queue), nil }
+		change(o)
+	})
+	r.put(1, "pass")
+	return r, func() {
+		t.Helper()
+		if err := <-r.result; err != nil || runs.Load() != jobs {
+			t.Errorf("got %v after %d jobs, want nil after %d", err, runs.Load(), jobs)
+		}
+	}
+}
+
+// slowPublisher is a session whose messages take a second to reach the broker. It has no queue "missing".
+type slowPublisher struct{ broker.Session }
+
+func (s slowPublisher) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
+	if p.RoutingKey == "missing" {
+		done(broker.ErrUnroutable)
+		return nil
+	}
+	wait(time.Second)
+	return gated(s).Publish(ctx, p, done)
+}
+
+func publishSlowly(o *Options) {
+	o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return slowPublisher{s} }}
+}
+
+func TestBurstRunsJobsThatPassBetweenPools(t *testing.T) {
+	for name, each := range map[string]func(context.Context){
+		"quick": func(context.Context) {},
+		"slow":  func(context.Context) { wait(time.Minute) },
+		"acked early": func(ctx context.Context) {
+			task.Settle(ctx)
+			wait(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, wantAll := passingBurst(t, each, publishSlowly)
+				wantAll()
+			})
+		})
+	}
+}
+
+func TestBurstNoticesJobsThatRunBetweenTwoChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, wantAll := passingBurst(t, func(context.Context) {}, func(*Options) {})
+		wait(emptyEvery / 2)
+		for range 20 {
+			r.broker.Put("b", broker.Publication{Body: []byte(`{"task":"unknown"}`)})
+			wait(emptyEvery)
+		}
+		wantAll()
+		if n := r.broker.Len("b"); n != 0 {
+			t.Errorf("got %d jobs left, want none", n)
+		}
+	})
+}
+
+func TestBurstWaitsForAPausedPool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, wantAll := passingBurst(t, func(context.Context) { wait(time.Second) }, func(*Options) {})
+		r.expect(r.system.Pause(t.Context(), "b"))
+		wait(time.Minute)
+		r.expect(r.system.Resume(t.Context(), "b"))
+		wantAll()
+	})
+}
+
+func TestBurstWaitsForAChangeOfPools(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, wantAll := passingBurst(t, func(context.Context) {}, func(*Options) {})
+		r.system.changes <- struct{}{}
+		wait(time.Minute)
+		if len(r.result) > 0 {
+			t.Error("the burst has ended during the change")
+		}
+		<-r.system.changes
+		wantAll()
+	})
+}
+
+func TestBurstRunsTheJobsInTheSpool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := spool.Open(spool.Options{Dir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		for _, queue := range []string{"work", "missing"} {
+			s.Put(&broker.Publication{RoutingKey: queue, Body: []byte(`{"task":"nap"}`)}, func(release func(bool), _ error) { release(true) })
+		}
+		r := start(t, Pool{Mux: naps(time.Second)}, publishSlowly, func(o *Options) {
+			o.Spool = s
+			o.Burst = func(context.Context, string) (int, error) { return 0, nil }
+		})
+		r.expect(<-r.result)
+		if acked, left := r.broker.Acked(), s.Stats().Messages; acked != 1 || left != 1 {
+			t.Errorf("got %d jobs acked and %d in the spool, want 1 and the one without a queue", acked, left)
+		}
+	})
+}
+
+func TestBurstLeavesTheSpoolWhilePublishersAreBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := spool.Open(spool.Options{Dir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		r, _ := passingBurst(t, func(context.Context) { wait(time.Second) }, func(o *Options) {
+			o.Dialer = gate{o.Dialer}
+			o.Spool = s
+		})
+		r.broker.Block("low on memory")
+		r.expect(<-r.result)
+		if left := s.Stats().Messages; left != 1 {
+			t.Errorf("got %d messages in the spool, want the child job", left)
 		}
 	})
 }

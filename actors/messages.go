@@ -59,9 +59,6 @@ type (
 	// speedCheckDue tells the router to check whether the pool has become slow.
 	speedCheckDue struct{}
 
-	// burstOver ends a router whose queue is empty; see Options.Burst.
-	burstOver struct{}
-
 	// consumerLost follows the last arrivals of a consumer that has died. The broker redelivers its
 	// unsettled messages.
 	consumerLost struct{ from *subscription }

@@ -34,7 +34,6 @@ type System struct {
 	node         string        // host name
 	host         *process.Host // the Host that the System created; nil without processes or with Options.Host
 	ready        chan struct{} // closed when all pools are consuming for the first time
-	emptied      chan struct{} // closed when all pools have ended by themselves, see Options.Burst
 	broker       address
 	status       brokerStatus
 	self         osproc.Self
@@ -73,10 +72,9 @@ func New(o Options) (*System, error) {
 	s := &System{
 		opts: o, log: o.Logger, system: supervisor.NewSystem(o.Logger),
 		abort: make(chan struct{}), failed: make(chan error, 1), changes: make(changeLock, 1),
-		node: node, emptied: make(chan struct{}), ready: make(chan struct{}), storeChanged: make(chan struct{}, 1),
+		node: node, ready: make(chan struct{}), storeChanged: make(chan struct{}, 1),
 	}
 	s.status.spool = o.Spool
-	s.opts.Burst = s.relays.beforeBurst(o.Burst)
 	if o.Observe != nil {
 		s.Watch(o.Observe)
 	}
@@ -89,9 +87,10 @@ func New(o Options) (*System, error) {
 	if o.Store != nil {
 		s.records = newJobStore(s)
 		s.opts.Services = slices.Concat([]Service{s.records.service()}, s.opts.Services)
-		if o.Burst == nil {
-			o.Pools = append(o.Pools, s.requestPoolOptions(o.Pools))
-		}
+		o.Pools = append(o.Pools, s.requestPoolOptions(o.Pools))
+	}
+	if o.Burst != nil {
+		s.opts.Services = append(slices.Clip(s.opts.Services), Service{ID: "control:idle", Kind: treenode.Control, Run: s.watchBurst})
 	}
 	var pools []*pool
 	for _, p := range o.Pools {
@@ -138,9 +137,9 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.broker = &s.broker
 	if s.records == nil || o.Name != store.Queue { // a shutdown drains the pool for requests separately
 		p.stop = &s.stop
+		p.burst = s.opts.Burst
 	}
 	p.notify = s.opts.Observe
-	p.burst = s.opts.Burst
 	p.status = &s.status
 	p.delays.declarer = &s.delayQueues
 	p.scaling.groups = &s.sizeGroups
@@ -206,8 +205,6 @@ func (s *System) Run(ctx context.Context) error {
 	case err = <-ended:
 		return err
 	case err = <-s.failed:
-	case <-s.emptied:
-		err = s.pools.failures()
 	case <-ctx.Done():
 	case <-s.abort:
 	}

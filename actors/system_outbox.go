@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/waitingjobs"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
@@ -95,20 +96,22 @@ func (s *System) relayChild(o Outbox) supervisor.Child {
 // resumer of the job store.
 type relaySet struct{ sync.Map }
 
-// beforeBurst wraps Options.Burst, so that no queue counts as empty until each relay has published
-// the rows that were waiting at its start.
-func (r *relaySet) beforeBurst(ready func(context.Context, string) (int, error)) func(context.Context, string) (int, error) {
-	if ready == nil {
-		return nil
-	}
-	return func(ctx context.Context, queue string) (int, error) {
-		for relay := range r.Range {
-			if !relay.(interface{ CaughtUp() bool }).CaughtUp() {
-				return 0, errors.New("an outbox or the job store may still have jobs for the queue")
+// caughtUp reports whether all have published their due jobs, including the rows that were in an outbox
+// at the given time.
+func (r *relaySet) caughtUp(since time.Time) bool {
+	for key := range r.Range {
+		switch relay := key.(type) {
+		case *outbox.Relay:
+			if !relay.CaughtUp(since) {
+				return false
+			}
+		case *waitingjobs.Resumer:
+			if !relay.CaughtUp() {
+				return false
 			}
 		}
-		return ready(ctx, queue)
 	}
+	return true
 }
 
 // accepts returns why the broker cannot accept messages now, or nil.

@@ -49,22 +49,11 @@ func (s *System) children() []supervisor.Child {
 	return children
 }
 
-// poolsChild returns the supervisor of all pools. In burst mode it stops with the last pool, and the
-// System then stops too.
+// poolsChild returns the supervisor of all pools.
 func (s *System) poolsChild(pools []supervisor.Child) supervisor.Child {
 	spec := *s.opts.PoolsSupervisor
 	spec.OnExhausted = escalateImmediately(spec.OnExhausted)
-	c := supervisor.Child{ID: "pools", Kind: treenode.Supervisor, Children: pools, Supervisor: &spec}
-	if s.opts.Burst != nil {
-		c.Restart = supervisor.Transient
-		spec.AutoShutdown = supervisor.AllSignificant
-		c.Down = func(e supervisor.Exit) {
-			if e.Reason != supervisor.Abnormal && s.pools.areEmpty() && !isDone(s.emptied) {
-				close(s.emptied)
-			}
-		}
-	}
-	return c
+	return supervisor.Child{ID: "pools", Kind: treenode.Supervisor, Children: pools, Supervisor: &spec}
 }
 
 // escalateImmediately makes an escalated failure count at one level only, that of
@@ -77,7 +66,8 @@ func escalateImmediately(o supervisor.OnExhausted) supervisor.OnExhausted {
 	return o
 }
 
-// failure passes Run the error with which it shuts down. Its capacity is 1.
+// failure passes Run the error with which it shuts down, which is nil after a successful burst. Its
+// capacity is 1.
 type failure chan error
 
 // send does not block. Only the first error counts.
@@ -108,16 +98,11 @@ func (p *pool) child() supervisor.Child {
 	}
 	workers.OnExhausted = escalateImmediately(workers.OnExhausted)
 	child := supervisor.Child{ID: p.Name, Kind: treenode.Supervisor, Supervisor: pair, Up: p.onPairUp, Down: p.onPairDown}
-	router := p.routerChild()
-	if p.burst != nil {
-		pair.AutoShutdown = supervisor.AnySignificant
+	if p.burst != nil { // a pool that gives up stays down, so that the others can finish
 		child.Restart = supervisor.Transient
-		child.Significant = true
-		router.Restart = supervisor.Transient
-		router.Significant = true
 	}
 	child.Children = []supervisor.Child{
-		router,
+		p.routerChild(),
 		{
 			ID: "pool:" + p.Name, Kind: treenode.Pool, Supervisor: &workers, Size: int(p.size.Load()),
 			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Parked: p.onParked, Inspect: p.inspectWorkers,
@@ -126,7 +111,9 @@ func (p *pool) child() supervisor.Child {
 	if p.Companion != nil { // the sidecar process stops after the workers
 		child.Children = slices.Insert(child.Children, 1, p.Companion.child(p))
 	}
-	child.Children = append(child.Children, p.services()...)
+	if p.Size != nil {
+		child.Children = append(child.Children, p.scalerChild())
+	}
 	return child
 }
 

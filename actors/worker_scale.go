@@ -3,7 +3,6 @@ package actors
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -102,17 +101,9 @@ const (
 	scaleLimit     = time.Minute           // how long the scaler waits for workers to stop, which then continues in the background
 )
 
-// services returns the pool's autoscaler and burst watcher, if it has them. They are its last
-// children.
-func (p *pool) services() []supervisor.Child {
-	var list []supervisor.Child
-	if p.Size != nil {
-		list = append(list, supervisor.Child{ID: "size:" + p.Name, Kind: treenode.Control, Producer: supervisor.Service(p.log, (&scaler{pool: p}).run)})
-	}
-	if p.burst != nil {
-		list = append(list, supervisor.Child{ID: "burst:" + p.Name, Kind: treenode.Control, Producer: supervisor.Service(p.log, (&burstWatch{pool: p}).run)})
-	}
-	return list
+// scalerChild returns the specification of the pool's autoscaler.
+func (p *pool) scalerChild() supervisor.Child {
+	return supervisor.Child{ID: "size:" + p.Name, Kind: treenode.Control, Producer: supervisor.Service(p.log, (&scaler{pool: p}).run)}
 }
 
 // scaler is the service that resizes a pool according to its load.
@@ -217,55 +208,6 @@ func (s *scaler) removeWorkers(ctx context.Context, size, next int) {
 	if err := s.scale(ctx, next); err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot change the number of workers", "to", next, "err", err)
 	}
-}
-
-const (
-	emptyEvery   = 100 * time.Millisecond // how often burst mode checks whether the queue is empty
-	emptyTimeout = 5 * time.Second
-	// burstPatience is how long burst mode waits for a queue that the broker refuses to let it
-	// consume.
-	burstPatience = 15 * time.Second
-)
-
-// burstWatch stops a pool in burst mode when its queue was empty twice in a row and no delivery is in
-// flight.
-type burstWatch struct{ *pool }
-
-func (p *burstWatch) run(ctx context.Context) error {
-	tick := time.NewTicker(emptyEvery)
-	defer tick.Stop()
-	empty := 0
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-		if l := p.health.consumer.Load(); l.state == LiveFailed && time.Since(l.since) > burstPatience {
-			err := fmt.Errorf("pool %s: its queue %q cannot be consumed: %s", p.Name, p.Queue.Name, l.cause)
-			p.gaveUp.Store(&err)
-			p.toRouter(&burstOver{})
-			return nil
-		}
-		delivered := p.counters.delivered.Load()
-		if ready, err := p.ready(ctx); err != nil || ready > 0 || p.health.consumer.Load().state != LiveConsuming || p.inFlight() > 0 ||
-			p.backlog.hasJobs.Load() || p.counters.delivered.Load() != delivered {
-			empty = 0
-			continue
-		}
-		empty++
-		if empty == 2 {
-			p.log.Info("the queue is empty")
-			p.toRouter(&burstOver{})
-		}
-	}
-}
-
-// ready returns how many messages in the pool's queue are ready for delivery.
-func (p *burstWatch) ready(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, emptyTimeout)
-	defer cancel()
-	return p.pool.burst(ctx, p.Queue.Name)
 }
 
 func (p *pool) inFlight() int64 {

@@ -60,7 +60,7 @@ type Relay struct {
 	nextCount time.Time // when state.summary is out of date
 
 	status   atomic.Pointer[status]
-	caughtUp atomic.Bool
+	caughtUp atomic.Pointer[time.Time] // when the latest search began, or nil if it found rows
 }
 
 // New returns a Relay. It does not use the database yet.
@@ -71,8 +71,12 @@ func New(o Options) *Relay {
 	return r
 }
 
-// CaughtUp reports whether the relay has found no due row at least once. It does not block.
-func (r *Relay) CaughtUp() bool { return r.caughtUp.Load() }
+// CaughtUp reports whether the relay's latest search began after since, and found no due row. It does
+// not block.
+func (r *Relay) CaughtUp(since time.Time) bool {
+	at := r.caughtUp.Load()
+	return at != nil && at.After(since)
+}
 
 // Run publishes rows until ctx ends, and then finishes its current batch. It reports failures of the
 // database or the broker as warnings and keeps trying, because a restart would not fix them.
@@ -129,8 +133,11 @@ func (r *Relay) claim(ctx context.Context) (rows []Row, err error) {
 	if r.state.broker = r.o.Ready(); r.state.broker != nil {
 		return nil, nil // leave the rows to an instance that can publish them
 	}
-	if rows, err = r.table.claim(ctx, lease); err == nil && len(rows) == 0 {
-		r.caughtUp.Store(true)
+	began := time.Now()
+	if rows, err = r.table.claim(ctx, lease); len(rows) > 0 {
+		r.caughtUp.Store(nil)
+	} else if err == nil {
+		r.caughtUp.Store(&began)
 	}
 	return rows, err
 }

@@ -197,6 +197,17 @@ func relayTests() map[string]func(*rig) {
 				r.t.Errorf("got %d rows and %v, want 2", len(rows), err)
 			}
 		},
+		"only a later search without rows counts as caught up": func(r *rig) {
+			r.step()
+			if !r.CaughtUp(time.Time{}) || r.CaughtUp(time.Now()) {
+				r.t.Error("want the relay caught up only with the time before its search")
+			}
+			r.insert("a")
+			r.step()
+			if r.CaughtUp(time.Time{}) {
+				r.t.Error("the relay is caught up although it has found a row")
+			}
+		},
 		"relays share the rows": func(r *rig) {
 			r.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1600)
 				INSERT INTO magne_outbox (job) SELECT '{"queue":"q","task":"t"}' FROM n`)
@@ -204,7 +215,7 @@ func relayTests() map[string]func(*rig) {
 			for range 3 {
 				all.Go(func() {
 					relay := r.newRelay()
-					for !relay.CaughtUp() {
+					for !relay.CaughtUp(time.Time{}) {
 						if _, err := relay.pass(r.t.Context()); err != nil {
 							r.t.Error(err)
 							return

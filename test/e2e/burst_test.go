@@ -3,10 +3,12 @@ package e2e_test
 import (
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -116,4 +118,27 @@ func TestBurstThatGivesUp(t *testing.T) {
 		t.Errorf("%d dead-lettered, %d left in the good queue, want none", dead, good)
 	}
 	alone.Stop()
+}
+
+// TestBurstFollowsAJobThroughPools also checks that a task can ask for a job's status during a burst.
+func TestBurstFollowsAJobThroughPools(t *testing.T) {
+	needPika(t)
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		shop, e := sqliteShop(t), instance.NewEndpoint(t)
+		shop.exec(magne.OutboxSchemaSQLite)
+		pool := fmt.Sprintf("{store: true, mode: process, workers: 1, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q, BROKER: %q}}}",
+			python, testenv.File(t, "test/e2e/testdata/burst_worker.py"), testenv.File(t, "sdk/python"), r.URL)
+		records := "sqlite:" + filepath.Join(t.TempDir(), "jobs.db")
+		for replicas := 1; replicas <= 2; replicas++ {
+			shop.exec(fmt.Sprintf(`INSERT INTO magne_outbox (job) VALUES ('{"queue": "reports", "task": "report", "id": "%d", "args": [%q]}')`,
+				replicas, strings.TrimPrefix(shop.url, "sqlite:")))
+			a := instance.Launch(t, instance.Setup{
+				URL: r.URL, Args: []string{"--burst"}, Pools: instance.Hook("hooks", e.URL, "") + "reports: " + pool + "\nmail: " + pool,
+				Top: fmt.Sprintf("processes: %d\nstore: {url: %q}\noutboxes: {shop: {url: %q}}", replicas, records, shop.url),
+			})
+			if code, runs := a.Wait(), e.DoneRuns(); code != 0 || runs[`"running"`] != replicas {
+				t.Fatalf("%d replicas: got the exit status %d and the runs %v, want 0 and one run for each burst", replicas, code, runs)
+			}
+		}
+	})
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -16,20 +17,18 @@ import (
 
 const (
 	burstID = "control:burst"
-	// burstFresh is how long the broker's report that a queue is empty stays valid.
-	burstFresh = 100 * time.Millisecond
+	// burstBackoff is the first pause after the broker could not be asked about a queue.
+	burstBackoff = 100 * time.Millisecond
 )
 
 // untilEmpty configures `run --burst`: the instance exits once the broker has reported each queue as
 // empty.
 func untilEmpty(f *config.File, o *actors.Options) {
 	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
-	names := make([]string, len(f.Pools))
-	for i := range f.Pools {
-		names[i] = f.Pools[i].BrokerQueue().Name
-	}
+	var asked atomic.Pointer[string]    // the System asks about one queue at a time
 	p := health.NewProber(health.ProberOptions{
-		Dial: monitor.AskerOf(queuesOf(f), dialer), Queues: func() []string { return names }, Fresh: burstFresh, MaxRest: time.Second,
+		Dial: monitor.AskerOf(queuesOf(f), dialer), Queues: func() []string { return []string{*asked.Load()} },
+		Fresh: burstBackoff, MaxRest: time.Second, Wait: 5 * time.Second,
 	})
 	o.Services = append(o.Services, actors.Service{ID: burstID, Kind: treenode.Control, Run: p.Run})
 	for i := range o.Pools { // a parked pool would never finish
@@ -38,13 +37,16 @@ func untilEmpty(f *config.File, o *actors.Options) {
 		}
 	}
 	o.Burst = func(ctx context.Context, queue string) (int, error) {
+		began := time.Now()
+		asked.Store(&queue)
 		answer := p.Ask(ctx)
 		if answer.Err != nil {
 			return 0, answer.Err
 		}
+		p.Outdate() // a cached answer would miss the jobs that tasks have sent since
 		q, ok := answer.Queues[queue]
 		switch {
-		case !ok:
+		case !ok || answer.At.Before(began):
 			return 0, fmt.Errorf("queue %q: the broker has not been asked yet", queue)
 		case q.Err == nil && q.Ready == 0 && q.Consumers == 0:
 			// We are a consumer, so 0 consumers cannot be true. RabbitMQ reports 0 messages and 0
