@@ -117,3 +117,34 @@ func TestALeaseThatCannotBeRenewedEndsTheHandler(t *testing.T) {
 		}
 	})
 }
+
+func TestHandlerThatReturnsNilAfterAStop(t *testing.T) {
+	for cause, wantRuns := range map[error]int{task.StopError("shutdown"): 2, dedup.ErrLostLease: 2, errors.New("cancelled"): 1} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
+			store := &frail{Store: new(dedup.Memory)}
+			runs := 0
+			x := mux(store, dedup.Options{}, func(ctx context.Context, _ *task.Message) error {
+				runs++
+				switch {
+				case runs > 1:
+					return nil
+				case errors.Is(cause, dedup.ErrLostLease):
+					store.down.Store(true)
+				default:
+					cancel(cause)
+				}
+				<-ctx.Done()
+				return nil
+			})
+			m := &task.Message{ID: "1", Name: "t"}
+			if err := x.Run(ctx, m); (err == nil) != (wantRuns == 1) {
+				t.Errorf("%v: the first run has returned %v", cause, err)
+			}
+			if err := x.Run(t.Context(), m); err != nil || runs != wantRuns {
+				t.Errorf("%v: got %d runs and %v, want %d runs", cause, runs, err, wantRuns)
+			}
+		})
+	}
+}

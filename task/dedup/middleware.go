@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -53,8 +54,9 @@ func KeyOf(m *task.Message) string {
 // New returns middleware that runs a handler only if the store returns Fresh. A message that is
 // already done succeeds without running. A message that is running elsewhere is deferred with
 // task.Retry, which uses up no attempt. If the handler succeeds, its key is marked as done before the
-// message is acked; if it fails, the key is released. If the store fails, the handler does not run
-// and the attempt fails.
+// message is acked; if it fails, the key is released. A handler that was stopped by a [task.StopError] or
+// by [ErrLostLease] has not succeeded, even if it returns nil. If the store fails, the handler does not
+// run and the attempt fails.
 func New(s Store, o Options) task.Middleware {
 	o = o.withDefaults()
 	return func(next task.Handler) task.Handler {
@@ -125,6 +127,9 @@ func (h *holding) run(ctx context.Context, m *task.Message, next task.Handler) (
 	}()
 	err = next.Handle(held, m)
 	returned = true
+	if err == nil {
+		err = interruption(held)
+	}
 	if err != nil {
 		h.release(ctx)
 		return err
@@ -135,6 +140,14 @@ func (h *holding) run(ctx context.Context, m *task.Message, next task.Handler) (
 		return fmt.Errorf("dedup: the task has succeeded, but its key %q could not be marked: %w", h.key, err)
 	}
 	return nil
+}
+
+// interruption returns an error if a handler that has returned nil may have stopped early.
+func interruption(ctx context.Context) error {
+	if cause := context.Cause(ctx); isLost(cause) {
+		return task.Retry(cause, 0)
+	}
+	return stop.ReasonOf(ctx).Outcome(nil)
 }
 
 // detached returns a context for store calls that must run even after the task's context has ended.

@@ -58,7 +58,7 @@ func Project() Rules {
 			"internal/rawjson":    nil,
 			"task/builtin":        {"task", "internal/clip"},
 			"task/codec":          {"task", "internal/rawjson"},
-			"task/dedup":          {"internal/durable", "task"},
+			"task/dedup":          {"internal/stop", "internal/durable", "task"},
 			"task/dedup/sqlstore": {"task", "task/dedup"},
 			"task/httptask":       {"task", "internal/clip"},
 		},
