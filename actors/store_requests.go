@@ -74,7 +74,7 @@ func (l *poolList) requestPool() *pool {
 func endWaits(p *pool) {
 	p.running(func(x *run, m *task.Message) {
 		if m.Name == store.TaskWait {
-			x.context.cancel(ErrShutdown)
+			x.context.cancel(nil) // with ErrShutdown, the request would be requeued instead of answered
 		}
 	})
 }

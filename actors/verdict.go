@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -193,6 +194,9 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	v.traceback = tracebackOf(err)
 	if lost, ok := errors.AsType[*process.LostError](err); ok {
 		return p.verdictOnLoss(x, v, lost)
+	}
+	if cause == nil && errors.Is(err, stop.ErrInterrupted) { // its worker process has stopped it
+		v.repeatInterrupted(x)
 	}
 	if v.confirmsCrash(x.task.Load()) {
 		v.deadLetter(reasonLost)

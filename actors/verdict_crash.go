@@ -52,16 +52,21 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 		}
 		return v // otherwise it is an ordinary failed attempt
 	case process.WhyNeighbour, process.WhyOperator, process.WhyShutdown:
-		// The task did not cause the exit, so it runs again without using up an attempt.
-		v.interruptions = count(x.message.Headers[job.HeaderInterruptions], 0) + 1
-		v.action = retryIt
-		v.reason = ""
-		v.after = 0
-		v.uncounted = true
+		v.repeatInterrupted(x)
 		return v
 	}
 	v.lostAmong = among
 	return p.judgeCrash(v, p.policyFor(x), before.deaths, reportsCrashes)
+}
+
+// repeatInterrupted runs the job of x again without using up an attempt, because it has not caused the stop of its
+// worker process.
+func (v *verdict) repeatInterrupted(x *run) {
+	v.interruptions = count(x.message.Headers[job.HeaderInterruptions], 0) + 1
+	v.action = retryIt
+	v.reason = ""
+	v.after = 0
+	v.uncounted = true
 }
 
 // reportCrashToWorker republishes the job so that the next worker learns of the crash. That worker

@@ -101,32 +101,6 @@ func WithRetry(ctx context.Context, policy RetryPolicy) context.Context {
 	return context.WithValue(ctx, retryKey{}, policy)
 }
 
-type stepTimeoutKey struct{}
-
-// WithStepTimeout returns a context whose steps have a timeout for each attempt. Zero means none.
-//
-// At the timeout, the context of the step's function ends, and its error is a failed attempt of the kind
-// [KindTimeout]. [Step] waits for a function that ignores its context, and records its result if it succeeds.
-func WithStepTimeout(ctx context.Context, timeout time.Duration) context.Context {
-	return context.WithValue(ctx, stepTimeoutKey{}, timeout)
-}
-
-// callStep makes one attempt at a step.
-func callStep[R any](ctx context.Context, name string, f func(context.Context) (R, error)) (R, error) {
-	ctx = context.WithValue(ctx, insideStepKey{}, name)
-	timeout, _ := ctx.Value(stepTimeoutKey{}).(time.Duration)
-	if timeout == 0 {
-		return f(ctx)
-	}
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	result, err := f(limited)
-	if OutcomeOf(err).Kind == KindFailed && limited.Err() != nil && ctx.Err() == nil {
-		err = WithKind(fmt.Errorf("the step %q has reached its timeout of %v: %w", name, timeout, err), KindTimeout)
-	}
-	return result, err
-}
-
 func decodeStep[R any](name string, value json.RawMessage) (result R, err error) {
 	if err := json.Unmarshal(value, &result); err != nil {
 		return result, StepError(fmt.Errorf("the recorded value of %q does not fit the type %T: %w; "+

@@ -30,6 +30,10 @@ type Exit struct {
 	Signal syscall.Signal // the signal that ended it, or 0
 	Core   bool           // it left a core dump
 
+	// SigtermToAll reports that another program has sent SIGTERM to every process while this one ran, and
+	// that this one does not ignore that signal. Only the first such signal is noticed, and only on Linux.
+	SigtermToAll bool
+
 	Started, Ended time.Time
 	// Stopping is the time from the first Terminate or Kill until every process in the scope had
 	// exited. It is 0 if neither was called.

@@ -57,6 +57,7 @@ func (g *guard) start() error {
 		return err
 	}
 	defer theirs.Close()
+	defer blockSigterm()()
 	null := g.host.null.Fd()
 	g.pid, err = syscall.ForkExec("/bin/sh", []string{"magne-guard", "-c", guardScript + guardMarks, "magne-guard", g.host.id, g.host.opts.Cgroup}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"PATH=/usr/bin:/bin", "LC_ALL=C"}, Files: []uintptr{theirs.Fd(), null, null},
@@ -68,6 +69,16 @@ func (g *guard) start() error {
 	}
 	g.pipe = ours
 	return nil
+}
+
+// hasSigterm reports whether the guard has ever been sent SIGTERM.
+func (g *guard) hasSigterm() bool { return g != nil && hasPendingSigterm(g.pid) }
+
+// gotSigtermToAll returns Exit.SigtermToAll. The process must not have been reaped.
+func (p *Proc) gotSigtermToAll() bool {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	return !p.startedAfterSigterm && p.host.guard.hasSigterm() && !ignoresSigterm(p.pid)
 }
 
 // notify tells the guard that a process group has started (+) or ended (-). If the write fails, it

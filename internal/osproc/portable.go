@@ -237,5 +237,11 @@ func (r knownProcs) mayLive() bool {
 	return false
 }
 
+// These systems do not show the signals of a process, so Exit.SigtermToAll is never set.
+
+func blockSigterm() (restore func()) { return func() {} }
+func hasPendingSigterm(int) bool     { return false }
+func ignoresSigterm(int) bool        { return false }
+
 // guardMarks is empty, because not every system lets the guard read the environment of a process.
 const guardMarks = ""

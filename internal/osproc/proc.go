@@ -48,6 +48,8 @@ type Proc struct {
 	leftovers     int         // see awaitLeftovers
 	exit          Exit
 
+	startedAfterSigterm bool // the guard had been sent SIGTERM before; guarded by Host.mu
+
 	handle // platform-specific state
 }
 
@@ -173,7 +175,9 @@ func (p *Proc) wait() {
 
 // finish runs once, when the process has exited.
 func (p *Proc) finish() {
+	signalled := p.gotSigtermToAll()
 	e := p.reap()
+	e.SigtermToAll = signalled
 	p.fallback.close()
 	e.Swept = max(p.sweep(), p.leftovers)
 	for _, f := range p.logs { // a process outside the scope may hold the pipe open, so do not wait for EOF forever

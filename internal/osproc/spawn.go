@@ -95,6 +95,7 @@ func (h *Host) newMark() string { return fmt.Sprintf("%s.%010d", h.id, h.count.A
 func (h *Host) add(p *Proc, pid int) {
 	p.pid = pid
 	p.started = time.Now()
+	p.startedAfterSigterm = h.guard.hasSigterm()
 	h.procs[pid] = p
 	h.guard.notify("+", pid)
 }

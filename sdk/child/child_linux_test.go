@@ -232,16 +232,21 @@ func TestControl(t *testing.T) {
 	}
 }
 
-func TestDrainDeadline(t *testing.T) {
-	p := start(t, "plain")
+func TestSuccessAfterTheEndOfServesContextIsReportedAsAShutdown(t *testing.T) {
+	p := start(t, "signal")
 	p.hello()
-	p.task("hang")
+	p.task("stubborn")
 	p.want(mwp.Progress)
-	p.write(mwp.Frame{Type: mwp.Drain, Deadline: 10 * time.Millisecond})
-	if f := p.want(mwp.Error); f.Kind != "Cancelled" || f.Message != "shutdown" {
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	f := p.next()
+	if f.Type == mwp.Bye {
+		f = p.next()
+	}
+	if f.Type != mwp.Error || f.Kind != "Cancelled" || f.Message != "shutdown" {
 		t.Errorf("got %+v", f)
 	}
-	p.exit(0)
 }
 
 func TestContext(t *testing.T) {

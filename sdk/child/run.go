@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -23,12 +24,20 @@ type CancelError struct {
 // Error names the reason.
 func (e *CancelError) Error() string { return "cancelled: " + e.Reason }
 
+// Unwrap returns a [task.StopError] if the reason is shutdown, which is the cause in thread mode too.
+func (e *CancelError) Unwrap() error {
+	if stop.Reason(e.Reason) == stop.Runtime {
+		return task.StopError(e.Reason)
+	}
+	return nil
+}
+
 var errGoexit = errors.New("the handler has ended its goroutine (runtime.Goexit)")
 
 // run runs a task and always sends a reply, even if the handler calls runtime.Goexit.
 func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	err := errGoexit
-	c := &current{link: s.link, id: f.ID}
+	c := &current{link: s.link, id: f.ID, pipeClosed: s.read}
 	defer func() {
 		c.ended.Store(true)
 		c.sendProgress(true)
@@ -63,6 +72,8 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	c.Context = ctx
 	c.message = m
 	err = s.mux.Run(c, m) //nolint:contextcheck // c is ctx with the task
+	// The supervisor does not know if Serve's context has stopped the task.
+	err = stop.ReasonOf(ctx).Outcome(err)
 }
 
 // mark writes a marker to stdout and stderr that tells the supervisor which task prints the following
@@ -133,7 +144,7 @@ func replyFor(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 // failure builds the reply frame for a failed task.
 func failure(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	f := &mwp.Frame{Type: mwp.Error, ID: id, Kind: kind(err), Message: text(err)}
-	if cancelled != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cancelled)) {
+	if cancelled != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cancelled) || errors.Is(err, stop.ErrInterrupted)) {
 		f.Kind = "Cancelled"
 		f.Message = clip.Text(cancelled.Reason, maxText)
 	}
@@ -180,13 +191,14 @@ type currentKey struct{}
 // current is the context of a task.
 type current struct {
 	context.Context
-	message  *task.Message
-	link     *link
-	id       uint64
-	progress progress
-	result   atomic.Pointer[result]
-	sent     atomic.Int64 // the number of child jobs sent so far
-	ended    atomic.Bool
+	message    *task.Message
+	link       *link
+	id         uint64
+	pipeClosed <-chan struct{} // closed by the server when no more frames arrive
+	progress   progress
+	result     atomic.Pointer[result]
+	sent       atomic.Int64 // the number of child jobs sent so far
+	ended      atomic.Bool
 }
 
 // Value returns the current task or its message for the context keys of this package and package

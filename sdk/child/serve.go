@@ -49,7 +49,7 @@ type Options struct {
 // processes. Register all handlers first, because Serve reports the task names to the supervisor.
 //
 // When ctx ends, Serve cancels all running tasks, returns the tasks that have not started to the
-// supervisor, and asks the supervisor for a drain.
+// supervisor, and asks the supervisor for a drain. The cancelled jobs run again, even if their handlers return nil.
 func Serve(ctx context.Context, mux *task.Mux, o Options) error {
 	in, out, err := pipes(os.Getenv)
 	if err != nil {
@@ -107,14 +107,13 @@ type server struct {
 	mux  *task.Mux
 	link *link
 
-	concurrency   int
-	waiting       []mwp.Frame // tasks that have not begun
-	running       map[uint64]context.CancelCauseFunc
-	draining      bool // no new tasks are accepted
-	leaving       bool // Serve's context has ended: new tasks are returned to the supervisor
-	beat          *time.Ticker
-	drainDeadline <-chan time.Time // fires at the deadline of a drain
-	drainTimeout  <-chan time.Time // fires if the supervisor does not send the requested drain in time
+	concurrency  int
+	waiting      []mwp.Frame // tasks that have not begun
+	running      map[uint64]context.CancelCauseFunc
+	draining     bool // no new tasks are accepted
+	leaving      bool // Serve's context has ended: new tasks are returned to the supervisor
+	beat         *time.Ticker
+	drainTimeout <-chan time.Time // fires if the supervisor does not send the requested drain in time
 
 	frames  chan mwp.Frame // closed when the pipe ends
 	readErr error          // why reading failed; set before frames is closed
@@ -169,10 +168,6 @@ func (s *server) loop(ctx context.Context) error {
 			if len(s.running) > 0 {
 				_ = s.link.send(&mwp.Frame{Type: mwp.Beat})
 			}
-		case <-s.drainDeadline:
-			for _, cancel := range s.running {
-				cancel(errShutdown)
-			}
 		case <-over:
 			over = nil
 			s.leave()
@@ -212,9 +207,6 @@ func (s *server) handleFrame(f *mwp.Frame) {
 		_ = s.link.send(&mwp.Frame{Type: mwp.Pong, N: f.N})
 	case mwp.Drain:
 		s.draining = true
-		if f.Deadline > 0 {
-			s.drainDeadline = time.After(f.Deadline)
-		}
 	default:
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -19,6 +20,8 @@ func (c *current) RunStep(r task.StepRequest) (json.RawMessage, error) {
 		return nil, task.Retry(errors.New("this release of magne-actors does not support these steps: upgrade it"), 0)
 	case c.ended.Load():
 		return nil, task.ErrNotRunning
+	case !stop.ReasonOf(c).Allows(r.Op):
+		return nil, context.Cause(c)
 	}
 	n := c.link.requests.Add(1)
 	response := make(chan mwp.Frame, 1)
@@ -34,8 +37,15 @@ func (c *current) RunStep(r task.StepRequest) (json.RawMessage, error) {
 	case f := <-response:
 		return f.StepResult()
 	case <-c.Done():
-		return nil, context.Cause(c)
 	}
+	if r.Op == task.StepRecord && stop.ReasonOf(c) == stop.Cancel {
+		// If the task ended now, its job could become a dead letter before the step is recorded.
+		select {
+		case <-response:
+		case <-c.pipeClosed:
+		}
+	}
+	return nil, context.Cause(c)
 }
 
 // respond passes a response to the task that waits for it, if it still does.

@@ -12,14 +12,14 @@ import (
 
 // onRequestFrame also ends the queueing of tasks in the worker's pipe, where they would be ahead of the
 // responses. A worker that has read such a task already declines it.
-func (p *pipeline) onRequestFrame(f *mwp.Frame) {
+func (w *worker) onRequestFrame(f *mwp.Frame) {
+	p := &w.tasks
 	if !p.requests {
 		p.requests = true
 		p.stopQueueing()
 	}
 	c := p.find(f.ID)
-	f.Reason = c.cancelled // the task's context does not know about a timeout that this package enforces
-	p.do(effRequest{p.worker, f, c})
+	w.do(effRequest{w.key, f, c, w.stopReason(c)})
 }
 
 // orderedRunner is a task.StepRunner that records outcomes in the order of their requests.
@@ -41,7 +41,6 @@ func (c *child) request(e effRequest) {
 	}
 	id := f.ID
 	n := f.N
-	cancelled := f.Reason
 	respond := func(value []byte, err error) {
 		if len(value) > c.opts.MaxBody {
 			err = task.StepError(fmt.Errorf("%s %q: its value has %d bytes, more than fit in a frame", r.Op, r.Name, len(value)))
@@ -57,8 +56,8 @@ func (c *child) request(e effRequest) {
 		if before != nil {
 			<-before
 		}
-		if r.Op != task.StepRecord && r.Op != task.StepFail && cancelled != "" {
-			respond(nil, fmt.Errorf("%s %q is refused, because the task is cancelled (%s)", r.Op, r.Name, cancelled))
+		if !e.stopped.Allows(r.Op) {
+			respond(nil, fmt.Errorf("%s %q is refused, because the task is cancelled (%s)", r.Op, r.Name, e.stopped))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(orderedRunner); ok {
 			respond(runner.RunNthStep(r, sequence))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(task.StepRunner); ok {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/stop"
 )
 
 // An event is an input to the slot's state machine.
@@ -145,9 +146,10 @@ type (
 		limit time.Duration
 	}
 	effRequest struct { // carry out a request about a durable step
-		key   int
-		frame *mwp.Frame
-		call  *call
+		key     int
+		frame   *mwp.Frame
+		call    *call
+		stopped stop.Reason // why the task had been told to stop when the frame arrived
 	}
 	effProgress struct {
 		key   int

@@ -197,13 +197,9 @@ func (m *machine) onRevoke(ev evRevoke) {
 	if m.withdraw(ev.call) {
 		return
 	}
-	reason := ev.reason
-	if m.ending && reason == cancelRevoked {
-		reason = cancelShutdown
-	}
 	for _, w := range m.workers {
 		if w.tasks.find(ev.call.frameID) == ev.call {
-			w.tasks.cancel(ev.call, reason)
+			w.tasks.cancel(ev.call, ev.reason)
 			ev.call.revoke(m.now, w.opts)
 			if w.tasks.keep {
 				ev.call.keepWorker()
@@ -277,6 +273,7 @@ func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 	if w.why == WhyProtocol {
 		return
 	}
+	w.enforceLimits()
 	meaning, err := w.session.Receive(f)
 	if err != nil {
 		w.kill(WhyProtocol, err)
@@ -301,7 +298,7 @@ func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 		case mwp.Progress:
 			m.do(effProgress{w.key, f, w.tasks.find(f.ID)})
 		case mwp.Request:
-			w.tasks.onRequestFrame(f)
+			w.onRequestFrame(f)
 		case mwp.Bye:
 			m.onBye(w)
 		default: // the other types only show that the worker is alive, which was recorded above

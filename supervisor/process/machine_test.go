@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -120,6 +121,7 @@ func parseInt(t *testing.T, s string) int {
 // "stopping", "drain", "kill", "start", and about calls and requests by
 // their names: "run a", "suspect a", "revoke a", "late a" (its deadline is over), "recycle r",
 // "replace r", "cancel r", and "offer a", perhaps with "large" or the time until it expires.
+// "celery a" runs a framework's task, "interrupt a" is a shutdown, and "pass 3s" fires no timer.
 func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string {
 	verb, arg, _ := strings.Cut(line, " ")
 	switch verb {
@@ -136,13 +138,18 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 		return g.on(evDrain{})
 	case "kill":
 		return g.on(evKill{})
-	case "run", "suspect":
-		g.calls[arg] = &call{name: arg, taskRef: taskRef{id: arg}, suspect: verb == "suspect"}
+	case "run", "suspect", "celery":
+		g.calls[arg] = &call{name: arg, taskRef: taskRef{id: arg}, suspect: verb == "suspect", raw: verb == "celery"}
 		return g.on(evRun{g.calls[arg]})
 	case "offer":
 		return g.offer(t, arg)
 	case "revoke", "late":
 		return g.on(evRevoke{g.calls[arg], map[bool]string{false: cancelRevoked, true: cancelTimeout}[verb == "late"]})
+	case "interrupt":
+		return g.on(evRevoke{g.calls[arg], cancelShutdown})
+	case "pass":
+		g.now = g.now.Add(parseDuration(t, arg))
+		return "-"
 	case "recycle":
 		g.reqs[arg] = &request{}
 		return g.on(evRequest{g.reqs[arg]})
@@ -217,6 +224,12 @@ func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 		return frame(mwp.Frame{Type: mwp.OK})
 	case "error":
 		return frame(mwp.Frame{Type: mwp.Error, Message: "boom"})
+	case "stopped":
+		return frame(mwp.Frame{Type: mwp.Error, Kind: kindCancelled, Message: cancelShutdown})
+	case "record":
+		return frame(mwp.Frame{Type: mwp.Request, N: 1, Kind: "record", Name: "copy"})
+	case "all-signalled":
+		return evExited{key, osproc.Exit{PID: key, Code: 143, SigtermToAll: true}, 0}
 	case "discard":
 		return frame(mwp.Frame{Type: mwp.Error, Message: "boom", Permanent: true})
 	case "retry":
@@ -316,6 +329,8 @@ func (g *golden) format(e effect) string {
 			return fmt.Sprintf("cancel %d#%d %s, signal", e.key, e.call.frameID, e.reason)
 		}
 		return fmt.Sprintf("cancel %d#%d %s", e.key, e.call.frameID, e.reason)
+	case effRequest:
+		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(task.StepOp(e.frame.Kind)))
 	case effOverdue:
 		return fmt.Sprintf("%s is overdue beside %d", e.call.name, e.others)
 	case effPing:
@@ -400,6 +415,9 @@ func (g *golden) reqName(r *request) string {
 func formatAnswer(err error) string {
 	if err == nil {
 		return "done"
+	}
+	if errors.Is(err, stop.ErrInterrupted) {
+		return "interrupted"
 	}
 	if lost, ok := errors.AsType[*LostError](err); ok {
 		text := "lost " + lost.Why

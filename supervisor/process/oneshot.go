@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -48,7 +49,8 @@ const MaxResult = 64 << 10
 // At Timeout.Soft the process gets DumpSignal, if that is set, and then it and its descendants get
 // SIGTERM. They get SIGKILL at Timeout.Hard, or KillAfter later if Hard is not set. If only Hard is
 // set, SIGTERM is sent at Hard and SIGKILL follows after KillAfter. If the process exits by itself
-// before SIGKILL, its exit status counts as usual.
+// before SIGKILL, its exit status counts as usual. But status 0 is not a success if the process got SIGTERM
+// because its context has ended with a [task.StopError], or because that signal was sent to every process.
 type Oneshot struct {
 	o      Options
 	redact *redactor
@@ -156,7 +158,7 @@ func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 
 // await blocks until the process has exited. It stops the process at its timeout or when ctx ends.
 func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
-	at, stop := stopPlan(s.o.Timeout)
+	at, ladder := stopPlan(s.o.Timeout)
 	var late <-chan time.Time
 	if at > 0 {
 		timer := time.NewTimer(at)
@@ -174,11 +176,12 @@ func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
 			if sig := s.o.Timeout.DumpSignal; sig != 0 {
 				_ = p.Signal(sig) // fails only if the process has already exited
 			}
-			p.Terminate(stop)
+			p.Terminate(ladder)
 		case <-cancelled:
 			cancelled = nil
 			late = nil
 			why = cancelledBy(context.Cause(ctx))
+			why.reason = stop.ReasonOf(ctx)
 			p.Terminate(osproc.Ladder{Grace: s.o.Timeout.KillAfter})
 		}
 	}

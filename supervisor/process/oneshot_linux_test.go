@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -486,6 +487,20 @@ func BenchmarkOneshot(b *testing.B) {
 	for b.Loop() {
 		if err := s.Run(context.Background(), m); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func TestOneshotThatExitsWithZeroAfterSigterm(t *testing.T) {
+	for cause, want := range map[error]error{task.StopError("shutdown"): stop.ErrInterrupted, errors.New("cancelled"): nil} {
+		s, log := oneshot(t, "trap 'exit 0' TERM; echo trapped; while :; do sleep 0.05; done", func(o *process.Options) { o.Timeout.KillAfter = time.Hour })
+		ctx, cancel := context.WithCancelCause(t.Context())
+		result := make(chan error, 1)
+		go func() { result <- s.Run(ctx, &task.Message{Name: "copy", Attempt: 1}) }()
+		log.await(t, "trapped")
+		cancel(cause)
+		if err := <-result; !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", cause, err, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -22,10 +23,13 @@ const (
 
 // stopCause is the reason why this program stopped a process. The zero value means that it did not.
 type stopCause struct {
-	why   string        // as in LostError
-	after time.Duration // the timeout that was reached, if any
-	cause error         // the cause of the context, if that ended
+	why    string        // as in LostError
+	after  time.Duration // the timeout that was reached, if any
+	cause  error         // the cause of the context, if that ended
+	reason stop.Reason   // what cause means for the task
 }
+
+var errSigtermToAll = errors.New("SIGTERM was sent to every process")
 
 func cancelledBy(cause error) stopCause {
 	if errors.Is(cause, context.DeadlineExceeded) {
@@ -37,11 +41,14 @@ func cancelledBy(cause error) stopCause {
 // outcomeOf converts the exit of a process to the result of its task. The secrets in exit must
 // already be redacted.
 func outcomeOf(exit osproc.Exit, end stopCause) error {
+	if end.why == "" && exit.SigtermToAll {
+		end = stopCause{why: WhyShutdown, cause: errSigtermToAll, reason: stop.Runtime}
+	}
 	switch {
 	case exit.Signal != 0:
 		return lost(exit, end)
 	case exit.Code == 0:
-		return nil
+		return end.reason.Outcome(nil)
 	case exit.Code == exitTemporary:
 		return task.Retry(taskError(exit, end), 0)
 	case exit.Code == exitData, exit.Code == exitConfig:

@@ -124,7 +124,7 @@ type pipeline struct {
 	open      []*call // tasks without a result, ordered by frame id
 	slots     int     // how many tasks the worker runs concurrently; 0 before its hello frame
 	pull      bool    // the worker reads its pipe only when it has a free slot
-	canCancel bool    // the worker reads cancel frames even while it is busy
+	canCancel bool    // cancel frames are written to the worker
 	canSignal bool    // the worker accepts a signal after a cancel frame
 	keep      bool    // the worker is not stopped for a revoked task that does not end
 	packets   bool    // tasks can be taken back from its pipe

@@ -154,7 +154,8 @@ func (s *Slot) Ahead() int { return int(s.ahead.Load()) }
 //
 // When ctx ends, the worker is asked to cancel the task. If it does not reply within Timeout.Hard
 // minus Timeout.Soft, or 5 s if those are not both set, it is stopped as after Timeout.Hard. Run never
-// returns while the task may still be running.
+// returns while the task may still be running. A success counts as an error if the task had been told to stop
+// by a [task.StopError], or by a SIGTERM that was not for its own timeout or cancellation.
 func (s *Slot) Run(ctx context.Context, m *task.Message) error {
 	return s.wait(newCall(ctx, m, s.opts.Load().MaxLost))
 }

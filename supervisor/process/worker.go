@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -22,6 +23,8 @@ type worker struct {
 	wantsStopSignal bool   // it wants a signal when its pool shuts down, and has not had it yet
 	leaving         bool   // it is being drained and gets no more tasks
 	asked           bool   // it was asked to exit, so its exit is not a failure
+	hearsCancel     bool   // it can read a cancel frame before the task has ended, unlike a shell worker
+	terminated      bool   // it has been sent SIGTERM
 	why             string // why it was stopped by force, as in LostError; otherwise ""
 	err             error  // details of why
 	culprit         *call  // the task that caused it to be stopped, or nil
@@ -135,15 +138,15 @@ func (w *worker) settled(f *mwp.Frame) bool {
 		}
 		return false
 	}
+	err := w.outcomeOf(c, f)
+	if w.terminated && errors.Is(err, stop.ErrInterrupted) {
+		return false // it ends with the process, because the reason for SIGTERM decides whether the job is at fault
+	}
 	w.done++
 	c.result = f
 	c.tellSettlement()
 	w.tasks.noteEnd(c)
-	if isUnknownTask(c, f, w.defined) {
-		w.tasks.finishCall(c, unknownTask(c, f, w.defined))
-	} else {
-		w.tasks.finishCall(c, replyError(f, c.cancelled))
-	}
+	w.tasks.finishCall(c, err)
 	w.limitExit()
 	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // check its memory before it gets the next task
 		w.do(effSample{w.key})

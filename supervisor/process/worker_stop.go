@@ -94,6 +94,7 @@ func (w *worker) force(why string, err error) {
 }
 
 func (w *worker) term() {
+	w.terminated = true
 	w.phase = ended
 	w.until = deadlines{}
 	w.do(effTerm{w.key})
@@ -211,6 +212,8 @@ func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 		return &LostError{Why: why, Exit: exit, Err: err, Company: len(running) - 1}
 	case w.culprit != nil:
 		why = WhyNeighbour
+	case why == WhyExit && exit.SigtermToAll && !c.raw: // the workers of Celery and Dramatiq survive that signal
+		why = WhyShutdown
 	}
 	return &LostError{Why: why, Exit: exit, Err: w.err, Company: len(running) - 1}
 }

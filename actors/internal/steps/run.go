@@ -17,6 +17,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -100,7 +101,7 @@ const maxRecordedName = 1024
 
 func (s *Run) check(r request) error {
 	switch {
-	case r.Op != task.StepRecord && r.Op != task.StepFail && s.job.Err() != nil:
+	case !stop.ReasonOf(s.job).Allows(r.Op):
 		return context.Cause(s.job)
 	case r.Timeout > delayqueue.MaxDelay:
 		return misuse(fmt.Sprintf("a job can wait for at most 366 days at a time, not %.0f", r.Timeout.Hours()/24))
