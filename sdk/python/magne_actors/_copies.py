@@ -9,9 +9,10 @@ from __future__ import annotations
 import importlib.util
 import os
 import sys
+from types import ModuleType
 
-# What the two modules must have in common if the application has already imported its copy.
-_SHARED = ("Cancelled", "Discard", "Retry", "_current", "_numbering", "_registry")
+# What the two modules must have in common if the application has already imported its copy, besides the exceptions.
+_SHARED = ("RetryPolicy", "_current", "_numbering", "_registry")
 
 
 def _use_installed() -> None:
@@ -23,10 +24,25 @@ def _use_installed() -> None:
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
+    if copy is not None:
+        _share(module, copy)
+    sys.modules["magne_worker"] = module
+
+
+def _share(module: ModuleType, copy: ModuleType) -> None:
+    """Make the module use the classes and the state of the copy, to which the application already refers."""
+    exported = (getattr(module, name) for name in module.__all__)
+    errors = [value for value in exported if isinstance(value, type) and issubclass(value, BaseException)]
+    shared: dict[type, type] = {error: getattr(copy, error.__name__, error) for error in errors}
+    for own, error in shared.items():
+        setattr(module, own.__name__, error)
+        # An older copy may have Discard but not its subclasses.
+        own.__bases__ = tuple(shared.get(base, base) for base in own.__bases__)
+    module._STEP_ERRORS.update({kind: shared.get(error, error) for kind, error in module._STEP_ERRORS.items()})
+    module.WaitTimeout._is_recorded = False  # copies before release 0.7.0 lack this default
     for name in _SHARED:
         if hasattr(copy, name):
             setattr(module, name, getattr(copy, name))
-    sys.modules["magne_worker"] = module
 
 
 _use_installed()
