@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// mixed is a fleet whose instances run the previous release or this version.
+// mixed is a fleet whose instances run an earlier release or this version.
 type mixed struct {
 	*deployment
 	queues *instance.Queues
@@ -61,7 +61,7 @@ func (m *mixed) works(leader string, members map[string]*instance.App) {
 	}
 }
 
-// mixedFleet passes the lead from the previous release to this version and back, once by graceful
+// mixedFleet passes the lead from an earlier release to this version and back, once by graceful
 // shutdowns and once by a crash.
 func mixedFleet(t *testing.T, url string, old, current release) {
 	m := &mixed{deployment: &deployment{t: t, url: url}, queues: instance.Dial(t, url)}
@@ -82,7 +82,7 @@ func mixedFleet(t *testing.T, url string, old, current release) {
 	m.works("d", map[string]*instance.App{"d": d})
 	m.wantEachTickOnce()
 
-	// The leader stores the use of the quota as updates, which the previous release cannot read.
+	// The leader stores the use of the quota as updates, which release 0.2.0 cannot read.
 	m.queues.Task("quota", "use", 1)
 	m.queues.Task("quota", "use", 2)
 	d.Settled("quota", 2)
@@ -93,7 +93,7 @@ func mixedFleet(t *testing.T, url string, old, current release) {
 		return s.Leads() && s.Pauses["mail"].Reason == "move" && fleet.SchedulesNamed(s.Schedules, "tick")[0].Last.Sub(s.Since) > time.Second
 	})
 	if root, _ := e.Tree(); instance.Number(instance.Find(root, "router:quota").Settled) != 0 {
-		t.Error("the previous release has started a third task of a quota of two")
+		t.Error("the earlier release has started a third task of a quota of two")
 	}
 	e.Stop()
 }

@@ -13,16 +13,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// previousRelease is the commit that users upgrade from.
-const previousRelease = "5559a8d"
-
 // release is the program and the SDKs of one version.
 type release struct{ name, program, sdk string }
 
-// buildPrevious builds the previous release from the history of this clone.
-func buildPrevious(t *testing.T) release {
+// buildRelease builds a release from the history of this clone.
+func buildRelease(t *testing.T, commit string) release {
 	t.Helper()
-	dir := instance.Release(t, previousRelease)
+	dir := instance.Release(t, commit)
 	return release{"old", filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk")}
 }
 
@@ -63,7 +60,7 @@ func (d *deployment) start(a *instance.App, program, sdk release) {
 	a.Healthy()
 }
 
-// oldRefusal is the old release's error for a dead-letter queue that has a consumer. This version's
+// oldRefusal is release 0.2.0's error for a dead-letter queue that has a consumer. This version's
 // instances renew that queue at intervals, and only later releases' commands wait for a renewal to end.
 const oldRefusal = "somebody else takes messages from"
 
@@ -120,12 +117,17 @@ func (d *deployment) pauseAndResume(a *instance.App, program release, times int)
 }
 
 // TestUpgradeAndRollback moves waiting jobs, delayed jobs and dead letters from the previous
-// release to this version and back. On RabbitMQ both versions also run as one fleet.
+// release and an early one to this version and back. On RabbitMQ both versions also run as one fleet.
 func TestUpgradeAndRollback(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	needModule(t, "pika")
-	old, current := buildPrevious(t), release{"new", instance.Program(t), testenv.File(t, "sdk")}
+	t.Run("0.2.0", func(t *testing.T) { testUpgradeAndRollback(t, "5559a8d") })
+	t.Run("0.7.0", func(t *testing.T) { testUpgradeAndRollback(t, "4fb3c83a") })
+}
+
+func testUpgradeAndRollback(t *testing.T, commit string) {
+	old, current := buildRelease(t, commit), release{"new", instance.Program(t), testenv.File(t, "sdk")}
 	modules, app := amqplib(t), testenv.File(t, "test/clienttest/testdata/upgrade")
 	rabbit := testenv.Private(t, testenv.Options{})
 	for name, url := range map[string]string{"embedded": "", "rabbitmq": rabbit.URL} {

@@ -67,6 +67,10 @@ func TestPostgres(t *testing.T) {
 		exec(t, admin, "CREATE DATABASE stored_limits")
 		testStoredLimitedJobsInPostgres(t, server.URL+"&dbname=stored_limits")
 	})
+	t.Run("the dump of a release with queued jobs and losing waits", func(t *testing.T) {
+		exec(t, admin, "CREATE DATABASE stored_queued")
+		testStoredQueuedJobsInPostgres(t, server.URL+"&dbname=stored_queued")
+	})
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, open(t, server.URL), "connect", server.Stop, server.Start)
 	})

@@ -1,5 +1,5 @@
 # The start of the scripts make.sh in the subfolders, which source it with the arguments PROGRAM and SDK.
-# It moves to a temporary folder that has their app.py, and starts PostgreSQL there.
+# It moves to a temporary folder that has their application, and starts PostgreSQL there.
 program=$(realpath "$1")
 PYTHONPATH=$(realpath "$2")
 cd "$(dirname "$0")"
@@ -10,7 +10,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 PATH=$PATH:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)
 export PATH PYTHONPATH PYTHONDONTWRITEBYTECODE=1 TZ=UTC PGHOST=$work/pg PGUSER=magne PGDATABASE=postgres
 cd "$work"
-cp "$here/app.py" .
+cp "$here"/app.* .
 url=amqp://guest:guest@127.0.0.1:15712/
 
 retry() { # COMMAND...: until it succeeds
