@@ -119,8 +119,8 @@ func mainTargets() map[string][]string {
 	python := []string{"magne-python-run", "huey"}
 	river := []string{"magne-go-sqlite", "magne-go-postgres", "magne-postgres", "river"}
 	return map[string][]string{
-		report.IO:           append(readmeSystems(), "io-huey-fsync", "io-celery-prefork"),
-		report.IODefault:    readmeSystems(),
+		report.IO:           append(readmeSystems(), "io-huey", "io-huey-fsync", "io-celery-prefork"),
+		report.IODefault:    append(readmeSystems(), "io-huey"),
 		report.Live:         slices.Concat(python, river),
 		report.LiveSingle:   river,
 		report.Latency:      python,

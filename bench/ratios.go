@@ -110,7 +110,7 @@ func requestRatios() []report.Ratio {
 
 // readmeSystems returns the rows of the README's table.
 func readmeSystems() []string {
-	return []string{"io-python", "io-huey", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
+	return []string{"io-python", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
 }
 
 // mainSystems returns the targets that are compared on empty jobs. Each has the same concurrency and
