@@ -4,8 +4,7 @@ import time
 
 from magne_worker import Discard, Worker
 
-# Each process runs 10 jobs at once in threads, which suits tasks that wait for I/O. Use 1 for CPU-bound tasks.
-worker = Worker(concurrency=10)
+worker = Worker()
 
 
 @worker.task

@@ -5,8 +5,7 @@ import time
 from magne_actors import Discard, Jobs, Worker
 
 jobs = Jobs(queue="work")  # sends to MAGNE_BROKER_URL, or else to the embedded broker
-# Each process runs 10 jobs at once in threads, which suits tasks that wait for I/O. Use 1 for CPU-bound tasks.
-worker = Worker(concurrency=10, jobs=jobs)
+worker = Worker(jobs=jobs)
 
 
 @worker.task
