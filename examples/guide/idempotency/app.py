@@ -9,5 +9,7 @@ db.executescript("""
     INSERT INTO accounts VALUES (1, 100);
 """)
 
-print("attempts:", jobs.wait(jobs.send(withdraw_and_fail_once, 1, 30)))
-print("balance:", *db.execute("SELECT balance FROM accounts").fetchone())
+fees = jobs.options(id="fee-1")
+for sender in fees, fees.options(unless_pending=True), fees.options(unless_pending=True), fees.options(replace=True):
+    attempts = jobs.wait(sender.send(withdraw_and_fail_once, 1, 10))
+    print("attempts:", attempts, "balance:", *db.execute("SELECT balance FROM accounts").fetchone())

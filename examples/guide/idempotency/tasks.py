@@ -1,16 +1,24 @@
 import sqlite3
 from contextlib import closing
 
-from magne_actors import Jobs, RetryPolicy, Worker, current
+from magne_actors import Discard, Jobs, RetryPolicy, Worker, current
 
 jobs = Jobs(queue="work")
 worker = Worker(jobs=jobs)
 
 
+def job_key() -> str:
+    job = current()
+    if not job.job_id:
+        raise Discard("this task needs a job id: send the job again with one")
+    revision = job.headers.get("magne-revision")
+    return f"{job.job_id}@{revision}" if revision else job.job_id
+
+
 @worker.task
 def withdraw(account: int, amount: int) -> None:
     with closing(sqlite3.connect("bank.db")) as db, db:  # one transaction
-        first = db.execute("INSERT INTO done (job_id) VALUES (?) ON CONFLICT DO NOTHING", [current().job_id]).rowcount
+        first = db.execute("INSERT INTO done (job_id) VALUES (?) ON CONFLICT DO NOTHING", [job_key()]).rowcount
         if first:
             db.execute("UPDATE accounts SET balance = balance - ? WHERE id = ?", [amount, account])
 
