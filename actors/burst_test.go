@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -112,6 +113,7 @@ func TestBurstThatCannotBegin(t *testing.T) {
 		r := burst(t, Pool{Name: "a", Mux: naps(time.Second)}, napsIn("b"), func(o *Options) {
 			o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return refusing{s} }}
 		})
+		r.system.relays.Store(outbox.New(outbox.Options{}), nil) // it never catches up, but no pool could run its jobs
 		begin := time.Now()
 		if err := <-r.result; err == nil || !strings.Contains(err.Error(), `its queue "work" cannot be consumed`) || time.Since(begin) > time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(begin))
@@ -199,7 +201,9 @@ func TestBurstNoticesJobsThatRunBetweenTwoChecks(t *testing.T) {
 
 func TestBurstWaitsForAPausedPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, wantAll := passingBurst(t, func(context.Context) { wait(time.Second) }, func(*Options) {})
+		r, wantAll := passingBurst(t, func(context.Context) { wait(time.Second) }, func(o *Options) {
+			o.Burst = func(context.Context, string) (int, error) { return 0, nil } // only the pause prolongs the burst
+		})
 		r.expect(r.system.Pause(t.Context(), "b"))
 		wait(time.Minute)
 		r.expect(r.system.Resume(t.Context(), "b"))
@@ -258,4 +262,24 @@ func TestBurstLeavesTheSpoolWhilePublishersAreBlocked(t *testing.T) {
 			t.Errorf("got %d messages in the spool, want the child job", left)
 		}
 	})
+}
+
+func TestBurstWaitsUntilTheBrokerReportsAnEmptyQueue(t *testing.T) {
+	for ready, err := range map[int]error{1: nil, 0: errors.New("no answer")} {
+		synctest.Test(t, func(t *testing.T) {
+			emptyAt := time.Now().Add(time.Minute)
+			r := start(t, Pool{Mux: naps(time.Second)}, func(o *Options) {
+				o.Burst = func(context.Context, string) (int, error) {
+					if time.Now().Before(emptyAt) {
+						return ready, err
+					}
+					return 0, nil
+				}
+			})
+			r.expect(<-r.result)
+			if early := time.Until(emptyAt); early > 0 {
+				t.Errorf("%d ready, error %v: the burst has ended %v too early", ready, err, early)
+			}
+		})
+	}
 }
