@@ -164,7 +164,6 @@ class Operation {
   inLoser = false // it belongs to a function that has lost a race
   /** @type {AbortSignal | undefined} */ abortSignal
   abortKey = '' // of the step in which an earlier run has recorded its abort
-  taken = '' // the name of the signal that it has taken
   /** @type {unknown} */ error
   /** @type {() => void} */ wake = () => {}
   /** @type {(error: unknown) => void} */ reject = () => {}
@@ -273,100 +272,6 @@ function accepts(signals, earlier, outcome) {
   const isWanted = (/** @type {string} */ name) => signals.includes(name)
   if (!outcome) return earlier.every(isWanted) // it was too large for the start of the run
   return outcome.name ? isWanted(outcome.name) : earlier.some(isWanted)
-}
-
-// losers.js: Decides when a wait that has lost a race may take a signal.
-//
-// A loser without a `then` callback takes none until it is awaited again, because nothing would see it. One with a
-// callback stays open until a new wait for its signal begins. It pauses during the steps directly after the race, so
-// that a loop around the race gets the signals in its next rounds, in their order.
-
-const PAUSE = 1000 // a step that begins this many milliseconds after a race reopens its losing waits
-
-class Loser {
-  lostAt = performance.now()
-  isPaused = true
-  hasUnusedResult = false // its callbacks have only converted the signal for the race, which is over
-  /** @type {Operation | undefined} */ replacement
-
-  /** @param {Operation} wait @param {boolean} hasCallback */
-  constructor(wait, hasCallback) {
-    this.wait = wait
-    this.hasCallback = hasCallback
-  }
-
-  get staysOpen() {
-    return this.hasCallback && !this.replacement
-  }
-
-  get takesSignal() {
-    return this.staysOpen && !this.isPaused
-  }
-}
-
-class LosingWaits {
-  /** @type {Map<Operation, Loser>} */ #losers = new Map()
-  #history
-
-  /** @param {History} history */
-  constructor(history) {
-    this.#history = history
-  }
-
-  /** @param {Operation} wait @param {boolean} hasCallback */
-  add(wait, hasCallback) {
-    const loser = new Loser(wait, hasCallback && this.#history.requeues)
-    this.#losers.set(wait, loser)
-    return loser
-  }
-
-  /** @param {Operation} wait */
-  delete(wait) {
-    this.#losers.delete(wait)
-  }
-
-  get all() {
-    return [...this.#losers.values()]
-  }
-
-  get paused() {
-    return this.all.filter(({ staysOpen, isPaused, wait }) => staysOpen && isPaused && wait.state)
-  }
-
-  /** @param {Operation} operation */
-  onBegin(operation) {
-    for (const [wait, loser] of this.#losers) {
-      const names = wait.state ? wait.signals : [wait.taken]
-      if (names.some((name) => operation.signals.includes(name))) loser.replacement = operation
-      // If the replacement has ended in an earlier run, that run has requeued the signal.
-      const isFinished = !wait.state && (!wait.taken || this.#history.positions.has(loser.replacement?.key ?? ''))
-      if (isFinished || (wait.state === 'lost' && !loser.staysOpen)) this.delete(wait)
-    }
-  }
-
-  /**
-   * Removes and returns a loser that has taken a signal for which the job waits again.
-   * @param {Set<Operation>} pending
-   * @param {boolean} isEnding whether the next round, or the next job of a chain, gets the unread signals now
-   */
-  takeReplaced(pending, isEnding) {
-    for (const [wait, loser] of this.#losers) {
-      if (wait.state || !wait.taken) continue
-      loser.replacement ??= [...pending].find(({ signals }) => signals.includes(wait.taken))
-      if (!loser.replacement && !isEnding) continue
-      this.delete(wait)
-      return loser
-    }
-    return undefined
-  }
-}
-
-/** @param {Loser} loser */
-function lateSignalWarning({ wait, hasUnusedResult }) {
-  const effect = hasUnusedResult
-    ? 'Nothing has used the result of its then callback, so the next wait gets that signal too'
-    : 'Its then callback has consumed that signal, so the next wait does not get it'
-  return `a wait that had lost a race has got the signal "${wait.taken}". ${effect}: use waitAny, or abort the loser with its option signal`
 }
 
 // mistakes.js: Explains mistakes that would otherwise show late, or without saying what to write.
@@ -1722,7 +1627,7 @@ class Branches {
   #onLoser(value, branch) {
     const { operation, derived } = sources.get(value) ?? {}
     if (operation?.state && (!derived || operation.kind === 'wait')) {
-      this.#run.onLost(operation, branch, Boolean(derived))
+      this.#run.onLost(operation, derived ? branch : undefined)
     } else if (this.#run.pending.size) this.#addLoser(value, branch)
   }
 
@@ -1844,11 +1749,11 @@ class Scheduler {
     open: new Set(), // their wait or backoff is not over
     ready: new Set(), // the task has not got their outcome yet
     stopped: new Set(), // an earlier run has stopped their branch, and this one has not yet
-    lost: new Set(), // waits that have lost a race, and take no signal at present
+    lost: new Set(), // waits for signals that have lost a race, and take none until they are awaited again
     abandoned: new Set(), // their branch is stopped
   }
 
-  /** @type {Set<Operation>} */ pending = new Set() // all but losing waits for signals, and abandoned operations
+  /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
   // A suspension, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
   /** @type {unknown} */ stop
   /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
@@ -1858,6 +1763,8 @@ class Scheduler {
   /** @type {Operation | undefined} */ lastBegun
   inOrder = true // the task is continuing from an outcome, and not from work outside steps
   mayAbandon = false // after a failure or a race, the task need not wait for all its branches
+  // The losing waits with a callback that the task has continued past, and has not awaited again.
+  /** @type {Set<Operation>} */ skippedCallbacks = new Set()
   /** @type {Map<string, Operation>} */ #latest = new Map() // by title
   /** @type {Operation[]} */ #recorded = [] // the ready operations that have a position, the earliest last
   /** @type {Set<Operation>} */ #queue = new Set() // those whose new outcome is recorded, or is being recorded
@@ -1865,7 +1772,8 @@ class Scheduler {
   /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
   /** @type {Set<AbortSignal>} */ #abortSignals = new Set()
   /** @type {Operation | undefined} */ #lastOutcome // the one that the task has got in this turn
-  #losingWaits
+  /** @type {Operation[]} */ #lostCallbacks = [] // the waits with a callback that have lost a race in this turn
+  /** @type {Set<Operation>} */ #unread = new Set() // losers whose signal release 0.7.0 would give to the next wait
   #nextPoll = Infinity
   #active = performance.now()
   // The task has failed to reach a recorded outcome, so the run no longer waits for the recorded order.
@@ -1882,7 +1790,6 @@ class Scheduler {
     this.warn = warn
     this.#history = history
     this.#request = request
-    this.#losingWaits = new LosingWaits(history)
     this.stopped = new StoppedOperations(history.values, request)
     this.#hasHiddenBranches = this.stopped.recorded.has(HIDDEN_BRANCHES)
   }
@@ -1895,6 +1802,10 @@ class Scheduler {
 
   get isEnding() {
     return Boolean(this.stop || this.outcome)
+  }
+
+  get hasReturned() {
+    return 'result' in (this.outcome ?? {})
   }
 
   /** Ends the run without waiting for the task. @param {Error} error */
@@ -1962,7 +1873,6 @@ class Scheduler {
     this.#latest.set(title, operation)
     operation.turn = this.turn
     operation.inLoser = Boolean(this.#lastOutcome?.inLoser) && this.branches.hasLosers
-    this.#losingWaits.onBegin(operation)
     if (operation.abortSignal) this.#abortSignals.add(operation.abortSignal)
     operation.abortSignal?.addEventListener('abort', this.#onAbort)
     this.begun++
@@ -2016,6 +1926,7 @@ class Scheduler {
   /** @param {Operation} operation @param {string} state @returns {Promise<void>} */
   #park(operation, state) {
     this.#move(operation, state)
+    this.#checkLost(operation)
     return new Promise((wake, reject) => Object.assign(operation, { wake, reject }))
   }
 
@@ -2030,7 +1941,7 @@ class Scheduler {
     this.states[operation.state]?.delete(operation)
     this.states[state]?.add(operation)
     operation.state = state
-    if (['', 'abandoned'].includes(state) || operation.isLosingWait) this.pending.delete(operation)
+    if (['', 'lost', 'abandoned'].includes(state)) this.pending.delete(operation)
     else this.pending.add(operation)
     this.notify()
   }
@@ -2045,34 +1956,37 @@ class Scheduler {
   /** @param {Operation} operation */
   onAwait(operation) {
     operation.consumers++
-    this.#losingWaits.delete(operation)
+    this.#unread.delete(operation)
+    this.skippedCallbacks.delete(operation)
     if (operation.state === 'abandoned') this.#refuseAbandoned()
-    if (operation.state === 'lost') this.#reopen(operation)
-    if (operation.state && operation.state !== 'abandoned') this.pending.add(operation)
+    if (operation.state === 'lost') {
+      this.#withdrawn.delete(operation.key)
+      this.#move(operation, 'held')
+    }
     this.notify()
-  }
-
-  /** @param {Operation} wait */
-  #reopen(wait) {
-    this.#withdrawn.delete(wait.key)
-    this.#move(wait, 'held')
   }
 
   /**
    * Called when an operation has lost a race.
-   * @param {Operation} operation @param {Promise<unknown>} branch its result for the race @param {boolean} hasCallback
+   * @param {Operation} operation @param {Promise<unknown>} [callback] the result of its `then` or `catch` callback
    */
-  onLost(operation, branch, hasCallback) {
+  onLost(operation, callback) {
     operation.raced = true
     operation.consumers--
-    if (!operation.isLosingWait) return
-    this.pending.delete(operation)
-    const loser = this.#losingWaits.add(operation, hasCallback)
-    // A callback that ends in a later turn has done work with the signal.
+    this.#checkLost(operation)
+    if (!callback) return
+    this.#lostCallbacks.push(operation)
+    // Release 0.7.0 may have recorded a signal for this loser. It is unread if the callback only converts it.
     const onResult = (/** @type {unknown} */ result) => {
-      loser.hasUnusedResult = result !== undefined && this.#lastOutcome === operation
+      const hasTaken = operation.isLoser && !operation.error && this.#lastOutcome === operation
+      if (hasTaken && result !== undefined && this.#history.requeues) this.#unread.add(operation)
     }
-    branch.then(onResult, onResult)
+    callback.then(onResult, onResult)
+  }
+
+  /** @param {Operation} operation */
+  #checkLost(operation) {
+    if (operation.isLosingWait && isParked(operation)) this.#withdraw(operation, 'lost')
   }
 
   #onAbort = (/** @type {any} */ event) => {
@@ -2102,12 +2016,12 @@ class Scheduler {
   async takeTurn() {
     await settle()
     this.#warnOfLosingStep()
+    this.#noteSkippedCallbacks()
     this.#lastOutcome = undefined
     this.inOrder = false
     this.turn++
     this.#changed = false
     this.#noteHiddenBranches()
-    this.#updateLosers()
     if (this.#handOverNext() || (await this.#startNext())) return true
     const idle = this.states.running.size ? Infinity : await this.#whenIdle()
     if (this.#changed || idle === 0) return true
@@ -2130,20 +2044,10 @@ class Scheduler {
     }
   }
 
-  #updateLosers() {
-    for (const loser of this.#losingWaits.paused) loser.isPaused = this.#continuesPause(loser.lostAt)
-    for (const { wait, takesSignal } of this.#losingWaits.all) {
-      if (takesSignal && wait.state === 'lost') this.#reopen(wait)
-      if (!takesSignal && isParked(wait)) this.#withdraw(wait, 'lost')
+  #noteSkippedCallbacks() {
+    for (const wait of this.#lostCallbacks.splice(0)) {
+      if (wait.isLoser && !wait.isAborted && !this.isEnding) this.skippedCallbacks.add(wait)
     }
-  }
-
-  /** @param {number} lostAt */
-  #continuesPause(lostAt) {
-    // The loser's callback may be what aborts a step.
-    const works = [...this.pending].some((o) => o.kind === 'restart' || (o.kind === 'step' && !o.abortSignal))
-    if (performance.now() < lostAt + PAUSE) return works || !this.allWait()
-    return works && this.lastBegun?.turn !== this.turn - 1
   }
 
   #noteHiddenBranches() {
@@ -2209,9 +2113,8 @@ class Scheduler {
     if (!this.#hasCaughtUp()) return false
     const aborted = this.#aborted()
     if ((await this.#recordAbort(aborted.find(isParked))) || (await this.#requeueSignal())) return true
-    // A poll could give a signal to an unwanted wait that is not withdrawn yet.
-    const losers = this.#losingWaits.all.flatMap(({ wait, takesSignal }) => (takesSignal ? [] : wait))
-    if ([...aborted, ...losers].some((o) => o.kind === 'wait' && (o.state === 'running' || isParked(o)))) return false
+    // A poll could give a signal to an aborted wait that is not withdrawn yet.
+    if (aborted.some((o) => o.kind === 'wait' && (o.state === 'running' || isParked(o)))) return false
     let polls = this.#history.hasOrder && !this.isEnding && performance.now() >= this.#nextPoll
     if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
     const held = this.#startable()
@@ -2249,15 +2152,15 @@ class Scheduler {
     return true
   }
 
-  /** Resolves to whether a loser had a signal for another wait. */
+  /** Only a job that release 0.7.0 has run has a loser with a signal. Resolves to whether one was requeued. */
   async #requeueSignal() {
-    if (!this.#history.requeues || this.stop || !this.#losingWaits.all.length) return false
-    const restarts = [...this.states.held].some(({ kind }) => kind === 'restart')
-    const loser = this.#losingWaits.takeReplaced(this.pending, restarts || 'result' in (this.outcome ?? {}))
-    if (!loser) return false
-    if (loser.hasCallback && (loser.replacement || restarts)) this.warn(lateSignalWarning(loser))
-    if (loser.hasUnusedResult) await this.#request('requeue', loser.wait.name)
-    this.#nextPoll = 0
+    // After a return, the next job of a chain gets the unread signals.
+    const isWanted = (/** @type {string} */ name) =>
+      this.hasReturned || [...this.pending].some((o) => o.kind === 'restart' || o.signals.includes(name))
+    const loser = [...this.#unread].find(({ signals }) => signals.some(isWanted))
+    if (!loser || this.stop) return false
+    this.#unread.delete(loser)
+    await this.#request('requeue', loser.name)
     return true
   }
 
@@ -2309,7 +2212,7 @@ class Scheduler {
     await nextTurn() // the task may continue from a step that has just ended
     if (this.#changed) return 0
     if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
-    if (!this.pending.size) return this.#losingWaits.paused.length ? PAUSE : Infinity
+    if (!this.pending.size) return Infinity
     const caughtUp = this.#hasCaughtUp()
     const expectsOutcome =
       !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
@@ -2408,6 +2311,9 @@ async function settle() {
 // durable.js: The steps of a durable task: recorded failures, queues of signals, and branches that wait independently.
 
 const AFTER = 'x-magne-after' // the header that names the last wait before a child job
+const MAX_REPORTED_WAITS = 100 // for each task, because the name of a signal may contain an id
+/** @type {Map<string, Set<string>>} */
+const reportedWaits = new Map() // by task, the losing waits that this process has warned about
 
 /**
  * @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>}
@@ -2419,6 +2325,7 @@ const AFTER = 'x-magne-after' // the header that names the last wait before a ch
  */
 class DurableRun {
   throwsOnSuspend = false
+  #taskName
   #request
   #log
   #history
@@ -2431,11 +2338,13 @@ class DurableRun {
   /** @type {Set<string>} */ #warnings = new Set()
 
   /**
+   * @param {string} taskName
    * @param {any} start what earlier runs have recorded
    * @param {Request} request
    * @param {(message: string) => void} log
    */
-  constructor(start, request, log) {
+  constructor(taskName, start, request, log) {
+    this.#taskName = taskName
     this.#round = start.round ?? 0
     this.#hasChildren = Boolean(start.children)
     this.#request = request
@@ -2468,6 +2377,7 @@ class DurableRun {
     }
     this.#ended = true
     scheduler.removeListeners()
+    this.#warnOfSkippedCallbacks()
     try {
       if (scheduler.stop) throw scheduler.stop
       return scheduler.outcome ? this.#result(scheduler.outcome) : await this.#suspend()
@@ -2487,7 +2397,7 @@ class DurableRun {
     if (isForgotten && !this.#scheduler.mayAbandon) {
       throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
     }
-    const dropped = this.#scheduler.awaited().find((o) => o.kind === 'sleep' && !o.inBackground && !o.isAborted)
+    const dropped = this.#scheduler.awaited().find((o) => !o.inBackground && !o.isAborted)
     if (dropped && !this.#scheduler.mayAbandon) {
       this.#warn(`the task has returned, so the code after ${dropped.title} never runs: await that branch, or abort it`)
     }
@@ -2547,6 +2457,26 @@ class DurableRun {
     this.#warnings.add(message)
   }
 
+  #warnOfSkippedCallbacks() {
+    for (const { title } of this.#scheduler.skippedCallbacks) {
+      const reported = reportedWaits.get(this.#taskName) ?? new Set()
+      if (reported.has(title) || reported.size >= MAX_REPORTED_WAITS) continue
+      reportedWaits.set(this.#taskName, reported.add(title))
+      this.#log(
+        `the wait for the ${title} has lost a race, so its callback does not run. To keep listening, await the wait in an async function and race that function. To stop listening, give the wait the option signal and abort it directly after the race`,
+      )
+    }
+  }
+
+  /** @param {Operation} operation */
+  #warnIfReturned({ kind, title, isAborted }) {
+    const { hasReturned, branches } = this.#scheduler
+    // Returning is a normal way to end the losers of a race.
+    if (hasReturned && kind === 'step' && !isAborted && !branches.hasLosers) {
+      this.#warn(`the task has returned, so ${title} never runs: await that branch, or abort it`)
+    }
+  }
+
   #warnIfSuspended() {
     if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
       this.#warn(
@@ -2582,6 +2512,7 @@ class DurableRun {
     const scheduler = this.#scheduler
     checkOutsideStep(operation.title)
     this.#warnIfSuspended()
+    this.#warnIfReturned(operation)
     const isOver = this.#ended || scheduler.outcome || scheduler.stop instanceof Suspended
     if (isOver && !(this.throwsOnSuspend && scheduler.stop)) return new Promise(() => {})
     if (scheduler.stop) throw scheduler.stop
@@ -2712,7 +2643,6 @@ class DurableRun {
             isRecorded: true,
           })
         }
-        operation.taken = name
         try {
           return pick({ name, value: await signalValue(name, value, schema) })
         } catch (e) {
@@ -3061,7 +2991,9 @@ class Context {
     if (start.arguments) {
       Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
     }
-    this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))
+    this.#durable = new DurableRun(this.name, start, this.#request.bind(this), (message) =>
+      this.log('warning', message),
+    )
     return this.#durable.run(task)
   }
 

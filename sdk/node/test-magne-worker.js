@@ -531,3 +531,38 @@ test('running steps finish before the reply', options, async (t) => {
   older.task('both')
   assert.match((await older.wait('retry'))[0].msg, /upgrade/)
 })
+
+test('a step whose record is refused ends the run without a compensation', options, async (t) => {
+  const s = new Supervisor(
+    t,
+    `
+    const worker = new Worker()
+    worker.task('order', async (hasBranches) => {
+      const t = current()
+      try {
+        const ship = t.step('ship', () => 'half')
+        await (hasBranches ? Promise.all([ship, t.sleep('z', 60)]) : ship)
+      } catch (e) {
+        if (e instanceof require(path).StepFailed) process.exit(1)
+        await t.step('refund', () => 1).catch(() => {})
+      }
+    }, { durable: true })
+    worker.run()`,
+  )
+  await s.hello({ caps: ['steps', 'durable', 'policies'] })
+  const values = { start: '{"durable":true,"order":[]}', poll: '{"ended":[],"next_ms":250}' }
+  const kinds = { record: 'failed', sleep: 'suspended' }
+  for (const hasBranches of [false, true]) {
+    // The refusal can arrive before the cancel frame.
+    for (const isCancelled of [false, true]) {
+      const id = s.task('order', [hasBranches])
+      let [head] = await s.wait('request')
+      for (; head.t === 'request'; [head] = await s.read()) {
+        assert.match(`${head.kind} ${head.name}`, /^(start |poll |sleep z|step ship|record ship)$/)
+        if (head.kind === 'record' && isCancelled) s.send({ t: 'cancel', id, reason: 'shutdown' })
+        s.send({ t: 'response', id, n: head.n, kind: kinds[head.kind] ?? 'ok' }, Buffer.from(values[head.kind] ?? ''))
+      }
+      assert.deepEqual([head.t, head.kind, head.permanent], ['error', isCancelled ? 'Cancelled' : 'Error', false])
+    }
+  }
+})

@@ -8,6 +8,7 @@ const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promi
 const { Discard, Jobs, Suspended, Worker, current, job } = require('.')
 
 const DAY = 86400
+let tasks = 0
 
 /** Sends a job of a durable task, and runs it until it waits. @param {(t: any, calls: unknown[]) => unknown} fn */
 async function start(fn) {
@@ -16,14 +17,15 @@ async function start(fn) {
   const jobs = Jobs.fake({ queue: 'q', worker })
   /** @type {unknown[]} */
   const calls = []
+  const name = `task${++tasks}` // some warnings are logged once for each task
   worker.task(
-    'task',
+    name,
     () => fn(Object.assign(current(), { log: (/** @type {string} */ level) => calls.push(level) }), calls),
     { durable: true },
   )
-  const id = await jobs.send('task')
+  const id = await jobs.send(name)
   await jobs.advance()
-  return { jobs, id, calls }
+  return { jobs, id, calls, name }
 }
 
 test('a wait that has lost a race leaves the signal to the next wait', async () => {
@@ -35,7 +37,7 @@ test('a wait that has lost a race leaves the signal to the next wait', async () 
   })
   await jobs.advance(2.5 * DAY)
   await jobs.signal(id, 'ok', 'ada')
-  assert.deepEqual([await jobs.wait(id), calls], ['ada 3', []])
+  assert.deepEqual([await jobs.wait(id), calls], ['ada 3', ['warning']])
 })
 
 test('a wait that has lost a race can be awaited again', async () => {
@@ -150,82 +152,123 @@ const contenders = {
     t.waitFor(name, DAY).then((/** @type {any} */ v) => got.push(v)),
 }
 for (const [what, contender] of Object.entries(contenders)) {
-  for (const between of ['step', 'sleep']) {
-    if (between === 'sleep' && what.includes('effect')) continue // such a loser does not wait for the next round
+  for (const between of ['step', 'slow step', 'sleep']) {
     test(`a loop of a ${between} and a race of waits with ${what} gets each signal once, in order`, async (context) => {
-      context.mock.method(performance, 'now', () => 0)
+      let now = 0
+      context.mock.method(performance, 'now', () => now)
       const { jobs, id, calls } = await start(async (t) => {
         /** @type {unknown[]} */
         const got = []
         for (let i = 0; i < 4; i++) {
           const winner = await Promise.race([contender(t, 'a', got), contender(t, 'b', got)])
           if (typeof winner === 'string') got.push(winner)
-          await t.step('save', () => 1)
-          await (between === 'step' ? t.step('mail', () => 1) : t.sleep('z', 1))
+          await t.step('save', () => (now += between === 'slow step' ? 2000 : 0))
+          await (between === 'sleep' ? t.sleep('z', 1) : t.step('mail', () => 1))
+          await t.step('audit', () => 1)
         }
         return got
       })
       for (const value of ['a1', 'a2', 'b1', 'b2']) await jobs.signal(id, value[0], value)
       assert.deepEqual(await jobs.wait(id), ['a1', 'a2', 'b1', 'b2'])
-      assert.equal(calls.includes('warning'), between === 'sleep' && what !== 'no callback')
+      assert.deepEqual(calls, what === 'no callback' ? [] : ['warning', 'warning'])
     })
   }
 }
 
-/** @type {Record<string, [(t: any) => unknown, unknown]>} */
+/** @type {Record<string, (t: any) => unknown>} */
 const losers = {
-  'catches its timeout': [(t) => t.waitFor('s', DAY).catch(() => 'timeout'), null],
-  'throws for the race': [(t) => t.waitFor('s', DAY).then(() => Promise.reject(new Error('cancelled'))), null],
-  'runs a step': [(t) => t.waitFor('s', DAY).then(() => t.step('handle', () => 'handled')), 'second'],
+  'catches its timeout': (t) => t.waitFor('s', DAY).catch(() => 'timeout'),
+  'throws for the race': (t) => t.waitFor('s', DAY).then(() => Promise.reject(new Error('cancelled'))),
+  'runs a step': (t) => t.waitFor('s', DAY).then(() => t.step('handle', () => 'handled')),
+  'returns nothing': (t) => t.waitFor('s', DAY).then(() => {}),
 }
-for (const [what, [loser, want]] of Object.entries(losers)) {
-  test(`the next wait after a loser that ${what} gets ${want ? 'the next' : 'its'} signal`, async () => {
+for (const [what, loser] of Object.entries(losers)) {
+  test(`a losing wait whose callback ${what} leaves its signal to the next wait`, async () => {
     const { jobs, id } = await start(async (t) => {
       await Promise.race([loser(t), t.step('a', () => 1)])
       await t.sleep('z', 1)
       return t.waitFor('s', DAY)
     })
-    await jobs.signal(id, 's')
-    await jobs.signal(id, 's', 'second')
-    assert.equal(await jobs.wait(id), want)
+    for (const value of ['first', 'second']) await jobs.signal(id, 's', value)
+    assert.equal(await jobs.wait(id), 'first')
   })
 }
 
-test('a loser gets its signal during a long series of steps', async (context) => {
-  let now = 0
-  context.mock.method(performance, 'now', () => now)
+test('a function that has lost a race gets its signal during a series of short steps', async () => {
   const { jobs, id, calls } = await start(async (t) => {
     const customer = { cancelled: false, charges: 0 }
-    await Promise.race([t.waitFor('cancel', DAY).then(() => (customer.cancelled = true)), t.waitFor('start', DAY)])
-    for (; customer.charges < 100 && !customer.cancelled; customer.charges++) {
-      await t.step('charge', () => (now += 2000))
+    const listen = async () => {
+      await t.waitFor('cancel', DAY)
+      customer.cancelled = true
     }
+    await Promise.race([listen(), t.waitFor('start', DAY)])
+    for (; customer.charges < 4 && !customer.cancelled; customer.charges++) await t.step('charge', () => 1)
     return customer.charges
   })
   await jobs.signal(id, 'start')
   await jobs.signal(id, 'cancel')
-  const charges = await jobs.wait(id)
-  assert.ok(charges <= 3, `${charges} charges`)
-  assert.deepEqual(calls, [])
+  assert.deepEqual([await jobs.wait(id), calls], [1, []])
 })
 
-test('a signal that the callback of a loser has handled does not reach the next wait', async () => {
-  const { jobs, id } = await start(async (t) => {
-    let first
-    await Promise.race([
-      t.waitFor('s', DAY).then((/** @type {any} */ v) => {
-        first = v
-      }),
-      t.step('a', () => 1),
-    ])
+test('a losing wait with a callback is reported once for each task, and for at most 100 names', async () => {
+  const race = async (/** @type {any} */ t) => {
+    await Promise.any([t.waitFor(`ok ${t.arguments()}`, DAY).then(String), t.step('a', () => 1)])
     await t.sleep('z', 1)
-    return [first, await t.waitFor('s', DAY)]
-  })
-  for (const value of [1, 2]) await jobs.signal(id, 's', value)
-  assert.deepEqual(await jobs.wait(id), [1, 2])
+  }
+  const { jobs, calls, name } = await start(race)
+  await jobs.call(name)
+  assert.equal(calls.length, 1)
+  for (let i = 0; i < 110; i++) await jobs.call(name, i)
+  assert.equal(calls.length, 100)
+  assert.deepEqual((await start(race)).calls, ['warning'])
 })
 
-test('a signal that a loser has only converted is kept across a restart', async () => {
+/** @type {Record<string, (t: any) => Promise<unknown>>} */
+const healthyTasks = {
+  'returns the winner of a race': (t) => Promise.race([t.waitFor('s', DAY).then(String), t.sleep('z', 1)]),
+  'aborts a losing wait': async (t) => {
+    const race = new AbortController()
+    await Promise.race([t.waitFor('s', DAY, { signal: race.signal }).then(String), t.sleep('z', 1)])
+    race.abort()
+    await t.sleep('end', 1)
+  },
+  'races the same wait in each round': async (t) => {
+    const approval = t.waitFor('s', 2.5 * DAY).catch(() => 'timeout')
+    while (!(await Promise.race([approval, t.sleep('z', DAY)]))) await t.step('remind', () => 1)
+  },
+  'awaits a losing wait at once': async (t) => {
+    const approval = t.waitFor('s', DAY).catch(() => 'timeout')
+    await Promise.race([approval, t.sleep('z', 1)])
+    await approval
+  },
+  'returns while a losing function waits': async (t) => {
+    await Promise.race([(async () => await t.waitFor('s', DAY))(), t.sleep('z', 1)])
+    await t.step('a', () => 1)
+  },
+  'returns while a losing function runs a step': (t) =>
+    Promise.race([t.step('a', () => 1), t.step('b', () => 1).then(() => t.step('c', () => 1))]),
+  'aborts a branch and returns': async (t) => {
+    const branch = new AbortController()
+    const first = t.step('a', () => 1)
+    t.step('b', () => 1).then(() => t.step('c', () => 1, { signal: branch.signal }))
+    await first
+    branch.abort()
+  },
+  'returns before a background handler waits again': async (t) => {
+    const first = t.step('a', () => 1)
+    t.step('b', () => 1).then(() => t.waitFor('s', DAY))
+    await first
+  },
+}
+for (const [what, task] of Object.entries(healthyTasks)) {
+  test(`a task that ${what} gets no warning`, async () => {
+    const { jobs, id, calls } = await start(task)
+    await jobs.wait(id)
+    assert.deepEqual(calls, [])
+  })
+}
+
+test('the signal of a losing wait is kept across a restart', async () => {
   const { jobs, id, calls } = await start(async (t) => {
     if (t.arguments().length) return t.waitFor('s', DAY)
     await Promise.race([t.waitFor('s', DAY).then(String), t.step('a', () => 1)])
@@ -236,7 +279,7 @@ test('a signal that a loser has only converted is kept across a restart', async 
   assert.deepEqual([await jobs.wait(id), calls], [7, ['warning']])
 })
 
-test('a signal that a loser has only converted goes to the next job of its chain', async () => {
+test('the signal of a losing wait goes to the next job of its chain', async () => {
   const worker = new Worker()
   const jobs = Jobs.fake({ queue: 'q', worker })
   const first = async () => {
@@ -265,9 +308,37 @@ test('Promise.all stops its branches beside a deadline, which stays open', async
   assert.deepEqual(calls, ['refund', 'expire'])
 })
 
-test('a function that still sleeps when the task returns is reported', async () => {
-  const { jobs, id, calls } = await start((t) => ['a', 'b'].forEach(async (name) => await t.sleep(name, 1)))
-  assert.deepEqual([(await jobs.status(id)).state, calls], ['done', ['warning']])
+for (const wait of ['sleep', 'waitFor']) {
+  test(`a function that is still in ${wait} when the task returns is reported`, async () => {
+    const { jobs, id, calls } = await start((t) => ['a', 'b'].forEach(async (name) => await t[wait](name, 1)))
+    assert.deepEqual([(await jobs.status(id)).state, calls], ['done', ['warning']])
+  })
+}
+
+test('a step that a background handler reaches after the return is reported', async () => {
+  const { jobs, id, calls } = await start(async (t, calls) => {
+    t.waitFor('address', DAY).then(async () => {
+      await t.step('validate', () => nextTurn())
+      await t.step('update', () => calls.push('update'))
+    })
+    await t.waitFor('end', DAY)
+  })
+  for (const name of ['address', 'end']) await jobs.signal(id, name)
+  await jobs.wait(id)
+  assert.deepEqual(calls, ['warning'])
+})
+
+test('work outside steps that continues beside a raced background wait is reported', async () => {
+  const work = new EventTarget()
+  const { calls } = await start(async (t) => {
+    const stop = t.waitFor('stop', DAY)
+    stop.then(() => {})
+    await Promise.race([stop, t.step('a', () => 1)])
+    await once(work, 'end')
+  })
+  work.dispatchEvent(new Event('end'))
+  await nextTurn()
+  assert.deepEqual(calls, ['warning'])
 })
 
 test('a background wait does not suspend a task that works outside steps', async () => {
@@ -357,6 +428,15 @@ test('a timeout fails the attempt of a function that ignores its signal', async 
       .catch((/** @type {any} */ e) => calls.push(e.name)),
   )
   assert.deepEqual(calls, ['ask', 'ask', 'TimeoutError'])
+})
+
+test('a function that returns when its timeout aborts it has failed', async () => {
+  const ask = (/** @type {any} */ { signal }) =>
+    new Promise((resolve) => signal.addEventListener('abort', () => resolve('half')))
+  const { jobs, id } = await start((t) =>
+    t.step('ask', ask, { timeout: 0.01, retry: 1 }).catch((/** @type {any} */ e) => e.name),
+  )
+  assert.deepEqual([await jobs.wait(id), jobs.steps], ['TimeoutError', ['failure ask']])
 })
 
 test('wrong options are refused, and a function without options gets no argument', async () => {

@@ -2583,6 +2583,7 @@ class _Scheduler:
         self.has_left_order = False
         self.needs_suspension = False  # only a suspension sends the unsent jobs, or starts a timer
         self.turn = 0
+        self.outcome_turn = 0  # the last turn in which the task has got an outcome
         self.in_order = True  # the task is continuing from an outcome, and not from work outside steps
         self.has_failed = False  # the task has got an error, after which it may abandon other branches
         self.began = self.active = self.loop.time()
@@ -2800,18 +2801,24 @@ class _Scheduler:
         return Suspended("the job is suspended until its wait is over")
 
     def check_dropped(self) -> Optional[StepError]:
-        """Report the branches that the task has neither awaited nor cancelled, unless they wait for a signal."""
+        """Report the branches that the task has neither awaited nor cancelled, except for background listeners."""
         dropped = [o for o in self.operations(_HELD, _OPEN, _STOPPED) if o.task not in self.branches.parents]
         if any(operation.kind not in ("wait", "sleep") for operation in dropped):
             return StepError(
                 "the task has returned while one of its branches still waits: await that branch, or cancel it"
             )
-        sleeps = [operation.title for operation in dropped if operation.kind == "sleep"]
-        if sleeps:
+        forgotten = [operation.title for operation in dropped if not self.is_listener(operation)]
+        if forgotten:
             logging.getLogger("magne_worker").warning(
-                "the task has returned, so the code after %s never runs: await that branch, or cancel it", sleeps[0]
+                "the task has returned, so the code after %s never runs: await that branch, or cancel it",
+                forgotten[0],
             )
         return None
+
+    def is_listener(self, operation: _Operation) -> bool:
+        """Whether it waits for a signal, and has done so while another step or wait has ended."""
+        is_repeated = operation.label != operation.title
+        return operation.kind == "wait" and (operation.turn < self.outcome_turn or is_repeated)
 
     async def take_turn(self) -> bool:
         """Do the next thing, or wait for a change. Return whether the run continues."""
@@ -2876,6 +2883,7 @@ class _Scheduler:
         if operation.task is not self.branches.root and operation.task not in self.branches.parents:
             self.branches.find(self.branches.root)
         self.history.passed.add(operation.key)
+        self.outcome_turn = self.turn
         self.branches.last = operation.task
         self.branches.shuffled.difference_update(self.branches.path(operation.task))
         self.in_order = True

@@ -284,6 +284,62 @@ class Order(Case):
 
         self.assertEqual((self.finish(order), self.calls), ("ok", [True, True]))
 
+    def test_a_function_that_returns_when_its_timeout_cancels_it_has_failed(self):
+        async def ask():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+            return "half"
+
+        async def order(t):
+            with contextlib.suppress(TimeoutError):
+                return await t.with_timeout(0.01).with_retry(1).astep("ask", ask)
+
+        self.assertEqual((self.finish(order), self.jobs.steps), (None, ["failure ask", "sleep end"]))
+
+    def test_a_wait_for_a_signal_that_begins_just_before_the_return_is_reported(self):
+        async def grant(user):
+            await current().await_for(f"ok {user}", DAY)
+            await self.step(f"grant {user}")
+
+        async def order():
+            await self.step("load")
+            for user in "ann", "bob":
+                asyncio.ensure_future(grant(user))
+
+        with self.assertLogs("magne_worker") as logs:
+            self.start(order)
+        self.assertIn("the code after signal 'ok ann' never runs", logs.output[0])
+
+    def test_a_listener_that_waits_again_is_not_reported_at_the_return(self):
+        async def listen(heard):
+            while True:
+                await current().await_for("ok", DAY)
+                heard.set()
+
+        async def order():
+            heard = asyncio.Event()
+            asyncio.ensure_future(listen(heard))
+            await heard.wait()
+
+        with mock.patch("magne_worker._GRACE", 0):
+            id = self.start(order)
+        self.jobs.signal(id, "ok")
+        with mock.patch("logging.Logger.warning") as warning:
+            self.jobs.wait(id)
+        warning.assert_not_called()
+
+    def test_a_step_that_a_background_handler_reaches_after_the_return_is_refused(self):
+        async def handle(validating):
+            await current().astep("validate", validating.set)
+            await self.step("update")
+
+        async def order():
+            validating = asyncio.Event()
+            asyncio.ensure_future(handle(validating))
+            await validating.wait()
+
+        self.assertRaisesRegex(JobFailed, "the task has returned", self.jobs.call, self.worker.add(order, durable=True))
+
     def test_a_cancelled_step_with_a_timeout_cleans_up_before_the_task_continues(self):
         async def ship(branch):
             branch.cancel()
@@ -323,7 +379,7 @@ class Order(Case):
 
         self.assertRaisesRegex(JobFailed, "still waits", self.finish, order)
 
-    def test_only_a_forgotten_sleep_is_reported_when_the_task_returns(self):
+    def test_a_forgotten_sleep_but_no_listener_is_reported_when_the_task_returns(self):
         async def order():
             t = current()
             await first(t.asleep("loser", DAY), t.astep("winner", int), cancel=False)

@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import datetime
+import itertools
 import os
 import signal
 import unittest
@@ -136,6 +137,36 @@ CONCURRENT = """
             suspended.set()
 """
 
+COMPENSATING = """
+    import asyncio, contextlib, os
+    worker = Worker(concurrency=%d)
+    def plain():
+        try:
+            current().step("ship", str)
+        except StepFailed:
+            os._exit(1)
+        except Exception:
+            current().step("refund", str)
+    async def ship():
+        with contextlib.suppress(asyncio.CancelledError):
+            if current().headers:
+                current().progress(1)
+                await asyncio.Event().wait()
+    async def compensate(work):
+        try:
+            await work
+        except StepFailed:
+            os._exit(1)
+        except Exception:
+            await current().astep("refund", str)
+    async def single():
+        await compensate(current().astep("ship", ship))
+    async def branches():
+        await compensate(asyncio.gather(current().astep("ship", ship), current().asleep("z", 60)))
+    worker.add(%s, durable=True)
+    worker.run()
+"""
+
 
 def respond(s, request, kind, body=b""):
     s.send({"t": "response", "id": request["id"], "n": request["n"], "kind": kind}, body)
@@ -169,6 +200,27 @@ class Protocol(unittest.TestCase):
             s.task("plain")
             respond(s, s.wait("request")[0], "ok", b"7")
             self.assertEqual(s.wait("ok")[1], b"7")
+
+    def test_a_step_whose_record_is_refused_ends_the_run_without_a_compensation(self):
+        values = {"start": b'{"durable":true,"order":[]}', "poll": b'{"ended":[],"next_ms":250}'}
+        kinds = {"record": "failed", "sleep": "suspended"}
+        workers = (1, "plain"), (2, "plain"), (2, "single"), (2, "branches")
+        # The cancel frame arrives while the function runs, just before the refusal, or too late.
+        for (concurrency, name), cancel_at in itertools.product(workers, ("progress", "record", "never")):
+            with self.subTest((concurrency, name, cancel_at)), Supervisor(COMPENSATING % (concurrency, name)) as s:
+                s.hello(caps=["steps", "durable", "policies"])
+                id = s.task(name, hdr={"waits": "yes"} if cancel_at == "progress" else {})
+                head = s.wait("request")[0]
+                while head["t"] in ("request", "progress"):
+                    kind = head.get("kind", "progress")
+                    self.assertNotEqual(kind, "failed")
+                    self.assertIn(head.get("name", ""), ("", "ship", "z"))
+                    if kind == cancel_at:
+                        s.send({"t": "cancel", "id": id, "reason": "shutdown"})
+                    if kind != "progress":
+                        respond(s, head, kinds.get(kind, "ok"), values.get(kind, b""))
+                    head = s.read()[0]
+                self.assertEqual((head["t"], bool(head.get("permanent"))), ("error", False), head)
 
     def test_running_steps_finish_before_the_reply(self):
         with Supervisor(SOURCE + CONCURRENT + "    worker.run()") as s:

@@ -26,7 +26,7 @@ type testCase struct {
 
 // op is a step, sleep, wait, send, gather, loop, try, all, race, or one of these:
 //
-//   - listen waits for a signal in the background, and races that wait against Body if there is one
+//   - listen waits for a signal in the background, or in a function that races against Body if there is one
 //   - select races one wait for each of Names and then runs Body, N times
 //   - deadline cancels Body after a sleep and then runs Catch, and timer does that after an ordinary timer
 //

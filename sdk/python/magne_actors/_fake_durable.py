@@ -253,6 +253,10 @@ class DurableJob:
             self.waits.pop(key, None)
         over = [key for key, wait in self.waits.items() if wait.polled and self.is_over(wait)]
         over.sort(key=lambda key: self.end_of(self.waits[key]))
+        signals = [self.find_signal(self.waits[key]) for key in over]
+        if signals and signals[0]:  # signals can have the same simulated time, and the one that was sent first wins
+            first = next(signal for signal in self.timeline.signals[self.id] if signal in signals)
+            over.insert(0, over.pop(signals.index(first)))
         ended = over[:1] + list(itertools.takewhile(lambda key: not self.find_signal(self.waits[key]), over[1:]))
         for key in ended:
             self.close(key)

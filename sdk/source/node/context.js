@@ -295,7 +295,9 @@ class Context {
     if (start.arguments) {
       Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
     }
-    this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))
+    this.#durable = new DurableRun(this.name, start, this.#request.bind(this), (message) =>
+      this.log('warning', message),
+    )
     return this.#durable.run(task)
   }
 

@@ -73,7 +73,7 @@ worker.task(
           trace.push(`${token}=${value}`)
           log(c.log, 'heard', name)
         })
-        if (body) await Promise.race([listener, sequence(body, `${token}/`)])
+        if (body) await Promise.race([(async () => await listener)(), sequence(body, `${token}/`)])
       },
       async select({ names, n, body }, token) {
         for (let i = 0; i < n; i++) {
