@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 func newJobSignalCmd(e *term.Env) *cobra.Command {
@@ -100,8 +101,10 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 		return "", fmt.Errorf("job %s has already ended in the state %s", id, r.State)
 	case got.Value != nil && display.JSON(got.Value) != display.JSON(value):
 		return "an earlier signal of that name counts instead, with the value " + valueText(got.Value), nil
+	case r.State == store.Failed && r.Error != nil && r.Error.Kind == task.KindWaitTimeout:
+		return "the job is a dead letter because a wait has timed out, and a replay gets the same timeout: send the job again with a new id", nil
 	case r.State == store.Failed, r.State == store.Cancelled:
-		return "the job is a dead letter, and gets the signal when it is replayed", nil
+		return "the job is a dead letter, and gets the signal when it is replayed, unless its wait has timed out", nil
 	case awaited != "" && r.State == store.Waiting:
 		return "the job waits for the signal " + display.Printable(awaited) + ", so check the name", nil
 	case r.Task == "" && r.Step == "":
@@ -120,11 +123,12 @@ func hasTaken(r *store.Record, name string, value json.RawMessage) bool {
 
 // stepsText formats the steps of a job as a timeline. The members of a gather share one line.
 func stepsText(r *store.Record) string {
-	if len(r.Steps) == 0 {
+	entries := store.Timeline(r.Steps)
+	if len(entries) == 0 {
 		return ""
 	}
 	t := term.NewTable("AT", "KIND", "NAME", "STATE", "VALUE")
-	for _, s := range store.Timeline(r.Steps) {
+	for _, s := range entries {
 		state := strings.ReplaceAll(string(s.State), "_", " ")
 		value := valueText(s.Value)
 		if s.State == store.StepWaiting && r.State.Final() {
