@@ -31,6 +31,9 @@ type TimelineEntry struct {
 func Timeline(steps []Step) (entries []TimelineEntry) {
 	gathers := map[string]int{}
 	for _, s := range steps {
+		if durable.IsHiddenBranchesNote(s.Name, s.Value) {
+			continue
+		}
 		if s.Kind != StepMember {
 			entries = append(entries, TimelineEntry{Step: s})
 			continue

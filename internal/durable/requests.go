@@ -108,7 +108,13 @@ func Occurrence(name string, n int) string {
 // stopped the other branches. Start always has its value, and a failure hook does not get it.
 func IsStoppedStep(name string) bool { return strings.HasPrefix(name, stoppedStep) }
 
-// StoppedStep returns the name of the nth such step.
+// IsHiddenBranchesNote reports whether such a step has stopped nothing, and only notes that the task has branches
+// that the SDK for Node.js cannot count.
+func IsHiddenBranchesNote(name string, value []byte) bool {
+	return IsStoppedStep(name) && string(value) == `["hidden branches"]`
+}
+
+// StoppedStep returns the name of the nth step that records stopped branches.
 func StoppedStep(n int) string { return stoppedStep + strconv.Itoa(n) }
 
 const stoppedStep = "(stopped branches)#"
