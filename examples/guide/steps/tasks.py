@@ -15,6 +15,10 @@ def ship(order_id: int) -> None:
     print("shipped", order_id)
 
 
+def locate_parcel(order_id: int) -> str:
+    return "in transit"
+
+
 def refund(payment: str) -> None:
     print("refunded", payment)
 
@@ -71,5 +75,5 @@ async def ship_all(orders: list[int]) -> None:
 
 
 @worker.task(durable=True)
-def pay(order_id: int) -> str:
-    return current().with_timeout(30).step("charge", charge, order_id)
+def track(order_id: int) -> str:
+    return current().with_timeout(30).step("locate", locate_parcel, order_id)

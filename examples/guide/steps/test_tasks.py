@@ -4,7 +4,7 @@ from datetime import timedelta
 from unittest import mock
 
 from magne_actors import Jobs, Wait, WaitTimeout
-from tasks import order, pay, ship_all, subscription, worker
+from tasks import order, ship_all, subscription, track, worker
 
 
 class DurableTasks(unittest.TestCase):
@@ -31,7 +31,7 @@ class DurableTasks(unittest.TestCase):
         assert fake.steps.count("step charge") == 3
 
     def test_a_step_with_a_timeout_returns_its_result(self) -> None:
-        assert Jobs.fake("work", worker=worker).call(pay, 17) == "payment-17"
+        assert Jobs.fake("work", worker=worker).call(track, 17) == "in transit"
 
     def test_orders_are_shipped_in_parallel(self) -> None:
         all_have_begun = threading.Barrier(4, timeout=60)

@@ -56,6 +56,25 @@ worker.task(
 )
 
 worker.task(
+  'trial',
+  async (customer: number) => {
+    const t = current()
+    let cancelled = false
+    const listen = async () => {
+      await t.waitFor('cancel', 366 * 86400)
+      cancelled = true
+    }
+    await Promise.race([listen(), t.sleep('trial', 7 * 86400)])
+    for (let month = 1; month <= 12 && !cancelled; month++) {
+      await t.step(`charge ${month}`, () => charge(customer))
+      await t.sleep('month', 30 * 86400)
+    }
+    return cancelled
+  },
+  { durable: true },
+)
+
+worker.task(
   'fulfil',
   async (orderId: number, payment: string) => {
     const t = current()
@@ -64,7 +83,7 @@ worker.task(
     void t.sleep('deadline', 2 * 86400, { signal }).then(() => deadline.abort())
     try {
       await t.waitFor('packed', 7 * 86400, { signal })
-      await t.step('ship', () => ship(orderId), { signal })
+      await t.step('ship', () => ship(orderId))
       return 'shipped'
     } catch (error) {
       if (!signal.aborted) throw error
