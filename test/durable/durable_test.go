@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -15,7 +16,7 @@ import (
 
 var (
 	random  = flag.Int("cases", batch, "the number of random cases for each style and target")
-	release = flag.Bool("release", false, "also test compiled TypeScript, and the program and the SDKs of release 0.6.0")
+	release = flag.Bool("release", false, "also test compiled TypeScript, and the programs and the SDKs of releases 0.6.0 and 0.7.0")
 )
 
 // batch is how many cases an instance runs at the same time.
@@ -31,8 +32,12 @@ func TestMain(m *testing.M) {
 }
 
 func forStyles(t *testing.T, test func(*testing.T, style)) {
+	forEach(t, []style{"asyncio", "threads", "node", "go"}, test)
+}
+
+// forEach runs a test in these styles, and with -release also in compiled TypeScript.
+func forEach(t *testing.T, styles []style, test func(*testing.T, style)) {
 	t.Parallel()
-	styles := []style{"asyncio", "threads", "node", "go"}
 	if *release {
 		styles = append(styles, "typescript")
 	}
@@ -99,24 +104,48 @@ func TestInstance(t *testing.T) {
 	})
 }
 
-// TestUpgrade upgrades from release 0.6.0 and rolls back to it. The Go worker is always that of this commit.
+// TestUpgrade upgrades from earlier releases and rolls back to them. The Go worker is always that of this commit.
 func TestUpgrade(t *testing.T) {
 	if !*release {
-		return // it builds that release, so it belongs to `make check-release`
+		return // it builds those releases, so it belongs to `make check-release`
 	}
-	old := instance.Release(t, "deda26ec")
-	program := filepath.Join(old, "magne-actors")
-	sdk := filepath.Join(old, "sdk")
+	for _, r := range []struct {
+		version, commit string
+		sdk             sdkVersion
+	}{{"0.6.0", "deda26ec", sdk060}, {"0.7.0", "4fb3c83a", currentSDK}} {
+		t.Run(r.version, func(t *testing.T) {
+			dir := instance.Release(t, r.commit)
+			old := build{filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk")}
+			t.Run("races", func(t *testing.T) { testUpgradeOfRaces(t, old, r.version) })
+			forStyles(t, func(t *testing.T, s style) { testUpgradeOfRandomCases(t, s, old, r.sdk) })
+		})
+	}
+}
+
+func testUpgradeOfRandomCases(t *testing.T, s style, old build, sdk sdkVersion) {
+	d := newDeployment(t, s)
+	current := currentBuild(t)
+	for i, mixed := range []build{{current.program, old.sdk}, {old.program, current.sdk}} {
+		cases := randomCases(i*batch, batch, s, sdk)
+		d.start(old)
+		d.run(cases, func() { d.start(mixed) }, d.startCurrent, func() { d.start(old) }, d.startCurrent)
+		check(t, cases, 0)
+	}
+}
+
+func TestSignalAfterAnUncaughtTimeoutSaysThatAReplayCannotHelp(t *testing.T) {
+	testenv.Slow(t)
 	forStyles(t, func(t *testing.T, s style) {
 		d := newDeployment(t, s)
-		for i, upgradeOne := range []func(){
-			func() { d.start(instance.Program(t), sdk) },
-			func() { d.start(program, testenv.File(t, "sdk")) },
-		} {
-			cases := randomCases(i*batch, batch, s, releasedSDK)
-			d.start(program, sdk)
-			d.run(cases, upgradeOne, d.startCurrent, func() { d.start(program, sdk) }, d.startCurrent)
-			check(t, cases, 0)
+		d.startCurrent()
+		d.run([]*testCase{
+			{Name: "late", Ops: []op{{Op: "wait", Names: []string{"ok"}, MS: 1}}},
+			{Name: "failed", Ops: []op{{Op: "step", Name: "ask", Fails: 1, Attempts: 1}}},
+		})
+		for id, want := range map[string]string{"late": "a replay gets the same timeout", "failed": "gets the signal when it is replayed"} {
+			if got := d.command("job", "signal", id, "ok"); !strings.Contains(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
 		}
 	})
 }

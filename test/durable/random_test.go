@@ -21,8 +21,8 @@ type generator struct {
 type sdkVersion int
 
 const (
-	releasedSDK sdkVersion = iota // 0.6.0 has no timeouts of steps, no aborts and no background waits
-	currentSDK
+	sdk060     sdkVersion = iota // it has no timeouts of steps, no aborts and no background waits
+	currentSDK                   // 0.7.0 runs the same cases
 )
 
 func randomCases(first, n int, s style, sdk sdkVersion) (cases []*testCase) {

@@ -39,7 +39,8 @@ func (s style) command(t *testing.T) []string {
 		return []string{must(os.Executable())}
 	case "typescript": // this target replaces async functions with generators
 		dir := t.TempDir()
-		run(t, nil, testenv.File(t, "tools/node/node_modules/.bin/tsc"), "--allowJs", "--noCheck", "--target", "es2016", "--outDir", dir, script)
+		run(t, nil, testenv.File(t, "tools/node/node_modules/.bin/tsc"), "--allowJs", "--noCheck", "--target", "es2016", "--outDir", dir,
+			script, testenv.File(t, "test/durable/testdata/races.js"))
 		return []string{testenv.Program(t, "node"), filepath.Join(dir, "interpreter.js")}
 	case "node":
 		return []string{testenv.Program(t, "node"), script}
@@ -51,13 +52,15 @@ func (s style) environment(sdk string) []string {
 	return []string{"STYLE=" + string(s), "SDK=" + sdk, "PYTHONPATH=" + filepath.Join(sdk, "python")}
 }
 
-func run(t *testing.T, env []string, command ...string) {
+func run(t *testing.T, env []string, command ...string) (output string) {
 	t.Helper()
 	cmd := instance.Prepare(t.TempDir(), command[0], command[1:]...)
 	cmd.Env = instance.Environment(env...)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		t.Fatalf("%v: %v\n%s", command, err, out)
 	}
+	return string(out)
 }
 
 func createLogs(t *testing.T, cases []*testCase) {
@@ -131,18 +134,27 @@ func newDeployment(t *testing.T, s style) *deployment {
 	return d
 }
 
+// build has the paths of a program and of the SDKs that it runs.
+type build struct{ program, sdk string }
+
+func currentBuild(t *testing.T) build { return build{instance.Program(t), testenv.File(t, "sdk")} }
+
 // start replaces the instance, if one is running.
-func (d *deployment) start(program, sdk string) {
+func (d *deployment) start(b build) {
 	if d.Process != nil {
 		d.Stop()
 	}
-	cmd := instance.Prepare(d.Dir, program, "run", "-c", d.Config)
-	cmd.Env = instance.Environment(d.style.environment(sdk)...)
+	cmd := instance.Prepare(d.Dir, b.program, "run", "-c", d.Config)
+	cmd.Env = instance.Environment(d.style.environment(b.sdk)...)
 	d.Process = instance.Follow(d.t, cmd)
 	d.Healthy()
 }
 
-func (d *deployment) startCurrent() { d.start(instance.Program(d.t), testenv.File(d.t, "sdk")) }
+func (d *deployment) startCurrent() { d.start(currentBuild(d.t)) }
+
+func (d *deployment) command(args ...string) (output string) {
+	return run(d.t, nil, slices.Concat([]string{instance.Program(d.t)}, args, []string{"-c", d.Config})...)
+}
 
 func (d *deployment) killWorker() {
 	for _, pid := range d.PIDs() {

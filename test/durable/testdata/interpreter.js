@@ -8,6 +8,7 @@ const worker = new Worker({ concurrency: 30 })
 const isFake = process.argv.length > 2
 const log = (path, ...words) => fs.appendFileSync(path, `${words.join(' ')}\n`)
 
+require('./races').register(worker, log)
 worker.task('child', ([path, token]) => log(path, 'child', token))
 worker.task('unique', (c) => log(c.log, 'child', 'unique'), { unique: 'task' })
 worker.task(
