@@ -13,7 +13,8 @@
 // X-Magne-Task, X-Magne-Id, X-Magne-Attempt, X-Magne-Queue, and Idempotency-Key
 // with the message's id; the two with the id are absent when it has none. Bytes
 // in them that a header cannot carry, and "%", are percent-encoded. The message's
-// traceparent, tracestate and baggage are sent as headers too.
+// traceparent, tracestate and baggage are sent as headers too. If the job was sent
+// with replace or unless_pending, Idempotency-Key ends with "%40" and its revision.
 //
 // In the URL, {task}, {id} and {queue} are replaced and escaped for the place
 // where they stand, which can be the path or the query but not the host: a

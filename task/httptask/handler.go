@@ -16,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -108,9 +109,18 @@ func (h *handler) request(ctx context.Context, m *task.Message) (*http.Request, 
 	}
 	if m.ID != "" {
 		req.Header.Set("X-Magne-Id", headerValue(m.ID))
-		req.Header.Set("Idempotency-Key", headerValue(m.ID))
+		req.Header.Set("Idempotency-Key", idempotencyKey(m))
 	}
 	return req, nil
+}
+
+// idempotencyKey tells apart the jobs that reuse an id. headerValue never writes %40, so no plain id has
+// the key of such a job.
+func idempotencyKey(m *task.Message) string {
+	if revision := m.Headers[durable.HeaderRevision]; revision != "" {
+		return headerValue(m.ID) + "%40" + headerValue(revision)
+	}
+	return headerValue(m.ID)
 }
 
 func encode(m *task.Message) ([]byte, error) {

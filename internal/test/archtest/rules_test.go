@@ -60,7 +60,7 @@ func Project() Rules {
 			"task/codec":          {"task", "internal/rawjson"},
 			"task/dedup":          {"internal/stop", "internal/durable", "task"},
 			"task/dedup/sqlstore": {"task", "task/dedup"},
-			"task/httptask":       {"task", "internal/clip"},
+			"task/httptask":       {"task", "internal/clip", "internal/durable"},
 		},
 		Seams: map[string][]string{
 			"actors/internal/requests":    {"broker", "internal/delayqueue", "internal/durable", "internal/job", "store", "task"},
