@@ -30,8 +30,8 @@ type Exit struct {
 	Signal syscall.Signal // the signal that ended it, or 0
 	Core   bool           // it left a core dump
 
-	// SigtermToAll reports that another program has sent SIGTERM to every process while this one ran, and
-	// that this one does not ignore that signal. Only the first such signal is noticed, and only on Linux.
+	// SigtermToAll reports that another program has sent SIGTERM to every process while this one ran.
+	// Only the first such signal is noticed, and only on Linux.
 	SigtermToAll bool
 
 	Started, Ended time.Time

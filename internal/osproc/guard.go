@@ -74,11 +74,11 @@ func (g *guard) start() error {
 // hasSigterm reports whether the guard has ever been sent SIGTERM.
 func (g *guard) hasSigterm() bool { return g != nil && hasPendingSigterm(g.pid) }
 
-// gotSigtermToAll returns Exit.SigtermToAll. The process must not have been reaped.
+// gotSigtermToAll returns Exit.SigtermToAll.
 func (p *Proc) gotSigtermToAll() bool {
 	p.host.mu.Lock()
 	defer p.host.mu.Unlock()
-	return !p.startedAfterSigterm && p.host.guard.hasSigterm() && !ignoresSigterm(p.pid)
+	return !p.startedAfterSigterm && p.host.guard.hasSigterm()
 }
 
 // notify tells the guard that a process group has started (+) or ended (-). If the write fails, it

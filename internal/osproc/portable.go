@@ -241,7 +241,6 @@ func (r knownProcs) mayLive() bool {
 
 func blockSigterm() (restore func()) { return func() {} }
 func hasPendingSigterm(int) bool     { return false }
-func ignoresSigterm(int) bool        { return false }
 
 // guardMarks is empty, because not every system lets the guard read the environment of a process.
 const guardMarks = ""

@@ -30,15 +30,10 @@ func blockSigterm() (restore func()) {
 	}
 }
 
-func hasPendingSigterm(pid int) bool { return listsSigterm(pid, "ShdPnd") }
-
-// ignoresSigterm also works for a zombie.
-func ignoresSigterm(pid int) bool { return listsSigterm(pid, "SigIgn") }
-
-// listsSigterm reports whether SIGTERM is in one of the signal sets of a process. It is false if that is unknown.
-func listsSigterm(pid int, set string) bool {
+// hasPendingSigterm is false if the signals of the process cannot be read.
+func hasPendingSigterm(pid int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, rest, _ := strings.Cut(string(status), "\n"+set+":\t")
+	_, rest, _ := strings.Cut(string(status), "\nShdPnd:\t")
 	hex, _, _ := strings.Cut(rest, "\n")
 	mask, err := strconv.ParseUint(hex, 16, 64)
 	return err == nil && mask&sigtermBit != 0

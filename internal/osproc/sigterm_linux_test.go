@@ -38,7 +38,6 @@ func TestSigtermToAll(t *testing.T) {
 	terminate("gets the signal alone", start(":"), false)
 	dies := start(":")
 	handles := start("trap 'exit 0' TERM")
-	ignores := start("trap '' TERM")
 	if err := syscall.Kill(h.guard.pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -47,6 +46,5 @@ func TestSigtermToAll(t *testing.T) {
 		t.Errorf("got signal %d, want SIGTERM, which only the guard may have blocked", got)
 	}
 	terminate("handles the signal", handles, true)
-	terminate("ignores the signal", ignores, false)
 	terminate("starts later", start(":"), false)
 }
