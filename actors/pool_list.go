@@ -1,7 +1,6 @@
 package actors
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -65,12 +64,6 @@ func (l *poolList) inFlight() (n int64) {
 	return n
 }
 
-// areEmpty reports whether every pool has found its queue empty or has given up. Burst mode needs
-// this check because pools also stop when they are restarted.
-func (l *poolList) areEmpty() bool {
-	return !slices.ContainsFunc(l.all(), func(p *pool) bool { return !isDone(p.drained) && p.gaveUp.Load() == nil })
-}
-
 // noteReady closes ready when every pool is consuming or is paused on all instances. Such a pause can
 // last for days, so it counts as ready. The broker actor calls noteReady whenever a pool enters one
 // of the two states.
@@ -81,16 +74,4 @@ func (l *poolList) noteReady(ready chan struct{}) {
 	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
 		close(ready)
 	}
-}
-
-// failures returns the errors of the pools that gave up, to explain why a burst ended with messages
-// left.
-func (l *poolList) failures() error {
-	var errs []error
-	for _, p := range l.all() {
-		if err := p.gaveUp.Load(); err != nil {
-			errs = append(errs, *err)
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -63,7 +63,7 @@ func (t *taskContext) ReplyWithError(kind string, err error) {
 // requestPool returns the pool that answers requests about jobs, or nil.
 func (l *poolList) requestPool() *pool {
 	p, _ := l.find(store.Queue)
-	if p == nil || p.records == nil { // a burst has none, and without a store any pool may have that name
+	if p == nil || p.records == nil { // without a store any pool may have that name
 		return nil
 	}
 	return p

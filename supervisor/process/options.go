@@ -51,7 +51,7 @@ type Options struct {
 	Watchdog     time.Duration // longest silence of a busy worker that supports heartbeats; 0 means no limit
 	Timeout      Timeout
 	Recycle      Recycle
-	MaxBody      int // largest frame body in bytes; 16 MiB by default
+	MaxBody      int // largest frame body, or result of a Oneshot, in bytes; 16 MiB by default
 	// MaxLost is how many workers may die while running a job before the job becomes a dead letter; 3
 	// by default.
 	MaxLost int
