@@ -229,5 +229,13 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return clip.Prefix(err.Error(), maxErrorHeader)
+	return clipWithin(err.Error(), maxErrorHeader)
+}
+
+// clipWithin returns at most limit bytes of valid UTF-8, which end with "..." if text is longer.
+func clipWithin(text string, limit int) string {
+	if len(text) > limit {
+		return clip.Text(text, limit-len("..."))
+	}
+	return clip.Prefix(text, limit)
 }

@@ -122,7 +122,7 @@ func crashReport(e *process.LostError) string {
 	for _, line := range e.Exit.Tail {
 		log.WriteString("\n" + line.Stream.String() + ": " + line.Text)
 	}
-	head = strings.ToValidUTF8(head[:min(len(head), maxCrashReport/2)], "")
+	head = clipWithin(head, maxCrashReport/2)
 	return head + tail(log.String(), maxCrashReport-len(head))
 }
 

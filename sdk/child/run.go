@@ -150,7 +150,7 @@ func failure(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	}
 	if p, ok := errors.AsType[*task.PanicError](err); ok {
 		f.Kind = "panic"
-		f.Body = p.Stack[:min(len(p.Stack), maxTrace)]
+		f.Body = []byte(clip.Text(string(p.Stack), maxTrace))
 	}
 	return f
 }

@@ -457,7 +457,8 @@ function withoutErrors(value, depth = 4) {
 
 /** @param {any} text */
 function clip(text) {
-  return String(text).slice(0, TEXT)
+  const whole = String(text)
+  return whole.length > TEXT ? whole.slice(0, TEXT - 3) + '...' : whole
 }
 
 // tracing.js: Runs tasks in the OpenTelemetry trace context of their jobs.

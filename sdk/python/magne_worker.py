@@ -639,9 +639,13 @@ def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:
         error = error.__cause__ or error.__context__
 
 
+def _clip(text: str) -> str:
+    return text if len(text) <= _TEXT else text[: _TEXT - 3] + "..."
+
+
 def _text(error: BaseException) -> str:
     try:
-        return str(error)[:_TEXT]
+        return _clip(str(error))
     except Exception:
         return "an error whose message cannot be read"
 
@@ -1493,7 +1497,7 @@ def _reply(
             raise  # the supervisor is gone
         except Exception as e:  # a model's serializer can raise anything
             message = f"the task {ctx.name} is done, but what it returned is dropped: {_text(e)}; it should be JSON, bytes or None"
-            channel.send({"t": "log", "id": ctx.id, "level": "warning", "msg": message[:_TEXT]})
+            channel.send({"t": "log", "id": ctx.id, "level": "warning", "msg": _clip(message)})
             channel.send({"t": "ok", "id": ctx.id, "msg": _text(e)})
         return
     if isinstance(error, (Retry, Suspended)):
@@ -1501,7 +1505,7 @@ def _reply(
             {"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)}
         )
         return
-    message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
+    message = _clip(ctx._described[1]) if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}
     if _is_permanent(error):
         head["permanent"] = True
@@ -4111,12 +4115,12 @@ class Worker:
     def step(self, message: str) -> None:
         """Report the current startup stage, for `magne-actors tree` and crash reports."""
         if self._channel is not None:
-            self._channel.send({"t": "step", "msg": message[:_TEXT]})
+            self._channel.send({"t": "step", "msg": _clip(message)})
 
     def bye(self, reason: str) -> None:
         """Ask to be replaced: the running tasks finish, new ones go to the successor."""
         if self._channel is not None:
-            self._channel.send({"t": "bye", "reason": reason[:_TEXT]})
+            self._channel.send({"t": "bye", "reason": _clip(reason)})
 
     def run(self) -> None:
         """Run tasks until the supervisor stops the worker. Blocks; call it in the main thread."""
@@ -4175,7 +4179,7 @@ class Worker:
             parameters,
         )
         for mistake in _hook_mistakes(self._tasks):
-            channel.send({"t": "log", "level": "warning", "msg": mistake[:_TEXT]})
+            channel.send({"t": "log", "level": "warning", "msg": _clip(mistake)})
 
     # One task at a time, in the main thread.
 

@@ -84,7 +84,7 @@ func (l *frameLog) allow(now time.Time) bool {
 // override attributes such as pool or pid.
 func (l *frameLog) fields(raw json.RawMessage) []slog.Attr {
 	var fields map[string]any
-	if len(raw) == 0 || json.Unmarshal([]byte(l.c.redact.text(string(raw))), &fields) != nil || len(fields) == 0 {
+	if len(raw) == 0 || !decodeFields(l.c.redact.text(string(raw)), &fields) || len(fields) == 0 {
 		return nil
 	}
 	l.c.redact.fields(fields)

@@ -104,7 +104,7 @@ func (l *lineLog) reportDropped(lines int, pid int64) {
 // line becomes the message, at level info.
 func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	var fields map[string]any
-	if l.parse == ParseText || !strings.HasPrefix(text, "{") || json.Unmarshal([]byte(text), &fields) != nil {
+	if l.parse == ParseText || !strings.HasPrefix(text, "{") || !decodeFields(text, &fields) {
 		return slog.LevelInfo, text, nil
 	}
 	l.redact.fields(fields)
@@ -122,6 +122,14 @@ func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 		group = append(group, slog.Any(name, fields[name]))
 	}
 	return level, message, []slog.Attr{slog.GroupAttrs("fields", group...)} // grouped, so that the worker cannot override attributes such as pool or pid
+}
+
+// decodeFields decodes a JSON object and reports whether it is valid. Numbers keep all their digits,
+// because a float64 would change a 64-bit id.
+func decodeFields(text string, fields *map[string]any) bool {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	return d.Decode(fields) == nil && strings.TrimSpace(text[d.InputOffset():]) == ""
 }
 
 // take removes the first of the keys that is present in fields, and returns its value.
@@ -147,8 +155,9 @@ func levelOf(v any) slog.Level {
 		case "error", "err", "fatal", "critical", "panic", "alert", "emergency":
 			return slog.LevelError
 		}
-	case float64:
-		return slog.Level(int(min(max(v, 20), 50))/10*4 - 12)
+	case json.Number:
+		n, _ := v.Float64() // a number out of range becomes infinite
+		return slog.Level(int(min(max(n, 20), 50))/10*4 - 12)
 	}
 	return slog.LevelInfo
 }

@@ -34,3 +34,11 @@ func TestRawLinesHaveNoSecrets(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestNumbersInLogFieldsKeepTheirDigits(t *testing.T) {
+	l := newLineLog(slog.Default(), newRedactor(nil), Log{}.Parse)
+	_, _, attrs := l.read(`{"msg": "paid", "order": 1234567890123456789}`)
+	if got, want := attrs[0].String(), "fields=[order=1234567890123456789]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -154,7 +154,7 @@ func (r *Resumer) publish(ctx context.Context, queue string, due []store.DueJob)
 	case errs := <-results:
 		for i, err := range errs {
 			if err != nil {
-				problem = clip.Prefix(err.Error(), maxProblem)
+				problem = clip.Text(err.Error(), maxProblem)
 			} else {
 				confirmed = append(confirmed, jobs[i])
 			}

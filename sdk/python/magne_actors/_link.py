@@ -241,13 +241,17 @@ def done(id: int, result: Optional[str]) -> bytes:
     """Return an `ok` reply frame, with the text that the job's record shows as its result."""
     if not result:
         return b'{"t":"ok","id":%d}\n' % id
-    body = result[:_SHOWN].encode(errors="replace")
+    if len(result) > _SHOWN:
+        result = result[: _SHOWN - 3] + "..."
+    body = result.encode(errors="replace")
     return b'{"t":"ok","id":%d,"len":%d}\n%b' % (id, len(body), body)
 
 
 def traceback_body(trace: str) -> bytes:
     """Return the body with which `retried` passes a traceback on to the job's record."""
-    return json.dumps(trace[-_SHOWN:]).encode()
+    if len(trace) > _SHOWN:
+        trace = "..." + trace[3 - _SHOWN :]
+    return json.dumps(trace).encode()
 
 
 def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:

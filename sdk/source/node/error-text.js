@@ -74,7 +74,8 @@ function withoutErrors(value, depth = 4) {
 
 /** @param {any} text */
 function clip(text) {
-  return String(text).slice(0, TEXT)
+  const whole = String(text)
+  return whole.length > TEXT ? whole.slice(0, TEXT - 3) + '...' : whole
 }
 
 module.exports = { clip, kindOf, messageOf, traceOf, withoutErrors }

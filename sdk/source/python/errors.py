@@ -89,8 +89,12 @@ def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:
         error = error.__cause__ or error.__context__
 
 
+def _clip(text: str) -> str:
+    return text if len(text) <= _TEXT else text[: _TEXT - 3] + "..."
+
+
 def _text(error: BaseException) -> str:
     try:
-        return str(error)[:_TEXT]
+        return _clip(str(error))
     except Exception:
         return "an error whose message cannot be read"

@@ -6,9 +6,9 @@ import os
 import traceback
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
-from .constants import _TEXT, _TRACE
+from .constants import _TRACE
 from .encoding import _result_json
-from .errors import Retry, Suspended, _causes, _is_permanent, _text
+from .errors import Retry, Suspended, _causes, _clip, _is_permanent, _text
 from .options import _milliseconds
 from .policies import _bases
 
@@ -40,7 +40,7 @@ def _reply(
             raise  # the supervisor is gone
         except Exception as e:  # a model's serializer can raise anything
             message = f"the task {ctx.name} is done, but what it returned is dropped: {_text(e)}; it should be JSON, bytes or None"
-            channel.send({"t": "log", "id": ctx.id, "level": "warning", "msg": message[:_TEXT]})
+            channel.send({"t": "log", "id": ctx.id, "level": "warning", "msg": _clip(message)})
             channel.send({"t": "ok", "id": ctx.id, "msg": _text(e)})
         return
     if isinstance(error, (Retry, Suspended)):
@@ -48,7 +48,7 @@ def _reply(
             {"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)}
         )
         return
-    message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
+    message = _clip(ctx._described[1]) if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "bases": _bases(error), "msg": message}
     if _is_permanent(error):
         head["permanent"] = True

@@ -13,9 +13,9 @@ import sys
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Tuple, Union, overload
 
 from .aliases import F, Hook, Lifespan, Seconds
-from .constants import _HOOK, _TEXT
+from .constants import _HOOK
 from .context import Context, _current, _idle
-from .errors import Cancelled
+from .errors import Cancelled, _clip
 from .executor import _Executor, _import_asyncio
 from .hooks import _Run
 from .logs import _capture_logging, _console, _mark
@@ -237,12 +237,12 @@ class Worker:
     def step(self, message: str) -> None:
         """Report the current startup stage, for `magne-actors tree` and crash reports."""
         if self._channel is not None:
-            self._channel.send({"t": "step", "msg": message[:_TEXT]})
+            self._channel.send({"t": "step", "msg": _clip(message)})
 
     def bye(self, reason: str) -> None:
         """Ask to be replaced: the running tasks finish, new ones go to the successor."""
         if self._channel is not None:
-            self._channel.send({"t": "bye", "reason": reason[:_TEXT]})
+            self._channel.send({"t": "bye", "reason": _clip(reason)})
 
     def run(self) -> None:
         """Run tasks until the supervisor stops the worker. Blocks; call it in the main thread."""
@@ -301,7 +301,7 @@ class Worker:
             parameters,
         )
         for mistake in _hook_mistakes(self._tasks):
-            channel.send({"t": "log", "level": "warning", "msg": mistake[:_TEXT]})
+            channel.send({"t": "log", "level": "warning", "msg": _clip(mistake)})
 
     # One task at a time, in the main thread.
 
