@@ -195,7 +195,8 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	if lost, ok := errors.AsType[*process.LostError](err); ok {
 		return p.verdictOnLoss(x, v, lost)
 	}
-	if cause == nil && errors.Is(err, stop.ErrInterrupted) { // its worker process has stopped it
+	stoppedByWorker := cause == nil && errors.Is(err, stop.ErrInterrupted)
+	if stoppedByWorker && x.interruptions() < maxStopsByWorker {
 		v.repeatInterrupted(x)
 	}
 	if v.confirmsCrash(x.task.Load()) {

@@ -59,10 +59,16 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 	return p.judgeCrash(v, p.policyFor(x), before.deaths, reportsCrashes)
 }
 
+// After so many interruptions, a task that its worker stops by itself has failed. It may be the cause of those stops.
+const maxStopsByWorker = 5
+
+// interruptions returns how often repeatInterrupted has repeated the job of x.
+func (x *run) interruptions() int { return count(x.message.Headers[job.HeaderInterruptions], 0) }
+
 // repeatInterrupted runs the job of x again without using up an attempt, because it has not caused the stop of its
 // worker process.
 func (v *verdict) repeatInterrupted(x *run) {
-	v.interruptions = count(x.message.Headers[job.HeaderInterruptions], 0) + 1
+	v.interruptions = x.interruptions() + 1
 	v.action = retryIt
 	v.reason = ""
 	v.after = 0

@@ -54,6 +54,19 @@ func TestTaskThatItsWorkerHasStoppedUsesNoAttempt(t *testing.T) {
 	})
 }
 
+func TestTaskThatAlwaysStopsItsWorkerBecomesADeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		r := start(t, Pool{Retry: Retry{MaxAttempts: 2}, Mux: counted(time.Second, &runs, func(*task.Message) error { return stop.ErrInterrupted })})
+		r.send(1)
+		wait(time.Minute)
+		if dead := r.broker.Len("dead"); runs.Load() != maxStopsByWorker+2 || dead != 1 {
+			t.Errorf("got %d runs and %d dead letters, want %d and 1", runs.Load(), dead, maxStopsByWorker+2)
+		}
+		r.expect(r.finish())
+	})
+}
+
 func TestJobThatItsWorkerHasStoppedKeepsItsPlaceInTheOrder(t *testing.T) {
 	if v := (verdict{action: retryIt, uncounted: true, interruptions: 1}); !v.isInterruption() {
 		t.Error("got an ordinary retry, which the later jobs of its key would overtake")

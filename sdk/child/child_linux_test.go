@@ -232,7 +232,7 @@ func TestControl(t *testing.T) {
 	}
 }
 
-func TestSuccessAfterTheEndOfServesContextIsReportedAsAShutdown(t *testing.T) {
+func TestSuccessAfterASignalIsReportedAsAShutdown(t *testing.T) {
 	p := start(t, "signal")
 	p.hello()
 	p.task("stubborn")
@@ -245,6 +245,19 @@ func TestSuccessAfterTheEndOfServesContextIsReportedAsAShutdown(t *testing.T) {
 		f = p.next()
 	}
 	if f.Type != mwp.Error || f.Kind != "Cancelled" || f.Message != "shutdown" {
+		t.Errorf("got %+v", f)
+	}
+}
+
+func TestHandlerThatEndsServesContextSucceeds(t *testing.T) {
+	p := start(t, "quits")
+	p.hello()
+	p.task("quit")
+	f := p.next()
+	if f.Type == mwp.Bye {
+		f = p.next()
+	}
+	if f.Type != mwp.OK {
 		t.Errorf("got %+v", f)
 	}
 }

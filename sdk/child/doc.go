@@ -21,7 +21,7 @@
 //
 // The context ends at the deadline, or when the supervisor cancels the task; in that case
 // context.Cause returns a *CancelError with the reason. The handler should then return the context's
-// error. If the reason is shutdown, the job runs again without using an attempt, even if the handler
+// error. After a shutdown or a restart, the job runs again without using an attempt, even if the handler
 // returns nil. docs/workers.md has the outcome for each reason.
 //
 // nil means success, and task.Retry and task.Discard work as in thread mode. Any other error is a

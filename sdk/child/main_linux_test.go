@@ -52,6 +52,16 @@ func play(role string) error {
 			step("importing models")
 			return errors.New("no models")
 		}
+	case "quits":
+		ctx, quit := context.WithCancel(ctx)
+		defer quit()
+		mux := handlers()
+		mux.Handle("quit", task.HandlerFunc(func(ctx context.Context, _ *task.Message) error {
+			quit()
+			<-ctx.Done()
+			return nil
+		}))
+		return child.Serve(ctx, mux, o)
 	case "signal":
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGTERM)

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
@@ -49,7 +51,8 @@ type Options struct {
 // processes. Register all handlers first, because Serve reports the task names to the supervisor.
 //
 // When ctx ends, Serve cancels all running tasks, returns the tasks that have not started to the
-// supervisor, and asks the supervisor for a drain. The cancelled jobs run again, even if their handlers return nil.
+// supervisor, and asks the supervisor for a drain. If ctx is from [os/signal.NotifyContext] and has got its
+// signal, the cancelled jobs run again even if their handlers return nil. To exit without cancelling them, call [Bye].
 func Serve(ctx context.Context, mux *task.Mux, o Options) error {
 	in, out, err := pipes(os.Getenv)
 	if err != nil {
@@ -59,7 +62,20 @@ func Serve(ctx context.Context, mux *task.Mux, o Options) error {
 	return serve(ctx, mux, o, in, out)
 }
 
-var errShutdown = &CancelError{"shutdown"}
+// Handlers see the same reason in both, but only errShutdown makes their jobs run again.
+var (
+	errShutdown = &CancelError{"shutdown"}
+	errOwnExit  = &CancelError{"shutdown"}
+)
+
+// causeForTasks returns why the tasks are cancelled when Serve's context has ended with cause. If the program has
+// ended it without a signal or a drain, a handler may have done that, and would do it again in each run.
+func causeForTasks(cause error, drained bool) *CancelError {
+	if drained || strings.HasSuffix(cause.Error(), " signal received") { // os/signal does not export its type
+		return errShutdown
+	}
+	return errOwnExit
+}
 
 // maxBody is the largest body that the worker accepts. It is effectively unlimited, because the
 // supervisor is trusted and enforces its own limit.
@@ -86,9 +102,9 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 	// Goroutines: the frame reader, which ends with Serve, and one per task. A task's goroutine
 	// always replies, from a deferred function; the Mux recovers panics.
 	go s.receive(in)
-	// Cancel tasks with errShutdown as the cause, so that handlers can see why.
+	// Cancel tasks with a CancelError as the cause, so that handlers can see why.
 	inner, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { cancel(errShutdown) })
+	stop := context.AfterFunc(ctx, func() { cancel(causeForTasks(context.Cause(ctx), s.drained.Load())) })
 	err := s.loop(inner)
 	stop()
 	cancel(errShutdown)
@@ -101,11 +117,12 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 	return nil
 }
 
-// server holds the state of Serve. Except for the channels and the link, only the goroutine that runs
+// server holds the state of Serve. Except for the channels, link and drained, only the goroutine that runs
 // loop may access it.
 type server struct {
-	mux  *task.Mux
-	link *link
+	mux     *task.Mux
+	link    *link
+	drained atomic.Bool // the supervisor has sent a drain frame
 
 	concurrency  int
 	waiting      []mwp.Frame // tasks that have not begun
@@ -206,6 +223,7 @@ func (s *server) handleFrame(f *mwp.Frame) {
 	case mwp.Ping:
 		_ = s.link.send(&mwp.Frame{Type: mwp.Pong, N: f.N})
 	case mwp.Drain:
+		s.drained.Store(true)
 		s.draining = true
 	default:
 	}
