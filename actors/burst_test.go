@@ -283,3 +283,12 @@ func TestBurstWaitsUntilTheBrokerReportsAnEmptyQueue(t *testing.T) {
 		})
 	}
 }
+
+func TestBurstWaitsForAFailingOutboxOnlyForAWhile(t *testing.T) {
+	idle := time.Now()
+	for waited, want := range map[time.Duration]time.Time{2 * time.Second: idle, burstPatience + time.Second: {}} {
+		if got := outboxCutoff(idle, idle.Add(waited)); !got.Equal(want) {
+			t.Errorf("after %v: got %v, want %v", waited, got, want)
+		}
+	}
+}

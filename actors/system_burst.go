@@ -16,7 +16,7 @@ const (
 	// message on its way from the broker is counted neither there nor here.
 	emptyChecks = 2
 	// burstPatience is how long burst mode waits for a queue that the broker refuses to let it
-	// consume.
+	// consume, and for an outbox that has begun to fail.
 	burstPatience = 15 * time.Second
 )
 
@@ -100,7 +100,7 @@ func (s *System) noJobWaits(ctx context.Context, b burstState, idleSince time.Ti
 	if len(b.working) == 0 && b.failures != nil {
 		return true
 	}
-	if !s.relays.caughtUp(idleSince) || s.isFlushingSpool() {
+	if !s.relays.caughtUp(outboxCutoff(idleSince, time.Now())) || s.isFlushingSpool() {
 		return false
 	}
 	for _, p := range b.working {
@@ -112,6 +112,15 @@ func (s *System) noJobWaits(ctx context.Context, b burstState, idleSince time.Ti
 		}
 	}
 	return true
+}
+
+// outboxCutoff returns the time after which each outbox must have been found empty. An outbox that has begun to fail
+// must not keep the burst running. Its rows stay for the next run, and its relay has raised a warning.
+func outboxCutoff(idleSince, now time.Time) time.Time {
+	if now.Sub(idleSince) > burstPatience {
+		return time.Time{}
+	}
+	return idleSince
 }
 
 // isFlushingSpool reports whether the spool has messages that the broker may accept now.

@@ -4,7 +4,7 @@ import "log/slog"
 
 // Package httptask calls these methods, because a response that cannot be a result is not an error.
 
-// ResultLimit returns the size in bytes of the largest result that every recipient gets, and the
+// ResultLimit returns the size in bytes of the largest result that is passed on, and the
 // setting that determines it. Of the steps of a chain, only the last has its result recorded.
 func (t *taskContext) ResultLimit() (size int, setting string) {
 	p := t.run.generation.pool

@@ -60,7 +60,7 @@ type Relay struct {
 	nextCount time.Time // when state.summary is out of date
 
 	status   atomic.Pointer[status]
-	caughtUp atomic.Pointer[time.Time] // when the latest search began, or nil if it found rows
+	caughtUp atomic.Pointer[time.Time] // when the latest search that found no row began, or nil
 }
 
 // New returns a Relay. It does not use the database yet.
@@ -71,7 +71,7 @@ func New(o Options) *Relay {
 	return r
 }
 
-// CaughtUp reports whether the relay's latest search began after since, and found no due row. It does
+// CaughtUp reports whether a search that began after since has found no due row. It does
 // not block.
 func (r *Relay) CaughtUp(since time.Time) bool {
 	at := r.caughtUp.Load()
@@ -134,9 +134,7 @@ func (r *Relay) claim(ctx context.Context) (rows []Row, err error) {
 		return nil, nil // leave the rows to an instance that can publish them
 	}
 	began := time.Now()
-	if rows, err = r.table.claim(ctx, lease); len(rows) > 0 {
-		r.caughtUp.Store(nil)
-	} else if err == nil {
+	if rows, err = r.table.claim(ctx, lease); err == nil && len(rows) == 0 {
 		r.caughtUp.Store(&began)
 	}
 	return rows, err

@@ -203,8 +203,9 @@ func relayTests() map[string]func(*rig) {
 				r.t.Error("want the relay caught up only with the time before its search")
 			}
 			r.insert("a")
+			inserted := time.Now()
 			r.step()
-			if r.CaughtUp(time.Time{}) {
+			if r.CaughtUp(inserted) {
 				r.t.Error("the relay is caught up although it has found a row")
 			}
 		},
