@@ -30,9 +30,7 @@ type Exit struct {
 	Signal syscall.Signal // the signal that ended it, or 0
 	Core   bool           // it left a core dump
 
-	// SigtermToAll reports that another program has sent SIGTERM to every process while this one ran.
-	// Only the first such signal is noticed, and only on Linux.
-	SigtermToAll bool
+	sigtermToAll bool // unexported, because package process exports this type
 
 	Started, Ended time.Time
 	// Stopping is the time from the first Terminate or Kill until every process in the scope had
@@ -45,6 +43,16 @@ type Exit struct {
 
 	Tail    []Line // its last lines of output
 	Dropped int    // lines dropped by the rate limit after the last line that Log.Func received
+}
+
+// GotSigtermToAll reports whether another program has sent SIGTERM to every process while this one ran. Only
+// the first such signal is noticed, and only on Linux.
+func GotSigtermToAll(e Exit) bool { return e.sigtermToAll }
+
+// WithSigtermToAll returns e with the given answer for GotSigtermToAll.
+func WithSigtermToAll(e Exit, got bool) Exit {
+	e.sigtermToAll = got
+	return e
 }
 
 // String describes the exit in one line, such as "exit status 1 after 41ms".

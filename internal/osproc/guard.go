@@ -74,7 +74,7 @@ func (g *guard) start() error {
 // hasSigterm reports whether the guard has ever been sent SIGTERM.
 func (g *guard) hasSigterm() bool { return g != nil && hasPendingSigterm(g.pid) }
 
-// gotSigtermToAll returns Exit.SigtermToAll.
+// gotSigtermToAll reports whether the guard has got its first SIGTERM since the process started.
 func (p *Proc) gotSigtermToAll() bool {
 	p.host.mu.Lock()
 	defer p.host.mu.Unlock()

@@ -237,7 +237,7 @@ func (r knownProcs) mayLive() bool {
 	return false
 }
 
-// These systems do not show the signals of a process, so Exit.SigtermToAll is never set.
+// These systems do not show the signals of a process, so GotSigtermToAll is always false.
 
 func blockSigterm() (restore func()) { return func() {} }
 func hasPendingSigterm(int) bool     { return false }

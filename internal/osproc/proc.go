@@ -176,8 +176,7 @@ func (p *Proc) wait() {
 // finish runs once, when the process has exited.
 func (p *Proc) finish() {
 	signalled := p.gotSigtermToAll()
-	e := p.reap()
-	e.SigtermToAll = signalled
+	e := WithSigtermToAll(p.reap(), signalled)
 	p.fallback.close()
 	e.Swept = max(p.sweep(), p.leftovers)
 	for _, f := range p.logs { // a process outside the scope may hold the pipe open, so do not wait for EOF forever

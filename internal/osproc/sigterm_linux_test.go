@@ -31,7 +31,7 @@ func TestSigtermToAll(t *testing.T) {
 		p.In.Close()
 		<-p.Done()
 		p.Out.Close()
-		if got := p.Exit().SigtermToAll; got != want {
+		if got := GotSigtermToAll(p.Exit()); got != want {
 			t.Errorf("a process that %s: got %v, want %v", name, got, want)
 		}
 	}

@@ -229,7 +229,7 @@ func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 	case "record":
 		return frame(mwp.Frame{Type: mwp.Request, N: 1, Kind: "record", Name: "copy"})
 	case "all-signalled":
-		return evExited{key, osproc.Exit{PID: key, Code: 143, SigtermToAll: true}, 0}
+		return evExited{key, osproc.WithSigtermToAll(osproc.Exit{PID: key, Code: 143}, true), 0}
 	case "discard":
 		return frame(mwp.Frame{Type: mwp.Error, Message: "boom", Permanent: true})
 	case "retry":

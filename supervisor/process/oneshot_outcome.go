@@ -41,7 +41,7 @@ func cancelledBy(cause error) stopCause {
 // outcomeOf converts the exit of a process to the result of its task. The secrets in exit must
 // already be redacted.
 func outcomeOf(exit osproc.Exit, end stopCause) error {
-	if end.why == "" && exit.SigtermToAll {
+	if end.why == "" && osproc.GotSigtermToAll(exit) {
 		end = stopCause{why: WhyShutdown, cause: errSigtermToAll, reason: stop.Runtime}
 	}
 	switch {

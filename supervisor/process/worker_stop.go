@@ -212,7 +212,7 @@ func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 		return &LostError{Why: why, Exit: exit, Err: err, Company: len(running) - 1}
 	case w.culprit != nil:
 		why = WhyNeighbour
-	case why == WhyExit && exit.SigtermToAll && !c.raw: // the workers of Celery and Dramatiq survive that signal
+	case why == WhyExit && osproc.GotSigtermToAll(exit) && !c.raw: // the workers of Celery and Dramatiq survive that signal
 		why = WhyShutdown
 	}
 	return &LostError{Why: why, Exit: exit, Err: w.err, Company: len(running) - 1}
