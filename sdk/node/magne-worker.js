@@ -2314,7 +2314,7 @@ async function settle() {
 const AFTER = 'x-magne-after' // the header that names the last wait before a child job
 const MAX_REPORTED_WAITS = 100 // for each task, because the name of a signal may contain an id
 /** @type {Map<string, Set<string>>} */
-const reportedWaits = new Map() // by task, the losing waits that this process has warned about
+const reportedWaits = new Map() // by task, the warnings about waits that this process has logged
 
 /**
  * @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>}
@@ -2400,7 +2400,9 @@ class DurableRun {
     }
     const dropped = this.#scheduler.awaited().find((o) => !o.inBackground && !o.isAborted)
     if (dropped && !this.#scheduler.mayAbandon) {
-      this.#warn(`the task has returned, so the code after ${dropped.title} never runs: await that branch, or abort it`)
+      const message = `the task has returned, so the code after ${dropped.title} never runs: await that branch, or abort it`
+      if (dropped.kind === 'sleep') this.#warn(message)
+      else this.#warnOncePerProcess(message) // the branch may be a listener that is meant to end here
     }
     return outcome.result
   }
@@ -2458,13 +2460,18 @@ class DurableRun {
     this.#warnings.add(message)
   }
 
+  /** @param {string} message about a wait */
+  #warnOncePerProcess(message) {
+    const reported = reportedWaits.get(this.#taskName) ?? new Set()
+    if (reported.has(message) || reported.size >= MAX_REPORTED_WAITS) return
+    reportedWaits.set(this.#taskName, reported.add(message))
+    this.#log(message)
+  }
+
   #warnOfSkippedCallbacks() {
     for (const { title } of this.#scheduler.skippedCallbacks) {
-      const reported = reportedWaits.get(this.#taskName) ?? new Set()
-      if (reported.has(title) || reported.size >= MAX_REPORTED_WAITS) continue
-      reportedWaits.set(this.#taskName, reported.add(title))
-      this.#log(
-        `the wait for the ${title} has lost a race, so its callback does not run. To keep listening, await the wait in an async function and race that function. To stop listening, give the wait the option signal and abort it directly after the race`,
+      this.#warnOncePerProcess(
+        `the wait for the ${title} has lost a race, so its callback does not run unless the wait is awaited again. To keep listening, await the wait in an async function and race that function. To stop listening, give the wait the option signal and abort it directly after the race`,
       )
     }
   }

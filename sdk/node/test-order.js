@@ -315,6 +315,16 @@ for (const wait of ['sleep', 'waitFor']) {
   })
 }
 
+test('a listener that ends with its task is reported only once', async () => {
+  const { jobs, calls, name } = await start(async (t) => {
+    const listen = async () => await t.waitFor('cancel', DAY)
+    void listen()
+    await t.step('work', () => 1)
+  })
+  await jobs.call(name)
+  assert.deepEqual(calls, ['warning'])
+})
+
 test('a step that a background handler reaches after the return is reported', async () => {
   const { jobs, id, calls } = await start(async (t, calls) => {
     t.waitFor('address', DAY).then(async () => {
