@@ -307,7 +307,7 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.timeout.hard", kind: duration, def: "0s", lo: "0s", hi: "720h",
-			doc: "The time limit; 0s means no limit. At the limit, the task's context is cancelled. The attempt fails unless the task still returns normally, and always in a worker process that has no other job. A worker process gets dump_signal, or else up to kill_after for the task to clean up, and then SIGTERM. " +
+			doc: "The time limit; 0s means no limit. At the limit, the task's context is cancelled. In a worker process with no other job, the attempt fails. Elsewhere, a task that still returns normally succeeds. A worker process gets dump_signal, or else up to kill_after for the task to clean up, and then SIGTERM. " +
 				"After kill_after it is killed, with everything that it started. If it is running other jobs, those finish first.",
 		},
 		{

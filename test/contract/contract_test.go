@@ -127,7 +127,9 @@ func TestStoppedJobsEndAsTheManualSays(t *testing.T) {
 		f.addJobs(returns)
 		f.addJobs(raises)
 		f.addJobs(ignores)
-		if !f.kind.inProgram || want.raises != cancelled { // only a timeout ends a goroutine that ignores a cancellation
+		// Only a timeout ends a goroutine that ignores a cancellation, and only the shutdown a process that ignores SIGTERM.
+		neverEnds := f.kind.inProgram && want.raises == cancelled || f.reason.name == "signal to all"
+		if !neverEnds {
 			f.addJobs(hangs)
 		}
 		if f.reason.begin != nil {
@@ -227,7 +229,7 @@ func (f *fixture) check(j *job, want string, whole bool) {
 		f.T.Errorf("%s: got %s, want %s; effects: %q", j.id, got, want, j.effects())
 	}
 	continues := f.reason.name != "cancel" || j.reaction == finishes // a cancellation also concerns the rest of the chain
-	if continues != (len(next) > 0) {
+	if continues != (len(next) > 0) || len(next) > 1 && !f.reason.exits {
 		f.T.Errorf("%s: the next step has run %d times; effects: %q", j.id, len(next), j.effects())
 	}
 	for _, request := range next {

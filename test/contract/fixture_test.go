@@ -93,7 +93,7 @@ func (f *fixture) setup(t *testing.T, url string) instance.Setup {
 		grace = "1h"
 	}
 	shutdown := grace
-	if f.reason.name == "second signal" {
+	if f.reason.name == "second signal" || f.reason.name == "signal to all" && f.kind.command != "" {
 		shutdown = "1h"
 	}
 	// With discard_on, a stop that counts as a crash ends the job.
@@ -111,9 +111,9 @@ func (f *fixture) setup(t *testing.T, url string) instance.Setup {
 func (f *fixture) timeout() string {
 	switch isTimeout := f.reason.begin == nil; {
 	case isTimeout && (f.kind.command == "" || f.reason.hard):
-		return "hard: 3s"
+		return "hard: 4s"
 	case isTimeout:
-		return "soft: 3s, hard: 8s"
+		return "soft: 4s, hard: 9s"
 	case f.kind.command == "":
 		return "hard: 0s"
 	case f.kind.mode == "oneshot" && f.reason.name == "cancel":

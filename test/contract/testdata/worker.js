@@ -24,5 +24,7 @@ async function work(path, reaction, size) {
 
 worker.task('plain', work)
 worker.task('step', (...args) => current().step('work', () => work(...args)), { durable: true })
-worker.onFailure('step', async (path) => note(path, 'work' in (await current().results()) ? 'recorded' : 'not recorded'))
+worker.onFailure('step', async (path) =>
+  note(path, 'work' in (await current().results()) ? 'recorded' : 'not recorded'),
+)
 worker.run()

@@ -6,7 +6,7 @@ pools:
   work:                                   # consumes the queue with the same name
     mode: process
     workers: 2                            # the number of worker processes
-    timeout: {soft: 25s, hard: 30s}       # soft sets current().cancelled; hard replaces the process
+    timeout: {soft: 25s, hard: 30s}       # soft cancels the task; hard replaces the process
     store: true                           # keep the status and the result of each job
     retry: {max_attempts: 20, max: 4h, delay: durable} # retry for about a day
     process:
