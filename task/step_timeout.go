@@ -28,7 +28,7 @@ func callStep[R any](ctx context.Context, name string, f func(context.Context) (
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	observed := &observedContext{Context: limited}
-	result, err := f(observed)
+	result, err := f(observed) //nolint:contextcheck // it wraps limited
 	timedOut := limited.Err() != nil && ctx.Err() == nil
 	if err == nil && timedOut && observed.used.Load() {
 		err = context.DeadlineExceeded

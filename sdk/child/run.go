@@ -27,7 +27,7 @@ func (e *CancelError) Error() string { return "cancelled: " + e.Reason }
 // Unwrap returns a [task.StopError] if the supervisor or a signal is shutting the worker down. That is the
 // cause in thread mode too.
 func (e *CancelError) Unwrap() error {
-	if stop.Reason(e.Reason) == stop.Runtime && e != errOwnExit { //nolint:errorlint // it tells two values apart
+	if stop.Reason(e.Reason) == stop.Runtime && e != errOwnExit {
 		return task.StopError(e.Reason)
 	}
 	return nil
