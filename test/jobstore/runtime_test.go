@@ -308,5 +308,6 @@ func testOutage(t *testing.T, db *sql.DB, cause string, fail, repair func()) {
 	}
 	testenv.Eventually(t, "all jobs are acked", func() bool { return stats(m).Acked == 11 })
 	want(t, "runs", runs.Load(), 11)
-	want(t, "the warning stays", warned(m.System(), "store_unavailable", ""), false)
+	// A pool that has failed to read its backlog keeps this warning until its next try.
+	testenv.Eventually(t, "the warning ends", func() bool { return !warned(m.System(), "store_unavailable", "") })
 }
