@@ -13,17 +13,31 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Patience is how long a client waits for an instance to acknowledge a command.
-const Patience = 2 * time.Second
+const (
+	// Patience is how long a client waits for a connected instance to acknowledge a command.
+	Patience = 10 * time.Second
+	// ShortPatience is how long a healthy instance may need for that. It suits a display that asks again soon.
+	ShortPatience = 2 * time.Second
+	// firstCheck is when a waiting client first calls Client.check. The intervals then double.
+	firstCheck = ShortPatience / 8
+)
 
 // Errors of a Client.
 var (
-	ErrNobody   = errors.New("no instance of a fleet answers")
-	ErrNoLeader = fmt.Errorf("the leader of the fleet has not answered within %v", Patience)
+	// ErrNobody means that no receiver of the command is connected to the broker.
+	ErrNobody = errors.New("no instance of a fleet answers")
+	// ErrNoReply means that the broker has routed the command to an instance, which is slow or frozen.
+	ErrNoReply = errors.New("an instance is connected, but has not answered")
+	// ErrNoLeader is returned by Leader in place of ErrNoReply.
+	ErrNoLeader = errors.New("the leader of the fleet has not answered")
+	// ErrUncertain is added to the error of a command with a target that may have reached an instance.
+	ErrUncertain = errors.New("the command was sent, and may still take effect")
 )
 
 // Client sends commands to a fleet, one at a time.
 type Client struct {
+	Patience time.Duration // Dial sets it to the constant
+
 	link *link
 	id   string
 }
@@ -35,7 +49,7 @@ func Dial(ctx context.Context, d broker.Dialer) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{link: l, id: newID()}
+	c := &Client{Patience: Patience, link: l, id: newID()}
 	if err = l.listen(ctx, c.id); err == nil {
 		return c, nil
 	}
@@ -56,27 +70,21 @@ type Replies struct {
 	Stores  []string   `json:"-"` // the ids of the members' job stores
 }
 
-// All sends a command to every instance and waits for all replies. It waits up to Patience for an
-// instance to acknowledge the command, and up to a minute for the result.
+// All sends a command to every instance and waits for all replies. It waits up to Patience for a
+// connected instance to acknowledge the command, and up to a minute for the result.
 func (c *Client) All(ctx context.Context, cmd Command) (*Replies, error) {
 	p, err := c.ask(ctx, command{Command: cmd})
 	if err != nil {
 		return nil, err
 	}
-	if len(p.answers) == 0 {
-		return nil, ErrNobody
-	}
 	return p.replies(), nil
 }
 
-// Leader sends a command to the leader and waits for its reply.
+// Leader sends a command to the leader and waits for its reply. It also waits for a leader to be elected.
 func (c *Client) Leader(ctx context.Context, cmd Command) (Answer, error) {
 	p, err := c.ask(ctx, command{Command: cmd, ForLeader: true})
 	if err != nil {
 		return Answer{}, err
-	}
-	if len(p.answers) == 0 {
-		return Answer{}, ErrNoLeader
 	}
 	return p.replies().Answers[0], nil
 }
@@ -87,73 +95,111 @@ func (c *Client) One(ctx context.Context, member string, cmd Command) (Answer, e
 	if err != nil {
 		return Answer{}, err
 	}
-	if len(p.answers) == 0 {
-		return Answer{}, errors.New("the instance has stopped answering")
-	}
 	return p.replies().Answers[0], nil
 }
 
+// ask returns at least one answer, or an error.
 func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
-	id := newID()
-	if err := c.send(ctx, cmd, id); err != nil {
+	body, err := json.Marshal(cmd)
+	if err != nil {
 		return nil, err
 	}
-	p := &poll{answers: map[string]answer{}, members: map[string]presence{}}
-	patience := time.After(Patience)
-	limit := time.After(commandTimeout + Patience)
-	if cmd.ForLeader {
-		limit = time.After(confirmLimit + Patience)
+	p := &poll{cmd: cmd, answers: map[string]answer{}, members: map[string]presence{}, disconnected: map[string]bool{}}
+	p.request = message(kindCommand, cmp.Or(cmd.member, cmd.key, keyAll), body)
+	p.request.User = c.link.user()
+	p.request.ReplyTo = c.id
+	p.request.CorrelationID = newID()
+	if err = c.send(ctx, p.request); err == nil {
+		err = c.collect(ctx, p)
 	}
-	if cmd.member != "" { // it is known to exist, and may be busy
-		patience = time.After(confirmLimit)
+	if err != nil && cmd.On != "" && !errors.Is(err, ErrNobody) && !errors.Is(err, broker.ErrDenied) {
+		err = fmt.Errorf("%w: %w", err, ErrUncertain)
 	}
-	for !p.over(cmd.ForLeader || cmd.member != "", patience == nil) {
+	return p, err
+}
+
+// collect receives replies until there is nothing more to wait for.
+func (c *Client) collect(ctx context.Context, p *poll) error {
+	patience := time.After(c.Patience)
+	limit := time.After(commandTimeout + c.Patience)
+	noReply := ErrNoReply
+	if p.cmd.ForLeader {
+		limit = time.After(confirmLimit + c.Patience)
+		noReply = ErrNoLeader
+	}
+	check := time.After(firstCheck)
+	for !p.over(patience == nil) {
 		select {
 		case d, ok := <-c.link.inbox.Deliveries():
 			if !ok {
-				return nil, fmt.Errorf("the command was sent, and may have been carried out: %w", c.link.ended(c.link.inbox))
+				return c.link.ended(c.link.inbox)
 			}
-			if d.CorrelationID == id && !misrouted(d) {
+			if d.CorrelationID == p.request.CorrelationID && !misrouted(d) {
 				p.add(d.Body)
 			}
 			_ = c.link.inbox.Settle(d.Tag, broker.Ack) // without acks the broker would stop delivering
+		case <-check:
+			p.waited = max(firstCheck, 2*p.waited)
+			check = time.After(p.waited)
+			c.check(ctx, p)
 		case <-patience:
 			patience = nil
 		case <-limit:
-			return p, nil
+			if len(p.answers) > 0 {
+				return nil
+			}
 		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 	}
-	return p, nil
+	switch {
+	case len(p.answers) > 0:
+		return nil
+	case p.disconnected[p.request.RoutingKey]:
+		return ErrNobody
+	}
+	return fmt.Errorf("%w within %v", noReply, c.Patience)
 }
 
-func (c *Client) send(ctx context.Context, cmd command, id string) error {
-	body, err := json.Marshal(cmd)
-	if err != nil {
-		return err
+// check handles the two causes of a missing reply that waiting does not solve.
+func (c *Client) check(ctx context.Context, p *poll) {
+	// An instance that has just been killed keeps its inbox for a moment, and stays a member for goneAfter.
+	// One that loses its connection later may be frozen, and have the command.
+	if p.waited <= ShortPatience {
+		for _, key := range p.awaited() {
+			err := c.send(ctx, message(kindProbe, key, nil))
+			p.disconnected[key] = errors.Is(err, ErrNobody) && len(c.link.inbox.Deliveries()) == 0
+		}
 	}
-	p := message(kindCommand, cmp.Or(cmd.member, cmd.key, keyAll), body)
-	p.User = c.link.user()
-	p.ReplyTo = c.id
-	p.CorrelationID = id
-	ctx, cancel := context.WithTimeout(ctx, beat)
+	// During an election, all members ignore a command for the leader.
+	if p.waited >= ShortPatience && p.cmd.ForLeader && p.cmd.Op != OpTrigger && len(p.answers) == 0 {
+		_ = c.send(ctx, p.request) // the first one may still be answered
+	}
+}
+
+func (c *Client) send(ctx context.Context, p *broker.Publication) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
-	switch err = broker.PublishAndWait(ctx, c.link.Session, p); {
+	err := broker.PublishAndWait(ctx, c.link.Session, p)
+	switch {
 	case err == nil, missedSome(err):
 		return nil
 	case errors.Is(err, broker.ErrUnroutable):
 		return ErrNobody
 	case c.link.blocked():
-		return errors.New("the broker blocks publishers (memory or disk alarm), and may pass the command on when that ends")
+		return errors.New("the broker blocks publishers (memory or disk alarm)")
 	}
 	return fmt.Errorf("send the command: %w", err)
 }
 
 // poll collects the replies to one command, by member id.
 type poll struct {
-	answers map[string]answer
-	members map[string]presence // all members that any reply has listed
+	cmd          command
+	request      *broker.Publication
+	answers      map[string]answer
+	members      map[string]presence // all members that any reply has listed
+	disconnected map[string]bool     // the routing keys that reach no inbox
+	waited       time.Duration       // until the latest check
 }
 
 func (p *poll) add(body []byte) {
@@ -168,13 +214,31 @@ func (p *poll) add(body []byte) {
 }
 
 // over reports whether there is nothing more to wait for.
-func (p *poll) over(oneIsEnough, patienceOver bool) bool {
+func (p *poll) over(patienceOver bool) bool {
 	for _, a := range p.answers {
 		if a.Pending {
 			return false
 		}
 	}
-	return patienceOver || oneIsEnough && len(p.answers) > 0 || len(p.members) > 0 && len(p.silent()) == 0
+	if len(p.answers) > 0 && len(p.members) == 0 && !p.hasOneReceiver() { // the number of receivers is unknown
+		return p.waited >= ShortPatience
+	}
+	return patienceOver || len(p.awaited()) == 0
+}
+
+func (p *poll) hasOneReceiver() bool { return p.cmd.ForLeader || p.cmd.member != "" }
+
+// awaited returns the routing keys of the receivers that may still acknowledge the command.
+func (p *poll) awaited() (keys []string) {
+	if len(p.answers) == 0 {
+		keys = []string{p.request.RoutingKey}
+	} else if !p.hasOneReceiver() {
+		keys = slices.Collect(maps.Keys(p.members))
+	}
+	return slices.DeleteFunc(keys, func(key string) bool {
+		_, answered := p.answers[key]
+		return answered || p.disconnected[key]
+	})
 }
 
 func (p *poll) silent() []Identity {
@@ -191,7 +255,7 @@ func (p *poll) replies() *Replies {
 	r := &Replies{Silent: p.silent()}
 	for _, a := range p.answers {
 		if a.Pending {
-			a.Error = "it received the command but did not report the result"
+			a.Error = "it received the command but did not report the result, so the command may still take effect"
 		}
 		r.Answers = append(r.Answers, a.Answer)
 	}

@@ -25,6 +25,7 @@ const (
 )
 
 // Commands that the leader executes. It replies once the broker has confirmed the change.
+// All but OpTrigger must be safe to repeat, because a Client may send them again.
 const (
 	OpStatus         = "status"         // the result is a Status
 	OpKeep           = "keep"           // stores a persistent pause of a pool's queue; the result is a Pause

@@ -15,9 +15,9 @@ func TestASlowInstanceIsNotReportedAsSilent(t *testing.T) {
 		begin := time.Now()
 		r.want("answers", len(r.all(Command{Op: OpTree}).Answers), 3)
 		r.want("seconds with all there", int(time.Since(begin).Seconds()), 0)
-		c.freeze(20 * time.Second)
+		c.freeze(24 * time.Second)
 		r.want("silent", r.all(Command{Op: OpTree}).Silent, []Identity{{Name: "c"}})
-		r.want("seconds with a silent one", int(time.Since(begin).Seconds()), 2)
+		r.want("seconds with a silent one", int(time.Since(begin).Seconds()), 10)
 		r.want("the result after 10 s", string(r.all(Command{Op: OpScale, Workers: 10}).Answers[1].Result), `"scale"`)
 		r.want("silent since", a.Status().Instances[2].Silent, begin)
 	})
@@ -30,12 +30,76 @@ func TestNobodyIsThere(t *testing.T) {
 		a := r.start("a")
 		c := must(Dial(r.Context(), r.dialer()))
 		defer c.Close(r.Context())
-		a.freeze(3 * time.Second)
+		a.freeze(Patience + time.Second)
 		_, err = c.Leader(r.Context(), Command{Op: OpStatus})
 		r.want("with a leader that hangs", errors.Is(err, ErrNoLeader), true)
 		r.stop(a)
 		_, err = c.All(r.Context(), Command{Op: OpTree})
 		r.want("after its end", errors.Is(err, ErrNobody), true)
+	})
+}
+
+func TestAClientWaitsOnlyForConnectedInstances(t *testing.T) {
+	const busy = 5 * time.Second
+	slow := func(_ *rig, n *node) { n.freeze(busy) }
+	frozen := func(_ *rig, n *node) { n.freeze(2 * Patience) }
+	killedUnnoticed := func(r *rig, n *node) {
+		n.cutOff(time.Second)
+		time.AfterFunc(firstCheck/2, n.disconnect)
+	}
+	for name, tt := range map[string]struct {
+		others, silent int
+		fault          func(*rig, *node)
+		wait           time.Duration
+		err            error
+	}{
+		"slow":                             {fault: slow, wait: busy},
+		"frozen":                           {fault: frozen, wait: Patience, err: ErrUncertain},
+		"stopped":                          {fault: (*rig).stop, err: ErrNobody},
+		"killed":                           {fault: (*rig).kill, err: ErrNobody},
+		"killed before the broker sees it": {fault: killedUnnoticed, err: ErrNobody},
+		"one of two is slow":               {others: 1, fault: slow, wait: busy},
+		"one of two is frozen":             {others: 1, fault: frozen, wait: Patience, silent: 1},
+		"one of two is stopped":            {others: 1, fault: (*rig).stop},
+		"one of two is killed":             {others: 1, fault: (*rig).kill, silent: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(r *rig) {
+				for range tt.others {
+					r.start("other")
+				}
+				tt.fault(r, r.start("a"))
+				c := must(Dial(r.Context(), r.dialer()))
+				defer c.Close(r.Context())
+				began := time.Now()
+				replies, err := c.All(r.Context(), Command{Op: OpPause, On: "pool"})
+				r.want("wait", time.Since(began).Truncate(time.Second), tt.wait)
+				if !errors.Is(err, tt.err) {
+					r.Fatalf("got %v, want %v", err, tt.err)
+				}
+				if err == nil {
+					r.want("silent", len(replies.Silent), tt.silent)
+				}
+			})
+		})
+	}
+}
+
+func TestACommandReachesALeaderThatIsElectedLater(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		a := r.start("a")
+		r.start("b")
+		a.cutOff(Patience)
+		time.AfterFunc(time.Second, a.disconnect)
+		r.want("the leader", r.decree(Command{Op: OpKeep, On: "pool"}).Name, "b")
+	})
+}
+
+func TestASlowLeaderTriggersAScheduleOnce(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		r.start("a", every(time.Hour, "")).cutOff(3 * time.Second)
+		r.decree(Command{Op: OpTrigger, On: "tick"})
+		r.want("jobs", len(r.fired()), 1)
 	})
 }
 

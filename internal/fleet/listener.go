@@ -62,7 +62,7 @@ func (l *link) closeInbox(ctx context.Context) {
 }
 
 // Listeners returns the replies of the instances in Listen to a DeferredRequest without a subject. Their number is
-// unknown, so it waits for Patience, unless there is none.
+// unknown, so it waits for at least ShortPatience, unless there is none.
 func (c *Client) Listeners(ctx context.Context) ([]Answer, error) {
 	p, err := c.ask(ctx, command{Command: Command{Op: OpDeferred, Deferred: new(DeferredRequest)}, key: keyListeners})
 	if errors.Is(err, ErrNobody) {

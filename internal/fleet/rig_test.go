@@ -209,13 +209,17 @@ func (n *node) freeze(d time.Duration) {
 	n.cut, n.frozen = time.Now().Add(d), time.Now().Add(d)
 }
 
-// kill ends a member without a word.
-func (r *rig) kill(n *node) {
+func (n *node) disconnect() {
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, c := range n.conns {
 		c.Close()
 	}
-	n.mu.Unlock()
+}
+
+// kill ends a member without a word.
+func (r *rig) kill(n *node) {
+	n.disconnect()
 	r.stop(n)
 }
 

@@ -35,6 +35,7 @@ const (
 	kindResend  = "resend"
 	kindCommand = "command"
 	kindAnswer  = "answer"
+	kindProbe   = "probe" // members ignore it; its sender learns whether the broker can route it
 )
 
 const (

@@ -46,6 +46,10 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	switch _, explained := errors.AsType[*exit.StatusError](err); {
 	case explained:
 		return err
+	case errors.Is(err, fleet.ErrUncertain):
+		return exit.Failed(exit.CodeTemporary, err, "it is safe to run the command again")
+	case errors.Is(err, fleet.ErrNoReply):
+		return exit.Failed(exit.CodeUnreachable, err, "the instance is busy or frozen: try again")
 	case errors.Is(err, fleet.ErrNobody):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a job store, a schedule, a limit, or `fleet: {}` in magne.yaml")
 	case errors.Is(err, fleet.ErrNoLeader):

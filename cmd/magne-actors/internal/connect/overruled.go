@@ -48,7 +48,7 @@ func (q *Broker) Overruled(ctx context.Context) (all []Overruling) {
 // instead if the broker is embedded, or if fleet.operators is set, because the leader would then log
 // our request as refused.
 func (q *Broker) fleetStatus(ctx context.Context) (s *fleet.Status) {
-	ctx, cancel := context.WithTimeout(ctx, fleet.Patience+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, fleet.ShortPatience+time.Second)
 	defer cancel()
 	if q.File.Broker.IsEmbedded() || len(q.File.Fleet.Operators) > 0 {
 		instance, _ := FindInstance(ctx, q.File)

@@ -18,7 +18,8 @@ import (
 )
 
 const allText = "\n\nWith --all the command is sent through the broker to every instance of the fleet. Instances that do not\n" +
-	"reply within 2 s are listed, and the exit status is then at least 1."
+	"reply within 10 s are listed, and the exit status is then at least 1. It is 75 if no instance confirms a change that\n" +
+	"may still take effect."
 
 // forAll is the implementation of a command when it is run with --all.
 type forAll func(ctx context.Context, l *runner, c *fleet.Client, args []string) error
@@ -72,6 +73,8 @@ type gathered[T any] struct {
 	Instances []reply[T]       `json:"instances"`
 	Silent    []fleet.Identity `json:"silent"`
 	Kept      *fleet.Pause     `json:"kept,omitempty"` // for pause and cancel: the record that the leader has stored
+
+	changes bool // the command is not read-only
 }
 
 // reply is the result or error from one instance.
@@ -89,7 +92,7 @@ func gather[R, T any](ctx context.Context, c *fleet.Client, cmd fleet.Command, s
 	if err != nil {
 		return nil, err
 	}
-	g := &gathered[T]{Instances: []reply[T]{}, Silent: replies.Silent}
+	g := &gathered[T]{Instances: []reply[T]{}, Silent: replies.Silent, changes: cmd.On != ""}
 	for _, a := range replies.Answers {
 		r := reply[T]{Identity: a.Identity, Leads: a.Leads}
 		if result, err := resultOf[R](a); err != nil {
@@ -150,7 +153,10 @@ func (g *gathered[T]) failures() string {
 		}
 	}
 	for _, silent := range g.Silent {
-		fmt.Fprintf(&rest, "%s: no answer within %v\n", who(silent), fleet.Patience)
+		fmt.Fprintf(&rest, "%s: no answer\n", who(silent))
+	}
+	if len(g.Silent) > 0 && g.changes {
+		rest.WriteString("The command may still take effect on an instance that has not answered. Run it again to be sure.\n")
 	}
 	return rest.String()
 }

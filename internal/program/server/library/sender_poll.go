@@ -98,6 +98,7 @@ func (p *poller) askFleet(ctx context.Context) {
 	c, err := fleet.Dial(ctx, p.dialer)
 	if err == nil {
 		defer c.Close(ctx)
+		c.Patience = fleet.ShortPatience
 		replies, err = c.All(ctx, fleet.Command{Op: fleet.OpTree})
 	}
 	if err != nil {

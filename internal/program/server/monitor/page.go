@@ -57,7 +57,10 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	host, _ := os.Hostname() // the header then has no name
 	o.Instance = cmp.Or(p.Instance, host)
 	o.Trees = func(ctx context.Context) (*fleet.Replies, error) {
-		return askFleet(ctx, dialer, func(c *fleet.Client) (*fleet.Replies, error) { return c.All(ctx, fleet.Command{Op: fleet.OpTree}) })
+		return askFleet(ctx, dialer, func(c *fleet.Client) (*fleet.Replies, error) {
+			c.Patience = fleet.ShortPatience
+			return c.All(ctx, fleet.Command{Op: fleet.OpTree})
+		})
 	}
 	o.Leader = func(ctx context.Context, cmd fleet.Command) (fleet.Answer, error) {
 		return askFleet(ctx, dialer, func(c *fleet.Client) (fleet.Answer, error) { return c.Leader(ctx, cmd) })
