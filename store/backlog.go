@@ -87,7 +87,7 @@ func (s runtime) DeleteFromBacklog(ctx context.Context, keys []string, synced bo
 	if synced {
 		durability = "true"
 	}
-	err = s.write(ctx, synced, statement{fmt.Sprintf(text, durability), []any{encode(keys)}, appendTo(&deleted)})
+	err = s.writeOtherRows(ctx, synced, statement{fmt.Sprintf(text, durability), []any{encode(keys)}, appendTo(&deleted)})
 	return deleted, err
 }
 
@@ -106,7 +106,8 @@ func (s *Store) endInBacklog(ctx context.Context, revision int64, ids ...string)
 	if len(ids) == 0 || !s.has(jobschema.Backlogs) {
 		return nil
 	}
-	return s.write(ctx, false, statement{
+	write := s.singleOr(s.writeOtherRows, len(ids))
+	return write(ctx, false, statement{
 		sql:  "UPDATE magne_backlog SET ends = 0 WHERE id {among} AND revision < $2 AND {unsynced}",
 		args: []any{encode(ids), revision},
 	})

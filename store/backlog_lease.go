@@ -125,7 +125,7 @@ func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.Lease
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	err = s.write(ctx, false, statement{
+	err = s.writeOtherRows(ctx, false, statement{
 		`UPDATE magne_suspended SET claim = claim + 1, retry = {now} + CAST($2 AS BIGINT) WHERE job {among} AND retry <= {now} AND {unsynced}
 		RETURNING job, claim, due, message`,
 		[]any{encode(keys), s.options.Lease.Milliseconds()},
@@ -161,7 +161,7 @@ func (s runtime) NotEnded(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	return s.write(ctx, false, statement{
+	return s.writeOtherRows(ctx, false, statement{
 		sql:  "UPDATE magne_backlog SET ends = CASE WHEN expires <= {now} THEN {now} + 1000 ELSE expires END WHERE job {among} AND {unsynced}",
 		args: []any{encode(keys)},
 	})
@@ -193,7 +193,7 @@ func (s runtime) changeLeases(ctx context.Context, all []durable.Lease, assignme
 	if len(all) == 0 {
 		return nil
 	}
-	return s.write(ctx, false, statement{sql: "UPDATE magne_suspended SET " + assignments + " WHERE " + ownLeases + " AND {unsynced}", args: leaseArguments(all)})
+	return s.writeOtherRows(ctx, false, statement{sql: "UPDATE magne_suspended SET " + assignments + " WHERE " + ownLeases + " AND {unsynced}", args: leaseArguments(all)})
 }
 
 // StillWaiting returns the keys of the leases that are valid, and whose jobs have neither been deleted nor ended.

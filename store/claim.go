@@ -216,7 +216,7 @@ func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error
 func (s *Store) lockKey(ctx context.Context, c *Claim) (Decision, error) {
 	var holder, covered, started, until, now int64
 	var state State
-	err := s.read(ctx, statement{
+	err := s.readSingle(ctx, statement{
 		`SELECT k.claim, k.covered, COALESCE(j.state, ''), COALESCE(j.started, 0), COALESCE(j.until, 0), {now}
 		FROM magne_key k LEFT JOIN magne_job j ON j.id = k.job AND j.claim = k.claim WHERE k.key = $1`,
 		[]any{c.job.Key},
@@ -234,7 +234,7 @@ func (s *Store) lockKey(ctx context.Context, c *Claim) (Decision, error) {
 		return Busy, nil
 	}
 	d := Busy // unless the key still has the holder that was read
-	err = s.write(ctx, false, statement{
+	err = s.writeSingle(ctx, false, statement{
 		`INSERT INTO magne_key AS k (key, job, claim, covered, updated)
 		SELECT $1, $2, CAST($3 AS BIGINT), CAST($4 AS BIGINT), {now} WHERE {unsynced}
 		ON CONFLICT (key) DO UPDATE SET job = excluded.job, claim = excluded.claim, covered = excluded.covered, updated = excluded.updated
@@ -272,7 +272,7 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 		r := Record{ID: j.ID, State: o.State, Task: j.Task, Queue: j.Queue, Attempt: j.Attempt, Result: o.Result, Error: o.Error}
 		if v := s.memberValue(j.Member, &r); v != nil {
 			v.done = func() { s.queue.add(next) }
-			s.queueValue(v)
+			s.queueValues(v)
 			return
 		}
 	}

@@ -68,18 +68,6 @@ func (s *Store) read(ctx context.Context, st statement) error {
 	return s.query(ctx, s.db.QueryContext, st)
 }
 
-// write runs a statement that changes the database. Unless it is durable, its commit does not wait
-// for the disk; for PostgreSQL the statement must then contain {unsynced}.
-func (s *Store) write(ctx context.Context, durable bool, st statement) error {
-	for _, l := range []lock{s.writing, s.finishing} {
-		if err := l.acquire(ctx); err != nil {
-			return err
-		}
-		defer l.release()
-	}
-	return s.writeLocked(ctx, s.db.QueryContext, durable, st)
-}
-
 // writeTogether commits several statements durably, either all or none. Each must use all arguments, and none may
 // depend on the changes of another. PostgreSQL gets them as one statement, so that an instance that hangs
 // between them holds no locks.
@@ -113,20 +101,6 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 	}
 	return cmp.Or(s.checkFile(ctx), err)
 }
-
-// lock is a mutex for which a caller can stop waiting. It has the capacity 1.
-type lock chan struct{}
-
-func (l lock) acquire(ctx context.Context) error {
-	select {
-	case l <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (l lock) release() { <-l }
 
 // writeLocked is like write, but takes no lock. For SQLite the caller must hold Store.writing. For
 // PostgreSQL, send runs the statement.

@@ -32,10 +32,10 @@ func (s runtime) CountStart(ctx context.Context, q durable.Quota) (number int64,
 	var millis int64
 	for err == nil && number == 0 && millis <= 0 {
 		err = twice(func() error {
-			return s.write(ctx, false, statement{insertStart, args, func(r *sql.Rows) error { return r.Scan(&number) }})
+			return s.writeSingle(ctx, false, statement{insertStart, args, func(r *sql.Rows) error { return r.Scan(&number) }})
 		})
 		if err == nil && number == 0 {
-			err = s.read(ctx, statement{"SELECT " + startWait + " FROM " + nextStart, args, func(r *sql.Rows) error { return r.Scan(&millis) }})
+			err = s.readSingle(ctx, statement{"SELECT " + startWait + " FROM " + nextStart, args, func(r *sql.Rows) error { return r.Scan(&millis) }})
 		}
 	}
 	if err != nil {
@@ -47,7 +47,7 @@ func (s runtime) CountStart(ctx context.Context, q durable.Quota) (number int64,
 
 // RefundStart takes back a start whose job did not run.
 func (s runtime) RefundStart(ctx context.Context, q durable.Quota, number int64) error {
-	return s.write(ctx, false, statement{sql: "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND {unsynced}", args: []any{quotaScope(q), number}})
+	return s.writeSingle(ctx, false, statement{sql: "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND {unsynced}", args: []any{quotaScope(q), number}})
 }
 
 // ResetQuota forgets the starts of a throttle, and returns their number.

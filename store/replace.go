@@ -74,7 +74,7 @@ func (s *Store) reserve(ctx context.Context, all copies, id, queue string) (next
 	for _, r := range all {
 		next = max(next, r.latestRevision+1, r.cancelled+1)
 	}
-	err = s.write(ctx, false, statement{reserveRevision, []any{revisionKey(id), clean(queue, MaxID), next}, func(r *sql.Rows) error { return r.Scan(&next) }})
+	err = s.writeSingle(ctx, false, statement{reserveRevision, []any{revisionKey(id), clean(queue, MaxID), next}, func(r *sql.Rows) error { return r.Scan(&next) }})
 	if err != nil {
 		return 0, fmt.Errorf("store: replace job %q: %w", id, err)
 	}
@@ -214,7 +214,7 @@ func (s *Store) noteReplacement(ctx context.Context, r *row, by replacement) err
 		columns += ", replacement = $4"
 		args = append(args, encode(by))
 	}
-	return s.write(ctx, true, statement{sql: "UPDATE magne_job SET version = version + 1, " + columns + " WHERE id = $1 AND version = $2", args: args})
+	return s.writeSingle(ctx, true, statement{sql: "UPDATE magne_job SET version = version + 1, " + columns + " WHERE id = $1 AND version = $2", args: args})
 }
 
 // replacedBy returns the record that a replacement gets in place of r. Only a cancellation that came after
@@ -260,7 +260,7 @@ func (s *Store) reset(ctx context.Context, old *row, by replacement) error {
 		}
 	}
 	r := old.replacedBy(by)
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql: strings.Replace(writeReplacement, "{others}", s.assignAllBut("%[1]s = excluded.%[1]s", "id", "version"), 1),
 		args: []any{
 			r.key, r.version, string(r.State), null(r.Queue), null(clean(r.Task, MaxID)), null(r.until), r.revision, null(r.cancelled), encodeIfSet(by.Error), null(by.Args),

@@ -122,7 +122,7 @@ func (s *Store) signalRecord(ctx context.Context, r *row, sig *signal) error {
 // keepForSignal gives an id a record, and keeps that until the signal expires. Without a limit it is kept as
 // long as a cancellation, because the job's message may be delayed.
 func (s *Store) keepForSignal(ctx context.Context, key string, sig *signal) error {
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, until)
 		VALUES ($1, 'waiting', 1, 0, {now}, {now} + CAST($2 AS BIGINT))
 		ON CONFLICT (id) DO UPDATE SET state = 'waiting', until = excluded.until, updated = excluded.updated
@@ -133,7 +133,7 @@ func (s *Store) keepForSignal(ctx context.Context, key string, sig *signal) erro
 
 // replaceRefused makes room for a signal in a dead letter whose task may have refused an earlier value.
 func (s *Store) replaceRefused(ctx context.Context, key string, sig *signal) error {
-	err := s.write(ctx, true, statement{
+	err := s.writeSingle(ctx, true, statement{
 		sql:  "UPDATE magne_step SET value = $3 WHERE job = $1 AND name = $2 AND value <> ''",
 		args: []any{key, StepKey{sig.name, StepSignal}.column(), sig.value},
 	})
@@ -141,7 +141,7 @@ func (s *Store) replaceRefused(ctx context.Context, key string, sig *signal) err
 		return err
 	}
 	prefix := StepKey{durable.Pair(sig.name, ""), durable.KindInbox}.column()
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql:  "DELETE FROM magne_step WHERE job = $1 AND number = $2 AND name > $3 AND name < $4",
 		args: []any{key, durable.Rejected, prefix, prefix + "~"},
 	})
@@ -157,7 +157,7 @@ func (s runtime) MarkSignals(ctx context.Context, c *Claim, signals []durable.Ro
 	if rejected {
 		number = fmt.Sprint(durable.Rejected)
 	}
-	return s.write(ctx, false, statement{
+	return s.writeSingle(ctx, false, statement{
 		sql:  "UPDATE magne_step SET claim = $3, number = " + number + " WHERE job = $2 AND name {among} AND {unsynced}",
 		args: []any{columnsOf(signals), c.key, c.id},
 	})
@@ -186,13 +186,13 @@ func (s runtime) AdoptSignals(ctx context.Context, c *Claim, earlier []string) (
 	if err != nil || len(signals) == 0 {
 		return rows, true, err
 	}
-	err = s.write(ctx, true, statement{
+	err = s.writeSingle(ctx, true, statement{
 		sql: `INSERT INTO magne_step (job, name, number, at, due, value)
 		SELECT CAST($3 AS TEXT), name, number, at, due, value FROM magne_step WHERE job {among} AND name {among2} ON CONFLICT DO NOTHING`,
 		args: []any{encode(keys), columnsOf(signals), c.key},
 	})
 	if err == nil {
-		err = s.write(ctx, true, statement{sql: "DELETE FROM magne_step WHERE job {among} AND name {among2}", args: []any{encode(keys), columnsOf(signals)}})
+		err = s.writeSingle(ctx, true, statement{sql: "DELETE FROM magne_step WHERE job {among} AND name {among2}", args: []any{encode(keys), columnsOf(signals)}})
 	}
 	return rows, true, err
 }

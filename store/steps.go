@@ -136,8 +136,7 @@ func (s *Store) putAndWait(ctx context.Context, values ...*stepValue) error {
 	for _, v := range values {
 		v.done = func() { written <- struct{}{} }
 	}
-	s.values.add(values...)
-	s.queue.notify()
+	s.queueValues(values...)
 	for range values {
 		select {
 		case <-written:
@@ -186,7 +185,7 @@ func (s *Store) forgetSteps(ctx context.Context, old *row) error {
 	if !s.has(jobschema.Steps) {
 		return nil
 	}
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql:  "DELETE FROM magne_step WHERE job = $1 AND (SELECT version FROM magne_job WHERE id = $1) = $2",
 		args: []any{old.key, old.version},
 	})

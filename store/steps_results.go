@@ -74,7 +74,7 @@ func (s *Store) forgetReplacedSteps(ctx context.Context, old *row) error {
 	}
 	const unchanged = "job = $1 AND (SELECT version FROM magne_job WHERE id = $1) = $2"
 	if old.isDeadLetter() {
-		err := s.write(ctx, true, statement{
+		err := s.writeSingle(ctx, true, statement{
 			sql: "UPDATE magne_step SET name = CAST($3 AS TEXT) || name, at = {now} WHERE " + unchanged +
 				" AND name LIKE 'step:%' AND CAST($3 AS TEXT) || name NOT IN (SELECT name FROM magne_step WHERE job = $1)",
 			args: []any{old.key, old.version, "replaced:" + strconv.FormatInt(old.revision, 10) + ":"},
@@ -83,7 +83,7 @@ func (s *Store) forgetReplacedSteps(ctx context.Context, old *row) error {
 			return err
 		}
 	}
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql: "DELETE FROM magne_step WHERE " + unchanged +
 			" AND (" + notReplaced + " AND name NOT LIKE 'hook:%' OR at < {now} - CAST($3 AS BIGINT))",
 		args: []any{old.key, old.version, s.options.KeepFailed.Milliseconds()},

@@ -84,7 +84,7 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 		return r.Open && r.Due <= now && r.Kind != durable.KindWait && r.Kind != string(StepSleep)
 	}
 	for {
-		err = s.write(ctx, false, statement{sql: timeouts, args: []any{c.key}})
+		err = s.writeSingle(ctx, false, statement{sql: timeouts, args: []any{c.key}})
 		if err == nil {
 			all, now, err = s.readRows(ctx, "value", "job = $1 AND "+notReplaced, c.key)
 		}
@@ -138,7 +138,7 @@ func (s runtime) DeleteRows(ctx context.Context, c *Claim, rows []durable.Row) e
 	if len(rows) == 0 {
 		return nil
 	}
-	return s.write(ctx, false, statement{
+	return s.writeSingle(ctx, false, statement{
 		sql:  "DELETE FROM magne_step WHERE job = $2 AND name {among} AND (SELECT claim FROM magne_job WHERE id = $2) = $3 AND {unsynced}",
 		args: []any{columnsOf(rows), c.key, c.id},
 	})
@@ -157,7 +157,7 @@ func (s runtime) SuspendWith(c *Claim, u Suspension, rows []durable.Row, failure
 		}
 	}
 	for _, r := range rows {
-		s.queueValue(&stepValue{key: c.key, name: columnOf(r), number: r.Number, value: string(r.Value), done: written})
+		s.queueValues(&stepValue{key: c.key, name: columnOf(r), number: r.Number, value: string(r.Value), done: written})
 	}
 	written()
 }

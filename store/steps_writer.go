@@ -11,8 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
-// This file writes the values of steps and the suspended jobs in batches, on the goroutine of Run.
-// Each statement is safe to repeat.
+// This file writes the values of steps and the suspended jobs in batches. Each statement is safe to repeat.
 
 // stepValue is one pending write of a step.
 type stepValue struct {
@@ -91,25 +90,6 @@ func (q *batchQueue[T]) commit(write func([]T) error) ([]T, error) {
 	return batch, nil
 }
 
-func (s *Store) queueValue(v *stepValue) {
-	s.values.add(v)
-	s.queue.notify()
-}
-
-// commitSteps writes one batch of values and one of suspended jobs.
-func (s *Store) commitSteps(ctx context.Context) error {
-	if s.stepsWritten() {
-		return nil
-	}
-	if _, err := s.values.commit(func(batch []*stepValue) error { return s.writeValues(ctx, batch) }); err != nil {
-		return err
-	}
-	_, err := s.suspending.commit(func(batch []*suspending) error { return s.writeSuspended(ctx, batch) })
-	return err
-}
-
-func (s *Store) stepsWritten() bool { return s.values.empty() && s.suspending.empty() }
-
 // putValues keeps the first value of each step. It also records the value of an attempt that has lost
 // its claim, because that step has run. A job without a record gets no value. An open wait gets the number of
 // its end in place of its due time; see durable.Order.
@@ -139,7 +119,7 @@ func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 			waking = append(waking, v.key)
 		}
 	}
-	err := s.write(ctx, true, statement{putValues, []any{encode(rows)}, func(r *sql.Rows) error {
+	err := s.writeOtherRows(ctx, true, statement{putValues, []any{encode(rows)}, func(r *sql.Rows) error {
 		var got stepValue
 		err := r.Scan(&got.key, &got.name, &got.value, &got.holder, &got.cancelled)
 		if v := byRow[[2]string{got.key, got.name}]; v != nil && err == nil {
@@ -149,16 +129,10 @@ func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 		}
 		return err
 	}})
-	if err == nil {
-		err = s.wake(ctx, slices.Compact(waking))
-	}
 	if err != nil {
 		return err
 	}
-	for _, v := range batch {
-		v.done()
-	}
-	return nil
+	return s.wake(ctx, slices.Compact(waking))
 }
 
 // stillSuspended is the condition that the record of r.job says that the claim r.claim has suspended it.
@@ -197,11 +171,11 @@ func (s *Store) writeSuspended(ctx context.Context, batch []*suspending) error {
 		jobs = append(jobs, []any{c.key, c.id, c.job.Queue, countedAs(u.Waits[0].Kind), string(u.Message)})
 		keys = append(keys, c.key)
 	}
-	if err := s.write(ctx, false, statement{sql: openWaits, args: []any{encode(waits)}}); err != nil {
+	if err := s.writeOtherRows(ctx, false, statement{sql: openWaits, args: []any{encode(waits)}}); err != nil {
 		return err
 	}
 	written := map[string]bool{}
-	err := s.write(ctx, true, statement{putSuspended, []any{encode(jobs)}, func(r *sql.Rows) error {
+	err := s.writeOtherRows(ctx, true, statement{putSuspended, []any{encode(jobs)}, func(r *sql.Rows) error {
 		var key string
 		err := r.Scan(&key)
 		written[key] = true
@@ -238,7 +212,8 @@ func (s *Store) wake(ctx context.Context, keys []string) error {
 		return nil
 	}
 	woken := false
-	err := s.write(ctx, true, statement{
+	write := s.singleOr(s.writeOtherRows, len(keys))
+	err := write(ctx, true, statement{
 		wakeSuspended,
 		[]any{encode(keys)},
 		func(*sql.Rows) error { woken = true; return nil },

@@ -42,10 +42,7 @@ type Store struct {
 	pollOffset time.Duration // see UntilPoll
 	changed    chan struct{} // capacity 1; noteChange sends
 
-	// A write holds both locks, because concurrent writes could deadlock in PostgreSQL, and would poll for
-	// the lock in SQLite. A batch of changes holds only one: it locks its rows in the order of their keys.
-	// That is finishing for the final outcomes in PostgreSQL, and otherwise writing.
-	writing, finishing lock
+	locks
 
 	session   session // for SQLite; guarded by writing
 	queue     writeQueue
@@ -55,9 +52,8 @@ type Store struct {
 	latency   latency
 	waiters   waiters
 
-	values     batchQueue[*stepValue]
-	suspending batchQueue[*suspending]
-	suspended  suspendedState
+	steps     stepQueue
+	suspended suspendedState
 }
 
 // statementTimeout is how long the database may take for one statement before it counts as down.
@@ -77,9 +73,11 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	o.MaxResult = cmp.Or(o.MaxResult, 64<<10)
 	o.Lease = cmp.Or(o.Lease, 15*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	s := &Store{db: pooler.Wrap(db), options: o, writing: make(lock, 1), finishing: make(lock, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
+	s := &Store{db: pooler.Wrap(db), options: o, locks: newLocks(db), queue: writeQueue{wake: make(chan struct{}, 1)}}
 	s.pollOffset = rand.N(time.Minute)
 	s.changed = make(chan struct{}, 1)
+	s.steps.wake = make(chan struct{}, 1)
+	s.steps.unwritten = map[string]int{}
 	s.schema = newSchemaState()
 	s.suspended.notice = make(chan struct{}, 1)
 	return s, nil
@@ -184,6 +182,12 @@ func (s *Store) dialectOf(ctx context.Context) (*dialect, error) {
 	}
 	s.dialect.Store(d)
 	return d, nil
+}
+
+// isPostgres is false until the database has been reached.
+func (s *Store) isPostgres() bool {
+	d := s.dialect.Load()
+	return d != nil && d.postgres
 }
 
 // Latency is a histogram of how long claims and outcomes have waited until they were committed.

@@ -58,8 +58,8 @@ func (s *Store) suspend(c *Claim, u Suspension, failure *Failure, done func(writ
 			done(false)
 			return
 		}
-		s.suspending.add(&suspending{u, c, done})
-		s.queue.notify()
+		s.steps.suspending.add(&suspending{u, c, done})
+		s.notifyOfSteps()
 	})
 }
 
@@ -128,7 +128,7 @@ func (s runtime) DueGroups(ctx context.Context) (groups []durable.DueGroup, err 
 // ResumeGroup is like [Store.ResumeDue] for one batch of one group.
 func (s runtime) ResumeGroup(ctx context.Context, g durable.DueGroup, publish func([]DueJob) (confirmed []DueJob)) (int, error) {
 	var due, ended []DueJob
-	err := s.write(ctx, false, statement{
+	err := s.writeOtherRows(ctx, false, statement{
 		sql: fmt.Sprintf(`UPDATE magne_suspended SET retry = {now} + %d WHERE job IN (
 		  SELECT job FROM magne_suspended WHERE queue = $1 AND kind = $2 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT %d {skipLocked}) AND {unsynced}
 		RETURNING job, claim, queue, message, (SELECT 1 FROM magne_job j WHERE j.id = magne_suspended.job
@@ -169,7 +169,7 @@ func (s *Store) deleteSuspended(ctx context.Context, jobs []DueJob) error {
 		claims[i] = strconv.FormatInt(j.claim, 10)
 	}
 	return twice(func() error {
-		return s.write(ctx, false, statement{
+		return s.writeOtherRows(ctx, false, statement{
 			sql:  "DELETE FROM magne_suspended WHERE job {among} AND CAST(claim AS TEXT) {among2} AND {unsynced}",
 			args: []any{encode(keys), encode(claims)},
 		})

@@ -92,12 +92,14 @@ func (q *writeQueue) refuseClaims(err error) {
 func (s *Store) Run(ctx context.Context) error {
 	defer s.keepSession(ctx, false)
 	s.polls.enabled.Store(true)
-	var sweeper sync.WaitGroup
+	var sweeper, steps sync.WaitGroup
 	defer sweeper.Wait()
+	defer steps.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Goroutines: deletes expired records; ends before Run returns.
+	// Goroutines: one deletes expired records, and one writes steps; both end before Run returns.
 	sweeper.Go(func() { s.keepSweeping(ctx) })
+	steps.Go(func() { s.keepWritingSteps(ctx) })
 	check := time.NewTimer(runtime{s}.UntilPoll(checkEvery))
 	defer check.Stop()
 	for due := true; ctx.Err() == nil; {
@@ -111,6 +113,7 @@ func (s *Store) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+	steps.Wait() // flush then writes the steps that are left
 	last, cancelLast := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancelLast()
 	_ = s.flush(last) // a message whose outcome is not written has not been acked
@@ -157,8 +160,7 @@ func (s *Store) flush(ctx context.Context) (err error) {
 	}()
 	s.awaitClaim()
 	for {
-		// Steps come first, so that a job's next attempt finds them.
-		if err := s.commitSteps(ctx); err != nil {
+		if err := s.flushSteps(ctx); err != nil {
 			return err
 		}
 		if err := s.commit(ctx, &s.queue.claims); err != nil {
@@ -177,7 +179,7 @@ func (s *Store) flush(ctx context.Context) (err error) {
 		}
 		noOutcomes := s.queue.outcomes.empty() // read first, so that the delay applies to the queued outcomes
 		delay := s.batchDelay()
-		switch d := s.dialect.Load(); {
+		switch {
 		case err != nil:
 		case noOutcomes && s.onlyOutcomesLeft():
 			return nil
@@ -186,7 +188,7 @@ func (s *Store) flush(ctx context.Context) (err error) {
 			if s.onlyOutcomesLeft() {
 				s.awaitChange(delay)
 			}
-		case d != nil && d.postgres:
+		case s.isPostgres():
 			background = make(chan error, 1)
 			// Goroutines: writes one batch; flush waits for it.
 			go func(result chan<- error) { result <- s.commit(ctx, &s.queue.outcomes) }(background)
@@ -200,7 +202,8 @@ func (s *Store) flush(ctx context.Context) (err error) {
 }
 
 func (s *Store) onlyOutcomesLeft() bool {
-	return s.queue.claims.empty() && s.queue.unclaimed.empty() && s.stepsWritten()
+	noSteps := s.steps.empty() || s.writesStepsSeparately()
+	return s.queue.claims.empty() && s.queue.unclaimed.empty() && noSteps
 }
 
 // commit writes one batch from a queue, or leaves it there. Only final outcomes wait for the disk. If the
@@ -209,7 +212,14 @@ func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
 	if q == &s.queue.outcomes {
 		s.queue.timing.beginCommit()
 	}
-	batch, err := q.commit(func(sorted []*change) error { return s.writeBatch(ctx, sorted) })
+	batch, err := q.commit(func(sorted []*change) error {
+		if s.steps.hasValuesOf(sorted) { // a job's steps come first, so that its next attempt finds them
+			if err := s.commitSteps(ctx); err != nil {
+				return err
+			}
+		}
+		return s.writeBatch(ctx, sorted)
+	})
 	if err != nil || len(batch) == 0 {
 		return err
 	}
