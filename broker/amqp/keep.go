@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"strings"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -30,6 +31,8 @@ const (
 	// renewalLasts is how long a renewal may appear as a consumer of its queue. It usually takes a few
 	// milliseconds.
 	renewalLasts = time.Second
+	// deadReadLasts is longer than the 10 s for which the monitor of an instance may read a dead-letter queue.
+	deadReadLasts = 11 * time.Second
 )
 
 // isRenewed reports whether instances renew queues on this broker.
@@ -39,15 +42,30 @@ func (c *connection) isRenewed() bool {
 	return product == rabbitMQ && atLeast(version, [2]int{4, 0})
 }
 
-// countAfterRenewal returns the counts of a queue. If it has consumers, it waits briefly for them to
-// leave, because the receiver of a renewal counts as one although it holds no message.
-func (a *Admin) countAfterRenewal(ch *amqp091.Channel, queue string) (amqp091.Queue, error) {
-	for end := time.Now().Add(cmp.Or(a.renewalLasts, renewalLasts)); ; <-time.After(10 * time.Millisecond) {
+// countAfterRenewal returns the counts of a queue. If it has consumers that may be instances, it waits for them
+// to leave, for at most half the time that ctx has left.
+func (a *Admin) countAfterRenewal(ctx context.Context, ch *amqp091.Channel, queue string) (amqp091.Queue, error) {
+	wait := a.instancesStay(queue)
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	for end := time.Now().Add(wait); ; <-time.After(10 * time.Millisecond) {
 		q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
-		if err != nil || q.Consumers == 0 || !a.connection.isRenewed() || time.Now().After(end) {
+		if err != nil || q.Consumers == 0 || !time.Now().Before(end) {
 			return q, err
 		}
 	}
+}
+
+// instancesStay returns how long an instance may count as a consumer of a queue whose jobs it does not run.
+func (a *Admin) instancesStay(queue string) time.Duration {
+	switch {
+	case strings.HasPrefix(queue, DeadExchange+"."), strings.HasSuffix(queue, ".XQ"):
+		return deadReadLasts
+	case a.connection.isRenewed():
+		return cmp.Or(a.renewalLasts, renewalLasts)
+	}
+	return 0
 }
 
 // expiry is what is known about how long the broker keeps an unused queue.

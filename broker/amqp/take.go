@@ -110,7 +110,7 @@ func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 
 // count sets Ready and Shared.
 func (t *Taking) count() error {
-	q, err := t.admin.countAfterRenewal(t.ch, t.queue)
+	q, err := t.admin.countAfterRenewal(t.ctx, t.ch, t.queue)
 	t.Ready = q.Messages
 	t.Shared = q.Consumers > 0
 	return err

@@ -95,10 +95,17 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	if _, ok, err := ch.Get(instance.Dead(queue), false); err != nil || !ok {
 		t.Fatalf("get: %v, %v", ok, err)
 	}
+	var commands []*instance.Process // they run together, because each waits for the other client to finish
 	for _, args := range [][]string{
 		{"export", queue, file}, {"groups", queue}, {"show", queue, "whole"}, {"replay", queue, "--all", "--dry-run"}, {"drop", queue, "--all", "--dry-run"},
 	} {
-		instance.Contains(t, dlqOf(t, r, args...).Want(t, 1).Stderr, "another consumer", "try again")
+		commands = append(commands, instance.Spawn(t, t.TempDir(), nil, nil, append([]string{"dlq"}, append(args, "--url", r.URL)...)...))
+	}
+	for _, p := range commands {
+		if code := p.Wait(); code != 1 {
+			t.Errorf("%v: got exit status %d, want 1", p.Cmd.Args, code)
+		}
+		instance.Contains(t, p.Stderr.String(), "another consumer", "try again")
 	}
 	if _, err := os.Stat(file); err == nil {
 		t.Error("an export of some letters has left a file")

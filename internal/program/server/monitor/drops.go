@@ -15,6 +15,7 @@ import (
 )
 
 // readDeadTimeout limits the reading of a dead-letter queue, during which no queue lengths are fetched.
+// Commands wait for the reading to end, so it must stay below deadReadLasts in package amqp.
 const readDeadTimeout = 10 * time.Second
 
 // dropWatch connects health.Drops to the prober. Only the prober's goroutine uses it, except for warnings.
@@ -65,8 +66,12 @@ func readDeaths(ctx context.Context, dialer amqp.Dialer, queue string) (deaths [
 	if err != nil {
 		return nil, err
 	}
+	if t.Shared { // it may be a command, which would miss the messages that this reader holds
+		return nil, errors.Join(errors.New("another client is reading it"), t.Close())
+	}
 	t.Most = min(t.Ready, health.MostRead)
-	until := time.Now().Add(readDeadTimeout / 2) // leaves time to return the messages
+	deadline, _ := ctx.Deadline()
+	until := time.Now().Add(time.Until(deadline) / 2) // leaves time to return the messages
 	for n := 0; n < t.Most && time.Now().Before(until); n++ {
 		var d *broker.Delivery
 		if d, err = t.Next(); d == nil {
