@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -53,11 +54,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	f.TaskQueues = c.TaskQueues
 	f.tunnel = c.TunnelURL
 	f.Library = c.Library
-	for _, kv := range os.Environ() { // the caller may want to log in as another broker user
-		if strings.HasPrefix(kv, "MAGNE_BROKER_") {
-			c.Environment = append(c.Environment, kv)
-		}
-	}
+	c.Environment = mergeEnvironments(c, os.Environ())
 	parse := config.Parse
 	if c.BrokerOnly {
 		parse = config.ParseBroker
@@ -67,6 +64,26 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 		err = nil // errors such as relative paths that do not resolve here only matter to the instance
 	}
 	return file, err
+}
+
+// mergeEnvironments adds the caller's variables to the instance's, because an application may need them to be
+// imported. Of those that affect the configuration, it adds only the broker's, which can name another user.
+func mergeEnvironments(c *control.Configuration, caller []string) []string {
+	var before, after []string // the last value of a name counts
+	for _, kv := range caller {
+		if strings.HasPrefix(kv, "MAGNE_BROKER_") {
+			after = append(after, kv)
+		} else if !affects(kv, c.Text) {
+			before = append(before, kv)
+		}
+	}
+	return slices.Concat(before, c.Environment, after)
+}
+
+// affects reports whether a variable, given as NAME=value, can change the meaning of a configuration.
+func affects(kv string, text []byte) bool {
+	name, _, _ := strings.Cut(kv, "=")
+	return strings.HasPrefix(name, "MAGNE_") || bytes.Contains(text, []byte("${"+name))
 }
 
 // usualSocket returns the socket of this directory's instance, or else that of its separate broker.
@@ -127,7 +144,7 @@ func ConfigProvider(file string, stdin []byte, environ []string, brokerOnly bool
 		}
 		c := &control.Configuration{File: path, Text: text, Environment: []string{}, BrokerOnly: brokerOnly}
 		for _, kv := range environ {
-			if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "MAGNE_") || bytes.Contains(text, []byte("${"+name)) {
+			if affects(kv, text) {
 				c.Environment = append(c.Environment, kv)
 			}
 		}

@@ -199,6 +199,12 @@ func existing(o Object, seen amqp.Seen, have *Object) Change {
 		c.State = Unknown
 		c.Why = "the broker was not asked"
 	}
+	if c.State == Differs && o.guessed {
+		return Change{
+			Object: o, State: Unknown, Why: "it exists, but the application has not reported which arguments it needs",
+			Do: "run this command where the application can be imported, with the environment of its workers",
+		}
+	}
 	if c.State == Differs && o.AsItIs {
 		c.State = Accepted
 	}

@@ -210,3 +210,32 @@ func TestReadersOfDelayQueuesMayTakeTheLock(t *testing.T) {
 		}
 	}
 }
+
+func TestAQueueThatItsApplicationHasNotReportedIsUnknown(t *testing.T) {
+	f, err := config.Parse(strings.NewReader("version: 1\npools: {p: {tasks: {hello: {builtin: echo}}}}"), "magne.yaml", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	facts := topology.Facts{Queues: map[string]amqp.Seen{"q": {Presence: amqp.Differs}}}
+	for _, c := range []struct {
+		pool config.Pool
+		want topology.State
+	}{
+		{config.Pool{App: "proj"}, topology.Unknown},
+		{config.Pool{App: "proj", Priorities: 3}, topology.Differs},
+		{config.Pool{}, topology.Differs},
+	} {
+		c.pool.Queue = "q"
+		c.pool.Codec = "celery"
+		f.Pools = []config.Pool{c.pool}
+		objects, err := topology.Of(f, topology.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range topology.Compare(objects, facts).Changes {
+			if got.Kind == topology.KindQueue && got.Name == "q" && got.State != c.want {
+				t.Errorf("app %q, priorities %d: got %s, want %s", c.pool.App, c.pool.Priorities, got.State, c.want)
+			}
+		}
+	}
+}

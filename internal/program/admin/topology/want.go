@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -49,6 +50,8 @@ type Object struct {
 	Pools []string `json:"pools,omitempty"`
 	// AsItIs is true if all those pools have an app or declare: passive, and so accept any arguments.
 	AsItIs bool `json:"as_it_is,omitempty"`
+
+	guessed bool // the properties are a framework's defaults, because the application has not reported its own
 }
 
 // id returns a key that is equal for objects that the broker treats as the same.
@@ -148,6 +151,9 @@ func (w *objectSet) pool(p *config.Pool, q broker.Queue, o *Options) error {
 	if err := w.queue(q, p.Name, asItIs); err != nil {
 		return err
 	}
+	if p.App != "" && q.Topology == nil && reflect.DeepEqual(q, (&config.Pool{Queue: q.Name, Codec: p.Codec}).BrokerQueue()) {
+		w.markGuessed(&q)
+	}
 	if p.Codec != (codec.Magne{}).Name() { // a queue with the magne codec has its own exchange
 		entry := broker.Topology{
 			Exchanges: []broker.Exchange{{Name: EntryExchange, Kind: "direct", Durable: true}},
@@ -173,6 +179,16 @@ func (w *objectSet) pool(p *config.Pool, q broker.Queue, o *Options) error {
 		return err
 	}
 	return w.topology(delayqueue.Exit(q.Name), p.Name, asItIs)
+}
+
+// markGuessed marks a queue, its exchange and its dead-letter queue. The application may declare them differently.
+func (w *objectSet) markGuessed(q *broker.Queue) {
+	for _, o := range w.list {
+		isDramatiqs := o.Name == q.Dead.Name && !strings.HasPrefix(o.Name, "magne.v1.")
+		if o.Name == q.Name || isDramatiqs {
+			o.guessed = true
+		}
+	}
 }
 
 // Waits reports whether a retry policy uses the broker's delay queues (waits), and whether it forbids
