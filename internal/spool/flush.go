@@ -201,7 +201,9 @@ func (s *Spool) onResult(e *entry, err error) {
 	s.unconfirmed--
 	if err == nil {
 		s.stats.Published++
-		s.stats.LastError = ""
+		if s.later.Len() == 0 { // otherwise it explains the messages that wait for a retry
+			s.stats.LastError = ""
+		}
 		s.markLocked(e)
 		s.wakeCommitter()
 	} else {

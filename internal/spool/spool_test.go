@@ -494,3 +494,21 @@ func TestInvalid(t *testing.T) {
 		t.Errorf("got %v, want what no broker takes refused", err)
 	}
 }
+
+func TestASuccessKeepsTheErrorOfAMessageThatIsLeft(t *testing.T) {
+	s := open(t, t.TempDir(), 0)
+	defer shut(t, s)
+	b := fakebroker.New()
+	c := session(t, b, "work")
+	defer c.Close(t.Context())
+	for _, result := range []error{broker.ErrRefused, nil} {
+		keep(t, s, "a")
+		b.Refuse(result)
+		if _, err := s.Drain(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if st := s.Stats(); st.Messages > 0 && st.LastError == "" {
+		t.Errorf("got %+v, want the reason why a message is left", st)
+	}
+}

@@ -196,3 +196,45 @@ func TestPublishUnreachable(t *testing.T) {
 	instance.Command(t, nil, "publish", "--url", instance.WrongPassword(t, r.URL, "nonsense"), "--queue", queue, "hello").Want(t, 3)
 	instance.Command(t, nil, "publish", "--url", strings.TrimSuffix(r.URL, "/")+"/no-such-vhost", "--queue", queue, "hello").Want(t, 3)
 }
+
+func TestPublishReachesOnlyTheNamedQueue(t *testing.T) {
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		kinds := []string{"topic", "fanout", "direct"}
+		pools := ""
+		for _, kind := range kinds {
+			pools += fmt.Sprintf("%[1]s: {exchange: {name: %[1]s, type: %[1]s, key: 'order.*'}, tasks: {hello: {builtin: echo}}}\n", kind)
+		}
+		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: pools})
+		r.Declare("audit", nil)
+		for _, kind := range kinds {
+			if err := r.Ch.QueueBind("audit", "#", kind, false, nil); err != nil {
+				t.Fatal(err)
+			}
+			a.PublishTo(kind, 1, "hello")
+			a.Settled(kind, 1)
+		}
+		said(a, 0, "publish hello --queue topic --exchange topic")
+		r.Take("audit", 1)
+		said(a, 1, "publish hello --queue topic --in 1h --exchange missing", "does not exist", "nothing was published")
+		said(a, 2, "spool flush --spool-dir "+a.Dir+"/missing", "does not exist")
+		a.Stop()
+	})
+}
+
+func TestPublishNeedsOnlyTheQueuesOwnExchange(t *testing.T) {
+	t.Parallel()
+	node := testenv.SharedNode(t)
+	vhost, url := node.VirtualHost(t)
+	a := instance.Start(t, instance.Setup{URL: url, Pools: "old: {codec: magne, tasks: {a: {builtin: echo}}}\n" +
+		"new: {exchange: {name: own, type: direct}, tasks: {b: {builtin: echo}}}"})
+	if out, err := node.Eval(t.Context(), fmt.Sprintf(`rabbit_auth_backend_internal:add_user(<<%[1]q>>, <<"guest">>, <<"test">>), `+
+		`rabbit_auth_backend_internal:set_permissions(<<%[1]q>>, <<%[1]q>>, <<"^$">>, <<"^(old|own)$">>, <<"^$">>, <<"test">>).`, vhost)); err != nil {
+		t.Fatal(out, err)
+	}
+	producer := []string{"MAGNE_BROKER_URL=amqp://" + vhost + ":guest" + url[strings.Index(url, "@"):]}
+	for pool, task := range map[string]string{"old": "a", "new": "b"} {
+		instance.CommandIn(t, a.Dir, producer, nil, "publish", task).Want(t, 0)
+		a.Settled(pool, 1)
+	}
+	a.Stop()
+}

@@ -9,9 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/units"
 )
@@ -89,6 +91,26 @@ func (t *target) prepare(ctx context.Context, session broker.Session) error {
 	err := declareDelay(ctx, session, t.queue.Name, time.Until(*t.due), t.timeout)
 	t.restartDelay()
 	return err
+}
+
+// checkUnusedExchange handles --exchange for a delayed job, which goes from the delay queues straight to its queue.
+func (t *target) checkUnusedExchange(ctx context.Context, e *term.Env, exchange string) error {
+	if t.due == nil || time.Until(*t.due) <= 0 || exchange == "" || exchange == topology.EntryExchange {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	admin, err := t.dialer.Admin(ctx)
+	if err != nil {
+		return connect.Unreachable(t.file, err)
+	}
+	defer admin.Close(ctx)
+	seen, err := admin.LookExchange(ctx, broker.Exchange{Name: exchange, Kind: "direct", Durable: true})
+	if err == nil && seen.Presence == amqp.Missing {
+		return exit.Failed(exit.CodeError, fmt.Errorf("the exchange %q does not exist", exchange), "nothing was published: leave out --exchange, which a delayed job does not need")
+	}
+	fmt.Fprintf(e.Stderr, "warning: a delayed job goes only to the queue %q, and not through the exchange %q\n", t.queue.Name, exchange)
+	return nil
 }
 
 // restartDelay counts the delay of --in from now, so that a slow login or the first declaration of

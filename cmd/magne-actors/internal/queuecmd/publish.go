@@ -99,7 +99,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	addSpoolDir(cmd, &f.spoolDir)
 	fs.StringVar(&f.url, "url", "", "`url` of the broker, instead of a configuration")
 	fs.StringVar(&f.queue, "queue", "", "queue to publish to (default: that of the pool that knows TASK)")
-	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, or the default exchange)")
+	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, if it is direct and has that key, or else the default exchange)")
 	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
 	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one job each; - for stdin")
 	fs.StringArrayVar(&f.kwargs, "kwarg", nil, "a named argument as `NAME=VALUE`, where VALUE is read like an ARG; may be repeated")
@@ -125,7 +125,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 // target is where and how to publish.
 type target struct {
 	file    *config.File // nil with --url
-	dialer  broker.Dialer
+	dialer  amqp.Dialer
 	queue   broker.Queue
 	codec   task.Codec
 	maxBody int // the pool's max_body, or 0 if unknown
@@ -196,6 +196,9 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 	if pool.App != "" && framework.LeftToApp(&q, pool.Codec) { // only the application knows its exchange and priorities
 		q.Exchange = ""
 		q.Priorities = math.MaxUint8
+	}
+	if q.Source().Kind != "direct" || q.BindingKey() != q.Name { // such an exchange does not route by the queue's name
+		q.Exchange = ""
 	}
 	return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
 }
@@ -288,6 +291,9 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 	}
 	t.queue.Exchange = cmp.Or(f.exchange, t.queue.Exchange)
 	t.due = due
+	if err := t.checkUnusedExchange(ctx, e, f.exchange); err != nil {
+		return err
+	}
 	if due != nil && f.due.in != "" {
 		t.in = due.Sub(begin)
 	}
@@ -367,7 +373,15 @@ func (t *target) run(ctx context.Context, session broker.Session, messages iter.
 	counts.Seconds = time.Since(begin).Seconds()
 	counts.Due = t.due
 	counts.ID = id
-	return counts, counts.failure(cmp.Or(unsent, err), first)
+	return counts, adviseOnRepeating(counts.failure(cmp.Or(unsent, err), first), counts.Confirmed+counts.Spooled+counts.Unknown > 0)
+}
+
+// adviseOnRepeating adds to the advice of a failed publish that a second run may duplicate jobs.
+func adviseOnRepeating(err error, anySent bool) error {
+	if failure, ok := errors.AsType[*exit.StatusError](err); ok && anySent {
+		failure.Hint += ".\n  A job without a confirm may still reach its queue. If you repeat the whole command, jobs may run twice"
+	}
+	return err
 }
 
 // errStalled means that the broker accepted or confirmed nothing for the whole --idle-timeout.

@@ -173,7 +173,7 @@ func (t *target) publishError(e *term.Env, err error) error {
 	if errors.Is(unsent, context.DeadlineExceeded) {
 		unsent = fmt.Errorf("%w: %w", errStalled, unsent)
 	}
-	return counts.failure(unsent, first)
+	return adviseOnRepeating(counts.failure(unsent, first), counts.Unroutable+counts.Refused == 0)
 }
 
 // resultError returns the error, with its exit status, for a published job that has no result.
@@ -184,14 +184,14 @@ func (t *target) resultError(err error, failed *publisher.TaskError) error {
 	case failed == nil && errors.Is(err, context.Canceled):
 		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the job was published: it will still run")
 	case failed == nil:
-		return exit.Failed(exit.CodeNoAnswer, err, "the job is still queued or running: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
+		return exit.Failed(exit.CodeNoAnswer, err, "the job is still queued or running, so do not send it again: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
 	}
 	oneLine := *failed
 	oneLine.Kind = display.Harmless(failed.Kind)
 	oneLine.Message = display.Harmless(failed.Message)
 	switch failed.State {
 	case "done":
-		return exit.Failed(exit.CodeError, &oneLine, "its result must be JSON and not larger than the pool's max_body")
+		return exit.Failed(exit.CodeError, &oneLine, "the task has succeeded, so do not send the job again")
 	case "expired":
 		return exit.Failed(exit.CodeTaskFailed, &oneLine, "no worker was free in time")
 	}

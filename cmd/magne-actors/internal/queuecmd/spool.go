@@ -2,6 +2,7 @@ package queuecmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,6 +84,17 @@ func spoolOptions(ctx context.Context, e *term.Env, f *spoolFlags, needsFile boo
 	}
 	o, err := spoolDir(f.dir, file)
 	return o, file, err
+}
+
+// checkDir refuses a --spool-dir that does not exist. That of the configuration may not have been needed yet.
+func (f *spoolFlags) checkDir(file *config.File) error {
+	if f.dir == "" || file != nil && f.dir == file.Broker.Spool.Dir {
+		return nil
+	}
+	if _, err := os.Stat(f.dir); errors.Is(err, os.ErrNotExist) {
+		return exit.UsageError(fmt.Errorf("--spool-dir: %s does not exist", display.Printable(f.dir)), "check the path; `magne-actors publish --spool` creates the directory")
+	}
+	return nil
 }
 
 // spoolStatus is the JSON output of spool status.
@@ -205,7 +217,7 @@ func flushSpool(ctx context.Context, e *term.Env, f *spoolFlags) error {
 		return err
 	}
 	dialer, err := flushDialer(f, file)
-	if err != nil {
+	if err = cmp.Or(err, f.checkDir(file)); err != nil {
 		return err
 	}
 	s, err := openSpool(o)
@@ -231,7 +243,8 @@ func flushSpool(ctx context.Context, e *term.Env, f *spoolFlags) error {
 		text += fmt.Sprintf(", and %d that belong to a running process", out.Others)
 	}
 	if err == nil && out.Left > 0 {
-		err = exit.Failed(exit.CodeTemporary, fmt.Errorf("%s left: %s", display.Count(out.Left, "message"), out.Error), "try again, or delete them with `magne-actors spool drop`")
+		err = exit.Failed(exit.CodeTemporary, fmt.Errorf("%s left: %s", display.Count(out.Left, "message"), out.Error),
+			"they stay in the spool: remove the cause, and try again; `magne-actors run` or `magne-actors queue declare` creates a missing queue")
 	}
 	return errors.Join(e.Print(out, text+"\n"), err)
 }
@@ -252,6 +265,8 @@ func flushDialer(f *spoolFlags, file *config.File) (amqp.Dialer, error) {
 	return d, nil
 }
 
+const unflushedAdvice = "the remaining messages stay in the spool: run the command again. An unconfirmed one may still reach its queue, and then arrives twice"
+
 // drain publishes the messages in the spool and prints its progress.
 func drain(ctx context.Context, e *term.Env, s *spool.Spool, dialer broker.Dialer, file *config.File, timeout time.Duration) (err error) {
 	session, err := dialWithin(ctx, dialer, timeout)
@@ -267,9 +282,9 @@ func drain(ctx context.Context, e *term.Env, s *spool.Spool, dialer broker.Diale
 	_, err = s.Drain(ctx, session)
 	switch {
 	case errors.Is(context.Cause(ctx), errStalled):
-		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%w: nothing was confirmed for %v", errStalled, timeout), "the remaining messages stay in the spool")
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%w: nothing was confirmed for %v", errStalled, timeout), unflushedAdvice)
 	case err != nil:
-		return exit.Failed(exit.CodeTemporary, err, "the remaining messages stay in the spool")
+		return exit.Failed(exit.CodeTemporary, err, unflushedAdvice)
 	}
 	return nil
 }
@@ -343,8 +358,8 @@ type droppedSpool struct {
 }
 
 func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error {
-	o, _, err := spoolOptions(ctx, e, f, false)
-	if err != nil {
+	o, file, err := spoolOptions(ctx, e, f, false)
+	if err = cmp.Or(err, f.checkDir(file)); err != nil {
 		return err
 	}
 	sum, err := spool.Look(o.Dir)
