@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/outbox"
 )
 
 // This file decides when a burst is over; see Options.Burst.
@@ -43,7 +45,7 @@ func (s *System) watchBurst(ctx context.Context) error {
 			for _, p := range now.working {
 				p.log.Info("the queue is empty")
 			}
-			s.failed.send(now.failures)
+			s.failed.send(errors.Join(now.failures, s.relays.leftBehind(idleSince)))
 			<-ctx.Done()
 		case s.noJobWaits(ctx, now, idleSince):
 			empty++
@@ -115,12 +117,22 @@ func (s *System) noJobWaits(ctx context.Context, b burstState, idleSince time.Ti
 }
 
 // outboxCutoff returns the time after which each outbox must have been found empty. An outbox that has begun to fail
-// must not keep the burst running. Its rows stay for the next run, and its relay has raised a warning.
+// must not keep the burst running. Its rows stay for the next run, and the burst ends with an error.
 func outboxCutoff(idleSince, now time.Time) time.Time {
 	if now.Sub(idleSince) > burstPatience {
 		return time.Time{}
 	}
 	return idleSince
+}
+
+// leftBehind returns an error for each outbox for which the burst has stopped waiting.
+func (r *relaySet) leftBehind(idleSince time.Time) (err error) {
+	for key, name := range r.Range {
+		if relay, ok := key.(*outbox.Relay); ok && !relay.CaughtUp(idleSince) && time.Since(idleSince) > burstPatience {
+			err = errors.Join(err, fmt.Errorf("outbox %s could not be emptied within %v, and its rows stay in the table: check its database, and run the burst again", name, burstPatience))
+		}
+	}
+	return err
 }
 
 // isFlushingSpool reports whether the spool has messages that the broker may accept now.

@@ -77,9 +77,9 @@ func (s *System) relayChild(o Outbox) supervisor.Child {
 			return s.pools.encode(j, j.Queue, at, time.Now())
 		},
 	})
-	s.relays.Store(relay, nil)
+	s.relays.Store(relay, o.Name)
 	run := func(ctx context.Context) error {
-		s.relays.Store(relay, nil)
+		s.relays.Store(relay, o.Name)
 		defer s.relays.Delete(relay)
 		select {
 		case <-s.ready:
@@ -93,7 +93,7 @@ func (s *System) relayChild(o Outbox) supervisor.Child {
 }
 
 // relaySet holds, as its keys, what publishes jobs from a database: the relays of the outboxes, and the
-// resumer of the job store.
+// resumer of the job store. A relay's value is its name.
 type relaySet struct{ sync.Map }
 
 // caughtUp reports whether all have published their due jobs, including the rows that were in an outbox

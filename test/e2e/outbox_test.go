@@ -33,6 +33,7 @@ func TestOutbox(t *testing.T) {
 		"bad input":               func(t *testing.T) { outboxBadInput(t, server.newDatabase(t, "bad_input")) },
 		"reload with replicas":    outboxReload,
 		"burst":                   outboxBurst,
+		"burst that leaves rows":  outboxFailsDuringBurst,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -336,4 +337,22 @@ func outboxBurst(t *testing.T) {
 	if code, runs := a.Wait(), e.DoneRuns(); code != 0 || runs["1"] != 1 {
 		t.Errorf("got the exit status %d and the runs %v, want 0 and one run", code, runs)
 	}
+}
+
+func outboxFailsDuringBurst(t *testing.T) {
+	s := sqliteShop(t)
+	e := instance.NewEndpoint(t)
+	e.Hold()
+	s.exec(magne.OutboxSchemaSQLite + `INSERT INTO magne_outbox (job) VALUES ('{"queue": "orders", "task": "hook", "args": [1]}')`)
+	a := instance.Launch(t, instance.Setup{Args: []string{"--burst"}, Pools: instance.Hook("orders", e.URL, ""), Top: fmt.Sprintf("outboxes: {shop: {url: %q}}", s.url)})
+	e.HasBegun(t, 1)
+	// The relay finds the outbox empty while this job is delayed.
+	s.exec(`INSERT INTO magne_outbox (job) VALUES ('{"queue": "orders", "task": "hook", "args": [2], "delay": 2}')`)
+	e.HasBegun(t, 2)
+	s.exec("ALTER TABLE magne_outbox RENAME TO other")
+	e.Release()
+	if code := a.Wait(); code != 1 {
+		t.Errorf("got the exit status %d, want 1", code)
+	}
+	a.Says("outbox shop could not be emptied")
 }
