@@ -178,7 +178,7 @@ func (c *Client) check(ctx context.Context, p *poll) {
 }
 
 func (c *Client) send(ctx context.Context, p *broker.Publication) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Patience)
+	ctx, cancel := context.WithTimeoutCause(ctx, c.Patience, fmt.Errorf("the broker has not confirmed the command within %v: %w", c.Patience, context.DeadlineExceeded))
 	defer cancel()
 	err := broker.PublishAndWait(ctx, c.link.Session, p)
 	switch {
@@ -188,6 +188,8 @@ func (c *Client) send(ctx context.Context, p *broker.Publication) error {
 		return ErrNobody
 	case c.link.blocked():
 		return errors.New("the broker blocks publishers (memory or disk alarm)")
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
 	}
 	return fmt.Errorf("send the command: %w", err)
 }

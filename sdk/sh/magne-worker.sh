@@ -20,6 +20,9 @@
 # deadline) and MAGNE_TASK_HEADER, the frame's header, JSON. MAGNE_TASK_ID is not the
 # job's id: each worker counts its tasks from 1, so use mktemp for unique file names.
 #
+# A failed task's error is only its exit status. What it has written to stderr is in the
+# instance's log: see magne-actors logs.
+#
 # What a task writes to fd 4 goes to whoever has called it and waits: JSON, or a text. The
 # environment has the variables that process.env and process.env_inherit of magne.yaml
 # name, no others.

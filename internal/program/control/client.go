@@ -12,8 +12,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -23,6 +25,9 @@ import (
 var (
 	// ErrUnreachable says that no instance answered in time: exit code 3.
 	ErrUnreachable = errors.New("no instance answers")
+	// ErrUncertain says that a request for a change has reached the instance, and that its outcome is unknown.
+	// Such an error wraps ErrUnreachable, too.
+	ErrUncertain = errors.New("the command was sent, and may still take effect")
 	// ErrNoBroker says that there is no broker inside the instance that answered.
 	ErrNoBroker = errors.New("the instance has no embedded broker")
 	// ErrNotFound says that the instance that answered has no such node, pool or task.
@@ -126,13 +131,21 @@ type request struct {
 	body         []byte
 }
 
+func (q request) changes() bool { return q.method == http.MethodPost && q.path != "/v1/diff" }
+
 func (c Client) ask(ctx context.Context, limit time.Duration, q request, into any) error {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	r, err := c.exchange(ctx, limit, q)
+	unanswered := err != nil && connected.Load() || r.code == http.StatusServiceUnavailable
+	if err == nil && r.code != http.StatusOK {
+		err = c.refused(r)
+	}
+	if unanswered && q.changes() && errors.Is(err, ErrUnreachable) {
+		return fmt.Errorf("%w: %w", err, ErrUncertain)
+	}
 	if err != nil {
 		return err
-	}
-	if r.code != http.StatusOK {
-		return c.refused(r)
 	}
 	if err := json.Unmarshal(r.body, into); err != nil {
 		return fmt.Errorf("control: %s: decode answer: %w", c, err)

@@ -62,12 +62,13 @@ func TimeoutError(timeout fmt.Stringer, flag string) error {
 	return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker did not respond within %v", timeout), "raise --%s to wait longer", flag)
 }
 
-// Within calls f and replaces its error with TimeoutError if the deadline of ctx has passed. An
-// error that reports an unreachable broker is kept.
+// Within calls f, and explains its error with --timeout if the deadline of ctx has passed. It keeps an error
+// that reports an unreachable broker.
 func Within(ctx context.Context, timeout fmt.Stringer, f func(context.Context) error) error {
 	err := f(ctx)
 	if err != nil && exit.Status(err) != exit.CodeUnreachable && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return TimeoutError(timeout, "timeout")
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker did not respond within %v: %w", timeout, err),
+			"any change that was already sent may still take effect; run the command again, and raise --timeout to wait longer")
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,7 @@ func AddFleetFlags(cmd *cobra.Command) func() *BrokerFlags {
 
 // WithFleet connects to the fleet through the broker, calls do, and disconnects.
 func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context.Context, *fleet.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, f.Timeout, fmt.Errorf("the broker or the instances did not respond within %v: %w", f.Timeout, context.DeadlineExceeded))
 	defer cancel()
 	b, err := BrokerOf(ctx, e, f)
 	if err != nil {
@@ -39,7 +40,7 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	c, err := fleet.Dial(ctx, b.Dialer)
 	if err == nil {
 		defer c.Close(ctx)
-		err = Within(ctx, f.Timeout, func(ctx context.Context) error { return do(ctx, c) })
+		err = do(ctx, c)
 	} else if !errors.Is(err, fleet.ErrNobody) && !errors.Is(err, broker.ErrForbidden) {
 		return Unreachable(b.File, err)
 	}
@@ -48,6 +49,8 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 		return err
 	case errors.Is(err, fleet.ErrUncertain):
 		return exit.Failed(exit.CodeTemporary, err, "it is safe to run the command again")
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, broker.ErrUnknown):
+		return exit.Failed(exit.CodeTemporary, err, "nothing was changed: try again")
 	case errors.Is(err, fleet.ErrNoReply):
 		return exit.Failed(exit.CodeUnreachable, err, "the instance is busy or frozen: try again")
 	case errors.Is(err, fleet.ErrNobody):

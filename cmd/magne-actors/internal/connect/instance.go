@@ -116,12 +116,20 @@ func (f *instanceFlags) remote() (control.Client, error) {
 // NoInstance adds an exit status and advice to an error of the control client.
 func NoInstance(err error) error {
 	switch {
+	case errors.Is(err, control.ErrUncertain):
+		return exit.Failed(exit.CodeUnreachable, err, "when `magne-actors status` answers, check the result, and run the command again if it has had no effect")
 	case errors.Is(err, control.ErrDenied):
-		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
+		cause := control.ErrDenied // err itself says that no instance answers
+		if reply, ok := errors.AsType[control.ReplyError](err); ok {
+			cause = reply
+		}
+		return exit.Failed(exit.CodeUnreachable, fmt.Errorf("the instance has refused the request: %w", cause), "the token is control.token of the instance: set %s or --token-file", tokenVariable)
 	case errors.Is(err, control.ErrOtherInstance):
 		return exit.Failed(exit.CodeUnreachable, err, "to reach that instance, pass its socket with --socket; `magne-actors run` starts this configuration")
 	case errors.Is(err, control.ErrUnreachable) && errors.Is(err, fs.ErrNotExist) && isStarting():
 		return exit.Failed(exit.CodeUnreachable, err, startingAdvice)
+	case errors.Is(err, control.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded):
+		return exit.Failed(exit.CodeUnreachable, err, "the instance may be busy or frozen; this request has changed nothing, so try again")
 	case errors.Is(err, control.ErrUnreachable):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
 	case errors.Is(err, control.ErrAddress):

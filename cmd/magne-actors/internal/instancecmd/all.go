@@ -155,8 +155,8 @@ func (g *gathered[T]) failures() string {
 	for _, silent := range g.Silent {
 		fmt.Fprintf(&rest, "%s: no answer\n", who(silent))
 	}
-	if len(g.Silent) > 0 && g.changes {
-		rest.WriteString("The command may still take effect on an instance that has not answered. Run it again to be sure.\n")
+	if rest.Len() > 0 && g.changes {
+		rest.WriteString("After a timeout or a missing answer, the command may still take effect. It is safe to run it again.\n")
 	}
 	return rest.String()
 }

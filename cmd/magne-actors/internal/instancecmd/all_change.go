@@ -36,6 +36,9 @@ func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 			}
 			return &done
 		})
+		if errors.Is(err, fleet.ErrNobody) && (kept != nil || released || unkept != nil) {
+			return exit.Failed(exit.CodeTemporary, errors.New("the instances have disconnected during the command, which may still take effect"), "it is safe to run the command again")
+		}
 		if err != nil {
 			return err
 		}
@@ -47,7 +50,11 @@ func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 		if kept != nil {
 			text += "kept for instances that start later, " + display.Harmless(kept.Told()) + "\n"
 		}
-		return cmp.Or(notKept(unkept, "the pause will not expire, and instances that start later will not apply it"), g.print(l, text))
+		consequence := "the pause may not expire, and instances that start later may not apply it"
+		if o.Verb == fleet.OpResume { // each instance reports if a persistent pause remains
+			unkept = nil
+		}
+		return cmp.Or(notKept(unkept, consequence), g.print(l, text))
 	}
 }
 
@@ -55,10 +62,11 @@ func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep *expiryFlags) (kept *fleet.Pause, released bool, err error) {
 	switch {
 	case verb == fleet.OpResume:
-		// Ignore the error: the leader may hang, or belong to a service with other operators, and
-		// that must not keep the instances from resuming. Each instance reports if a persistent pause
-		// remains.
-		released, _ = askLeader[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
+		released, err = askLeader[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
+		// The leader may belong to a service with other operators. Its refusal must not keep the instances from resuming.
+		if !errors.Is(err, fleet.ErrNoLeader) {
+			err = nil
+		}
 	case keep == nil:
 	case !keep.wanted:
 		err = needs(keep.cmd, "keep", expiryFlagNames()...)
@@ -74,7 +82,7 @@ func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep
 // notKept explains the error when the instances applied a command but no leader stored it. so
 // describes the consequence. Other errors are returned unchanged.
 func notKept(err error, so string) error {
-	if !errors.Is(err, fleet.ErrNoLeader) {
+	if !errors.Is(err, fleet.ErrNoLeader) && !errors.Is(err, fleet.ErrNobody) {
 		return err
 	}
 	return exit.Failed(exit.CodeTemporary, fmt.Errorf("not kept: %w", err), "%s: run the command again in 15 s", so)
@@ -106,6 +114,6 @@ func cancelOfAll(cmd *cobra.Command) forAll {
 				text += "in a pool with job records, it also does so after that time\n"
 			}
 		}
-		return cmp.Or(notKept(err, "if the job is still queued, it will run"), g.print(l, text))
+		return cmp.Or(notKept(err, "if the job is still queued, it may run"), g.print(l, text))
 	}
 }

@@ -42,7 +42,7 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 		case errors.Is(err, control.ErrUnreachable), errors.Is(err, control.ErrNotOffered):
 			return err
 		case err != nil:
-			return exit.Failed(exit.CodeError, err, "magne-actors tasks lists the running jobs")
+			return exit.Failed(exit.CodeError, err, "it is safe to run the command again; magne-actors tasks lists the running jobs")
 		}
 		return l.Print(canceled{id, r.Cancelled}, fmt.Sprintf("%s is cancelled: %s\n", display.Printable(id), display.Count(r.Cancelled, "job")))
 	}).orAll(cmd, cancelOfAll(cmd), "for", "until")

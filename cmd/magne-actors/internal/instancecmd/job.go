@@ -144,6 +144,9 @@ func jobError(err error) error {
 				"  Without a store, the search in `magne-actors ui` finds running jobs, delayed jobs and dead letters")
 	case replied && errors.Is(err, control.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, reply, "pass control.token with --token-file, or use the control socket")
+	case replied && errors.Is(err, control.ErrUncertain):
+		return exit.Failed(exit.CodeUnreachable, reply, "the instance is running, but its job store did not answer; `magne-actors doctor` checks the database.\n"+
+			"  The change may have been stored: run the command again unless `magne-actors job status` shows it")
 	case replied:
 		return exit.Failed(exit.CodeUnreachable, reply, "the instance is running, but its job store did not answer; `magne-actors doctor` checks the database")
 	}

@@ -131,7 +131,7 @@ func waitError(r *store.Record, timeout time.Duration) error {
 	case r.State != store.Done:
 		return exit.Failed(exit.CodeTaskFailed, fmt.Errorf("job %s has ended in the state %s%s", name, r.State, cause), "%s shows the details", statusCommand(r.ID))
 	case r.Error != nil:
-		return exit.Failed(exit.CodeError, fmt.Errorf("job %s is done, but its result was not stored%s", name, cause), "a result must be JSON and not larger than store.max_result")
+		return exit.Failed(exit.CodeError, fmt.Errorf("job %s is done, but its result was not stored%s", name, cause), "the task has succeeded, so do not send the job again")
 	}
 	return nil
 }

@@ -115,6 +115,9 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		id, err := askLeader[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
+		if errors.Is(err, fleet.ErrUncertain) {
+			return exit.Failed(exit.CodeTemporary, err, "check whether the job has run before you trigger it again, or it may run twice")
+		}
 		if err != nil {
 			return err
 		}
