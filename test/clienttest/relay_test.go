@@ -94,13 +94,7 @@ func TestJobsForAMissingQueue(t *testing.T) {
 		run("p", out, "second")
 		a.Settled("work", 1)
 		r.Declare(out, nil)
-		// The instance may read these dead letters once, to see whether the broker has added them.
-		var replay instance.Result
-		testenv.Eventually(t, "the replay is the only reader", func() (bool, any) {
-			replay = instance.Command(t, nil, "dlq", "replay", "-c", a.Config, "work", "--reason", "undelivered")
-			return !strings.Contains(replay.Stderr, "another consumer"), replay
-		})
-		replay.Want(t, 0)
+		instance.Command(t, nil, "dlq", "replay", "-c", a.Config, "work", "--reason", "undelivered").Want(t, 0)
 		r.Holds(out, 2)
 		run("q", out, "second")
 		r.Holds(out, 4)

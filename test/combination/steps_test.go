@@ -4,10 +4,8 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -117,11 +115,7 @@ func (d *driver) cancelEverywhere(ahead []*job, waiting, unsent *job) {
 	d.publish(append(ahead, waiting)...)
 	d.during("cancel --all", func() {
 		for _, j := range []*job{waiting, unsent} {
-			// The command fails if an instance needs more than 2 s to answer.
-			testenv.Eventually(d.t, "cancel --all succeeds", func() (bool, any) {
-				err := d.run(0, "cancel", j.Key, "--all")
-				return err == nil, err
-			})
+			d.mustRun(0, "cancel", j.Key, "--all")
 		}
 	})
 	d.publish(unsent)
@@ -140,23 +134,11 @@ func (d *driver) inspect(dead *job, jobs []*job) {
 		d.publish(jobs...)
 		d.mustRun(0, "queue", "list")
 		d.mustRun(0, "delayed", "list")
-		d.showDeadLetters()
+		d.mustRun(0, "dlq", "show", pool)
 		for range deliveryLimitRounds {
 			d.mustRun(0, "dlq", "list")
 			d.mustRun(0, "queue", "peek", d.queue)
 		}
-	})
-}
-
-// showDeadLetters repeats `dlq show` while an instance reads the dead-letter queue. An instance does
-// that when another one has added a dead letter.
-func (d *driver) showDeadLetters() {
-	testenv.Eventually(d.t, "dlq show is the only reader", func() (bool, any) {
-		err := d.run(0, "dlq", "show", pool)
-		if err != nil && !strings.Contains(err.Error(), "another consumer") {
-			d.t.Fatal(err)
-		}
-		return err == nil, err
 	})
 }
 

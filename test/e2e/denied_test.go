@@ -35,7 +35,7 @@ func TestDeniedQueueFailsOnlyItsPool(t *testing.T) {
 	said(a, 0, "publish --wait hello world", `["world"]`)
 	said(a, 0, "publish --in 200ms hello")
 	a.Settled("q", 2)
-	fleetSaid(a, 0, "scale q 2 --all", "q has 2 workers on a[")
+	said(a, 0, "scale q 2 --all", "q has 2 workers on a[")
 	said(a, 0, "queue peek q")
 	said(a, 0, "dlq show q")
 	said(a, 1, "doctor", "queue old is not durable, and this broker denies such queues", permitTransient)

@@ -21,7 +21,7 @@ func TestWarningsOfAnotherInstance(t *testing.T) {
 		r := instance.Command(t, nil, "status", "--all", "-c", calm.Config)
 		return r.Code == 0 && strings.Contains(r.Stdout, "tasks_failing"), r.Stdout + r.Stderr
 	})
-	fleetSaid(calm, 1, "status --all --strict", "1 warning", "the server is down", "Fix the cause")
+	said(calm, 1, "status --all --strict", "1 warning", "the server is down", "Fix the cause")
 
 	readPage := signInToUI(t, calm)
 	var html string

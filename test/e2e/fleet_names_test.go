@@ -28,8 +28,8 @@ func TestTwoApplicationsWithTheSameNames(t *testing.T) {
 	}
 	shop, blog := start("shop", "1h", "2/s"), start("blog", "2h", "100/s")
 
-	fleetSaid(shop, 0, "schedule list", "cleanup@blog", "The definition of blog[", "That of shop[")
-	fleetSaid(shop, 2, "schedule trigger cleanup", "cleanup@shop or cleanup@blog")
+	said(shop, 0, "schedule list", "cleanup@blog", "The definition of blog[", "That of shop[")
+	said(shop, 2, "schedule trigger cleanup", "cleanup@shop or cleanup@blog")
 	said(shop, 0, "schedule trigger cleanup@shop")
 	said(shop, 0, "schedule trigger cleanup@blog")
 	shop.Settled("shop", 1)

@@ -20,13 +20,6 @@ func said(a *instance.App, code int, command string, wants ...string) {
 	instance.Contains(a.T, r.Stdout+r.Stderr, wants...)
 }
 
-// fleetSaid is like said, and repeats the command if a reply from the fleet is late.
-func fleetSaid(a *instance.App, code int, command string, wants ...string) {
-	a.T.Helper()
-	r := repeatIfLate(a.T, lateFleet, func() instance.Result { return withConfig(a, command) }).Want(a.T, code)
-	instance.Contains(a.T, r.Stdout+r.Stderr, wants...)
-}
-
 func withConfig(a *instance.App, command string) instance.Result {
 	a.T.Helper()
 	return instance.Command(a.T, nil, append(strings.Fields(command), "-c", a.Config)...)
@@ -47,46 +40,37 @@ func TestFleetCommands(t *testing.T) {
 	e.Hold()
 	send("runs")
 	e.HasBegun(t, 1)
-	fleetSaid(a, 0, "pause p --all --keep --reason move", "p is paused on a[", "by guest until")
+	said(a, 0, "pause p --all --keep --reason move", "p is paused on a[", "by guest until")
 	send("waits")
 	b := start("b")
 	said(b, 0, "why p", `"move"`, "resume p --all")
 	said(b, 1, "resume p", "with --all")
-	fleetSaid(b, 0, "tasks --all", "runs", "1 job on a[", ", b[")
+	said(b, 0, "tasks --all", "runs", "1 job on a[", ", b[")
 	elsewhere := func(env ...string) instance.Result { // as on a machine without a file or an instance
 		dir := t.TempDir()
 		env = append(env, "MAGNE_CONTROL_SOCKET="+dir+"/none")
-		return repeatIfLate(t, lateFleet, func() instance.Result { return instance.CommandIn(t, dir, env, nil, "tasks", "--all") })
+		return instance.CommandIn(t, dir, env, nil, "tasks", "--all")
 	}
 	instance.Contains(t, elsewhere("MAGNE_BROKER_URL="+r.URL).Want(t, 0).Stdout, "1 job on a[")
 	instance.Contains(t, elsewhere().Want(t, 2).Stderr, "magne.yaml", "--url")
-	commands := 0
-	cancelled := repeatIfLate(t, lateFleet, func() instance.Result {
-		commands++
-		return withConfig(b, "cancel runs --all")
-	}).Want(t, 0)
-	if commands == 1 { // otherwise an earlier command may have cancelled the job
-		instance.Contains(t, cancelled.Stdout, "1 running job")
-	}
-	fleetSaid(b, 0, "cancel waits --all", "0 running jobs")
-	fleetSaid(b, 0, "scale p 3 --all", "p has 3 workers on a[", ", b[")
-	fleetSaid(b, 2, "scale q 3 --all", "no instance has a pool q")
-	fleetSaid(b, 0, "resume p --all")
+	said(b, 0, "cancel runs --all", "1 running job")
+	said(b, 0, "cancel waits --all", "0 running jobs")
+	said(b, 0, "scale p 3 --all", "p has 3 workers on a[", ", b[")
+	said(b, 2, "scale q 3 --all", "no instance has a pool q")
+	said(b, 0, "resume p --all")
 	r.Holds(instance.Dead("p"), 2)
 	if got := e.BegunRuns(); len(got) != 1 {
 		t.Errorf("got the runs %v, want only the first", got)
 	}
 	e.Release()
-	// An instance reads the dead-letter queue once when the other one has added a dead letter.
-	repeatIfLate(t, "another consumer", func() instance.Result { return withConfig(b, "dlq replay p --reason cancelled") }).Want(t, 0)
+	said(b, 0, "dlq replay p --reason cancelled")
 	e.HasDone(t, 2)
 
 	testenv.Freeze(b.Cmd.Process)
-	status := repeatIfLate(t, "no instance of a fleet answers", func() instance.Result { return withConfig(a, "status --all") })
-	instance.Contains(t, status.Want(t, 1).Stdout, "leader", "]: no answer within 2s")
-	testenv.Thaw(b.Cmd.Process)
+	said(a, 1, "pause p --all", "p is paused on a[", "]: no answer", "may still take effect")
+	b.Kill()
 	a.Stop()
-	b.Stop()
+	said(a, 3, "resume p --all", "no instance of a fleet answers")
 }
 
 // TestFleetWithLeastRights: what `topology permissions` prints is enough for RabbitMQ.

@@ -131,7 +131,7 @@ func testFurtherQueues(t *testing.T, p *project, shared bool) {
 	p.command(0, "publish", "-n", "5", "--queue", "q0", "hold")
 	p.holds("q0", 3)
 	instance.Contains(t, p.command(0, "scale", "q0", "4"), "q0 may have up to 4 workers")
-	scaled := repeatIfLate(t, lateFleet, func() instance.Result { return instance.CommandIn(t, p.Dir, p.env, nil, "scale", "q0", "4", "--all") })
+	scaled := instance.CommandIn(t, p.Dir, p.env, nil, "scale", "q0", "4", "--all")
 	instance.Contains(t, scaled.Want(t, 0).Stdout, "q0 may have up to 4 workers on ")
 	p.holds("q0", 4)
 	p.command(0, "scale", "q2", "1")

@@ -170,15 +170,9 @@ func TestCommandsUpdateTheRecords(t *testing.T) {
 		want(t, "the exit status of purge", command("queue", "purge", "work", "--yes").Code, 0)
 		want(t, "a purged job", state("queued"), store.Cancelled)
 
-		cancelAll := func(args ...string) { // the command waits only 2 s for the instance
-			testenv.Eventually(t, "cancel --all succeeds", func() (bool, any) {
-				out := command(append([]string{"cancel", "--all"}, args...)...)
-				return out.Code == 0, out
-			})
-		}
-		cancelAll("briefly", "--for", "1m")
+		command("cancel", "briefly", "--all", "--for", "1m").Want(t, 0)
 		want(t, "after cancel --all --for", state("briefly"), store.Unknown)
-		cancelAll("for good")
+		command("cancel", "for good", "--all").Want(t, 0)
 		want(t, "after cancel --all", state("for good"), store.Cancelled)
 
 		a.Stop()

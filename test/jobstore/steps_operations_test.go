@@ -12,7 +12,6 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -27,9 +26,7 @@ func TestOperationsOnJobsWithSteps(t *testing.T) {
 			awaitStatus(t, a, id, waitsForApproval)
 		}
 		a.Look(0, "cancel", "cancelled")
-		testenv.Eventually(t, "cancel --all succeeds", func() bool {
-			return instance.Command(t, nil, "cancel", "cancelled everywhere", "--all", "-c", a.Config).Code == 0
-		})
+		instance.Command(t, nil, "cancel", "cancelled everywhere", "--all", "-c", a.Config).Want(t, 0)
 		a.Look(4, "job", "wait", "cancelled")
 		a.Look(4, "job", "wait", "cancelled everywhere")
 
