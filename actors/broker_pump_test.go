@@ -6,7 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -49,5 +51,39 @@ func TestAPauseDoesNotUseUpDeliveries(t *testing.T) {
 			}
 			r.expect(r.finish())
 		})
+	}
+}
+
+// bufferedConsumer is a cancelled consumer that still has deliveries.
+type bufferedConsumer struct {
+	broker.Consumer
+	buffer chan *broker.Delivery
+}
+
+func (c bufferedConsumer) Deliveries() <-chan *broker.Delivery { return c.buffer }
+
+func TestAFullPoolKeepsBufferedDeliveriesOnlyIfItOrdersJobs(t *testing.T) {
+	for running, want := range map[int]bool{1: true, 2: false} {
+		holder := throttle.NewHolder("a", func() {})
+		holder.Define(map[string]Throttle{"api": {Running: running}})
+		p := new(pool)
+		p.Store = true
+		p.recorder = noRecords{}
+		p.stop = new(shutdownState)
+		p.overrides = new(fleetOverrides)
+		p.policies.current.Store(new(policySet))
+		p.limits.pool = p
+		p.limits.throttle = poolThrottle{pool: p, task: "t", gate: holder.Open("work", "api", func() {})}
+		full := &generation{pool: p, watermark: credit.NewWatermark(1, 0)}
+		full.watermark.Add()
+		p.generation.Store(full)
+		consumer := bufferedConsumer{buffer: make(chan *broker.Delivery, 1)}
+		consumer.buffer <- new(broker.Delivery)
+		close(consumer.buffer)
+
+		(&pump{pool: p, from: &subscription{consumer: consumer, generation: full, opened: time.Now()}}).passOnBuffered()
+		if got := p.health.arrived.Load() != 0; got != want {
+			t.Errorf("with a limit of %d running jobs: got forwarded %v, want %v", running, got, want)
+		}
 	}
 }
