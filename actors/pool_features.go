@@ -37,6 +37,7 @@ func (p *pool) initFeatures() {
 	p.limits = poolLimits{pool: p, throttle: poolThrottle{pool: p}, configured: new(configuredThrottles)}
 	p.policies.current.Store(new(policySet))
 
+	p.scaling.changes = make(changeLock, 1)
 	p.scaling.size.Store(p.Size)
 	p.scaling.configured.Store(p.Size)
 	p.scaling.jobsWait = make(chan struct{}, 1)

@@ -189,7 +189,7 @@ func (g *sharedProcesses) load() (l load, most int) {
 			free++
 		}
 	}
-	l = load{workers: g.size, idle: max(free-1, 0), lastBusy: g.slots[g.size-1].jobs > 0, added: g.added.get()}
+	l = load{workers: g.size, idle: max(free-1, 0), added: g.added.get()}
 	if free == 0 {
 		for _, b := range g.borrowers {
 			if b.reported.Running == 0 && b.pool.waiting.Load() > 0 {

@@ -345,6 +345,9 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 			n.Shares = p.processes.shared.id
 			n.Detail = "uses " + n.Shares
 		}
+		if s.surplus.Load() && fill > 0 {
+			n.Detail += ", takes no new jobs"
+		}
 		n.Scaling = p.isScaling(i, n)
 		s.inspectQuarantine(n)
 	}

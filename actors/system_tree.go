@@ -135,7 +135,10 @@ func (p *pool) routerChild() supervisor.Child {
 func (p *pool) workerChild(n int) supervisor.Child {
 	i := n - 1
 	state := p.grow(i)
-	state.optional.Store(p.isAutoscaled(i))
+	others := int(p.scaling.growsFrom.Load())
+	state.isNew.Store(others > 0)
+	state.optional.Store(p.exceedsMinimum(max(others+1, n)))
+	state.surplus.Store(false)
 	c := supervisor.Child{
 		ID: p.workerID(i), Kind: treenode.Worker, Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown, Optional: state.optional.Load(),
 		Producer: func() actor.Actor { return p.worker(i) },
@@ -189,4 +192,7 @@ func (p *pool) onPairDown(e supervisor.Exit) {
 	p.onDown(e)
 }
 
-func (p *pool) onUp(*actor.PID, int) { p.setParked(false) }
+func (p *pool) onUp(*actor.PID, int) {
+	p.setParked(false)
+	p.checkSurplusLater()
+}

@@ -63,18 +63,17 @@ func (s *System) noteProgramStarts(slot *process.Slot) {
 	}
 }
 
-// isAutoscaled reports whether worker i runs only while the load requires it.
-func (p *pool) isAutoscaled(i int) bool {
+// exceedsMinimum reports whether the pool has that many workers only while the load requires it.
+func (p *pool) exceedsMinimum(workers int) bool {
 	size := p.scaling.size.Load()
-	return size != nil && i >= size.Min
+	return size != nil && workers > size.Min
 }
 
-// isScaling reports whether worker i, whose node is n, is being added, or is being removed by autoscaling.
+// isScaling reports whether worker i, whose node is n, is being added or removed.
 func (p *pool) isScaling(i int, n *supervisor.Node) bool {
-	from := int(p.scaling.growsFrom.Load())
-	isNew := from > 0 && i >= from
-	mayChange := isNew || p.isAutoscaled(i)
-	return mayChange && isStartingOrStopping(n)
+	w := p.workers.all()[i]
+	mayChange := w.isNew.Load() || p.exceedsMinimum(min(i+1, int(p.size.Load())))
+	return w.surplus.Load() || mayChange && isStartingOrStopping(n)
 }
 
 // isStartingOrStopping reports whether a worker is changing its state without having failed. A worker that

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// poolScaling is the state of a pool's autoscaling. Any goroutine may use it.
+// poolScaling is the state of a pool's scaling. Any goroutine may use it.
 type poolScaling struct {
 	size       atomic.Pointer[Size] // nil without autoscaling
 	configured atomic.Pointer[Size] // size without the changes of System.Scale
@@ -19,6 +19,10 @@ type poolScaling struct {
 	added      lastAddition
 	jobsWait   chan struct{}      // wakes the autoscaler; its capacity is 1
 	groups     *credit.SizeGroups // of all pools of the System
+
+	changes        changeLock  // serializes the addition and removal of workers
+	hasSurplus     atomic.Bool // the supervisor may have more workers than pool.size; see worker_surplus.go
+	checkScheduled atomic.Bool // see checkSurplusLater
 }
 
 // load is the input of an autoscaling decision.
@@ -27,8 +31,7 @@ type load struct {
 	idle    int // workers with an empty mailbox
 	waiting int // workers needed for the runs that wait for a free slot, not counting suspects and throttled runs
 
-	lastBusy bool     // the worker that would be removed has jobs, which that would interrupt
-	added    addition // the latest attempt to add workers
+	added addition // the latest attempt to add workers
 }
 
 // sizer decides how many workers an autoscaled pool has. It reads no clock; the caller passes the
@@ -69,7 +72,7 @@ func (s *sizer) next(l load, now time.Time) int {
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
-	case l.workers > s.Min && idled >= s.IdleTTL && !l.lastBusy:
+	case l.workers > s.Min && idled >= s.IdleTTL:
 		s.idleSince = time.Time{}
 		return l.workers - 1
 	case failed && now.Before(l.added.at.Add(growthPause)):
@@ -131,6 +134,7 @@ func (s *scaler) run(ctx context.Context) error {
 		if s.sizer.Share != "" {
 			next = s.scaling.groups.Settle(s.Name, credit.Claim{
 				Group: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
+				Finishing: s.excessWorkers(size),
 			})
 		}
 		switch {
@@ -174,10 +178,9 @@ func (s *scaler) load(size int) load {
 	runs := int(s.waiting.Load() - s.suspects.Load() - s.limits.throttle.waiting.Load())
 	each := s.workerSlots()
 	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.scaling.added.get()}
-	for i, w := range s.workers.all() {
+	for _, w := range s.workers.all() {
 		if w.mailboxFill.Load() > 0 {
 			l.idle = max(l.idle-1, 0)
-			l.lastBusy = i >= size-1 // a failed start can leave a gap in the numbers
 		}
 	}
 	return l
@@ -186,8 +189,9 @@ func (s *scaler) load(size int) load {
 // addWorkers blocks until each new worker is up or has failed to start.
 func (s *scaler) addWorkers(ctx context.Context, size, next int) {
 	s.log.Info("autoscaling the pool", "workers", size, "to", next)
+	keepsSurplus := s.scaling.hasSurplus.Load() // then a success does not show that the program starts
 	err := s.scale(ctx, next)
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || err == nil && keepsSurplus {
 		return
 	}
 	if err == nil {

@@ -89,10 +89,6 @@ func (l *linter) times(p *Pool) {
 		l.read.warn(timeout, "%v is longer than shutdown (%v): jobs that still run then are cut off and run again; raise shutdown to %v",
 			short(hard), short(l.file.Shutdown), short(hard))
 	}
-	if p.Mode == modeProcess && p.Shutdown > 0 && hard > p.Shutdown {
-		l.read.warn(at+".shutdown", "%v is shorter than timeout.hard (%v): when a process is replaced or scaled away, a job that still runs then is cut off and runs again; "+
-			"raise it to %v", short(p.Shutdown), short(hard), short(hard))
-	}
 }
 
 // httpRetries warns about statuses in retry_on for which an HTTP task discards its job.

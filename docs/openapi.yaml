@@ -534,7 +534,7 @@ components:
         mailbox_fill: {type: integer, description: "Jobs assigned to a worker, waiting or running."}
         mailbox_size: {type: integer, description: "The most jobs that the router assigns to a worker at a time. For a worker process it is 0 until the process is ready, and grows while jobs are short."}
         shares: {type: string, description: "For a worker without a process of its own, the id of the supervisor of the shared processes."}
-        scaling: {type: boolean, description: "This worker is being added, or autoscaling is removing it. That counts as healthy."}
+        scaling: {type: boolean, description: "This worker is being added or removed. That counts as healthy."}
         handled: {type: integer, description: Messages that the actor has handled.}
         busy_since: {type: string, format: date-time, description: When the message came that the actor handles now.}
         failures: {type: integer, description: How often it ended with an error.}

@@ -60,7 +60,7 @@ type Node struct {
 	MailboxSize *int64 `json:"mailbox_size,omitempty"` // the most jobs that the router assigns to the worker at a time
 
 	Shares  string `json:"shares,omitempty"`  // for a worker without its own process, the supervisor of the shared ones
-	Scaling bool   `json:"scaling,omitempty"` // the worker is being added, or autoscaling is removing it, which is healthy
+	Scaling bool   `json:"scaling,omitempty"` // the worker is being added or removed, which is healthy
 
 	Queue      *Queue      `json:"queue,omitempty"`      // set for a router
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router

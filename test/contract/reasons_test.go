@@ -32,7 +32,6 @@ type reason struct {
 
 func reasons() []reason {
 	processes := func(k kind, _ string) bool { return k.hasProcess() }
-	removed := func(k kind, worker string) bool { return k.hasProcess() && worker != "p/1" }
 	first := func(_ kind, worker string) bool { return worker == "p/1" }
 	nobody := func(kind, string) bool { return false }
 	command := func(words ...string) func(*fixture) { return func(f *fixture) { f.command(words...) } }
@@ -48,7 +47,7 @@ func reasons() []reason {
 		{name: "exit 70", row: "status 70", begin: escalate, supervision: "pools: {intensity: 0}, root: {intensity: 0}", exits: true},
 		{name: "restart workers", row: "`restart` of a worker", begin: command("restart", "pool:p"), reaches: processes, graceful: true},
 		{name: "restart one worker", row: "`restart` of a worker", begin: command("restart", "p/1"), only: kind.hasProcess, reaches: first},
-		{name: "scale", row: "`scale`", begin: command("scale", "p", "1"), reaches: removed, graceful: true},
+		{name: "scale", row: "`scale`", begin: command("scale", "p", "1"), reaches: nobody},
 		{name: "parking", row: "parked", begin: park, only: kind.hasProcess, graceful: true},
 		{name: "new code", row: "`worker restart`", begin: command("worker", "restart", "p"), only: kind.hasProcess, reaches: nobody},
 		{name: "timeout", row: "other timeout"},

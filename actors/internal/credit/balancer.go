@@ -14,6 +14,7 @@ type Balancer struct {
 	levels  []list // the workers that can take a task, by level
 	min     int    // no level below it has a worker
 	load    int    // sum of all depths, including workers that are down
+	limit   int    // see SetLimit
 }
 
 type row struct {
@@ -62,9 +63,15 @@ func (b *Balancer) SetCapacity(worker, slots, queue int) {
 	b.link(worker)
 }
 
+// SetLimit makes Acquire fail while the Load is at least limit. 0 means no limit.
+func (b *Balancer) SetLimit(limit int) { b.limit = limit }
+
 // Acquire takes a slot of a least loaded worker, or else a place in a queue that has fewer than
 // maxQueued tasks. ok is false if there is neither.
 func (b *Balancer) Acquire(maxQueued int) (worker int, ok bool) {
+	if b.limit > 0 && b.load >= b.limit {
+		return 0, false
+	}
 	for ; b.min < min(b.slots+maxQueued, len(b.levels)); b.min++ {
 		if i := b.levels[b.min].head; i >= 0 {
 			b.Take(i)

@@ -25,6 +25,7 @@ type Claim struct {
 	Workers, Next int    // current number of workers, and the number that the pool wants
 	Min, Max      int    // the pool's own minimum, and the group's maximum
 	Idle, Waiting bool   // whether a worker is idle, and whether a job waits for a worker
+	Finishing     int    // workers that the pool has given up, but whose jobs still count towards Max
 }
 
 // claim is what SizeGroups remembers about a pool's last Claim.
@@ -85,13 +86,13 @@ func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	mayGrow := first && !full
 	next := c.Next
 	switch {
-	case shouldShrink && !giving && c.Workers > c.Min:
+	case shouldShrink && !giving && c.Finishing == 0 && c.Workers > c.Min:
 		m.giving = true
 		next = c.Workers - 1
 	case next > max(c.Workers, c.Min) && !mayGrow:
 		next = c.Workers // it waits for its turn
 	}
-	m.workers = max(c.Workers, next)
+	m.workers = max(c.Workers+c.Finishing, next)
 	m.atMinimum = !m.wantsMore && m.workers <= c.Min
 	return next, m
 }

@@ -49,3 +49,22 @@ func TestSizeGroups(t *testing.T) {
 		t.Errorf("%d workers of a after b has left, want 2", sizes["a"])
 	}
 }
+
+func TestJobsOfASurplusWorkerCountTowardsTheMaximum(t *testing.T) {
+	s := new(credit.SizeGroups)
+	long := credit.Claim{Group: "both", Workers: 4, Next: 4, Finishing: 1, Min: 1, Max: 6}
+	short := credit.Claim{Group: "both", Workers: 1, Next: 2, Min: 1, Max: 6, Waiting: true}
+	for range 2 {
+		if got := s.Settle("long", long); got != 4 {
+			t.Errorf("got %d workers, want 4 until the surplus one has finished", got)
+		}
+		if got := s.Settle("short", short); got != 1 {
+			t.Errorf("got %d workers beside 5 busy ones, want 1", got)
+		}
+	}
+	long.Finishing = 0
+	s.Settle("long", long)
+	if got := s.Settle("short", short); got != 2 {
+		t.Errorf("got %d workers beside 4 busy ones, want 2", got)
+	}
+}

@@ -69,8 +69,9 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "scale POOL WORKERS",
 		Short: "Change the number of workers in a pool of a running instance",
-		Long: "scale starts workers, or stops those with the highest numbers, and waits until the new ones are up or\n" +
-			"the others down. Running jobs may finish first. The change lasts until a reload changes the pool or the instance restarts.\n" +
+		Long: "scale starts workers and waits until they are up, or removes workers. It interrupts no job: idle\n" +
+			"worker processes stop at once, and busy ones after their jobs, for which scale does not wait.\n" +
+			"The change lasts until a reload changes the pool or the instance restarts.\n" +
 			"For an autoscaled pool, scale sets the maximum.\n\n" + poolStatus,
 		Example: "  magne-actors scale mail 16",
 		Args:    term.Exactly("a pool", "a number of workers"),
