@@ -29,6 +29,7 @@ type poolScaling struct {
 type load struct {
 	workers int // current number of workers
 	idle    int // workers with an empty mailbox
+	jobs    int // in the mailboxes of all workers
 	waiting int // workers needed for the runs that wait for a free slot, not counting suspects and throttled runs
 
 	added addition // the latest attempt to add workers
@@ -134,7 +135,7 @@ func (s *scaler) run(ctx context.Context) error {
 		if s.sizer.Share != "" {
 			next = s.scaling.groups.Settle(s.Name, credit.Claim{
 				Group: s.sizer.Share, Workers: size, Next: next, Min: s.sizer.Min, Max: s.sizer.Max, Idle: l.idle > 0, Waiting: l.waiting > 0,
-				Finishing: s.excessWorkers(size),
+				Finishing: s.excessWorkers(size), Busy: l.jobs >= size*s.workerSlots(),
 			})
 		}
 		switch {
@@ -179,7 +180,8 @@ func (s *scaler) load(size int) load {
 	each := s.workerSlots()
 	l := load{workers: size, idle: size, waiting: (runs + each - 1) / each, added: s.scaling.added.get()}
 	for _, w := range s.workers.all() {
-		if w.mailboxFill.Load() > 0 {
+		if fill := w.mailboxFill.Load(); fill > 0 {
+			l.jobs += int(fill)
 			l.idle = max(l.idle-1, 0)
 		}
 	}

@@ -26,6 +26,7 @@ type Claim struct {
 	Min, Max      int    // the pool's own minimum, and the group's maximum
 	Idle, Waiting bool   // whether a worker is idle, and whether a job waits for a worker
 	Finishing     int    // workers that the pool has given up, but whose jobs still count towards Max
+	Busy          bool   // jobs occupy all slots of its workers
 }
 
 // claim is what SizeGroups remembers about a pool's last Claim.
@@ -93,6 +94,8 @@ func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 		next = c.Workers // it waits for its turn
 	}
 	m.workers = max(c.Workers+c.Finishing, next)
-	m.atMinimum = !m.wantsMore && m.workers <= c.Min
+	before, known := claims[pool]
+	keepsCounting := known && !before.atMinimum && c.Busy // or shrinking to Min would raise the total of running jobs
+	m.atMinimum = !m.wantsMore && m.workers <= c.Min && !keepsCounting
 	return next, m
 }

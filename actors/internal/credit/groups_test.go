@@ -68,3 +68,17 @@ func TestJobsOfASurplusWorkerCountTowardsTheMaximum(t *testing.T) {
 		t.Errorf("got %d workers beside 4 busy ones, want 2", got)
 	}
 }
+
+func TestPoolThatHasShrunkToItsMinimumCountsWhileItIsBusy(t *testing.T) {
+	s := new(credit.SizeGroups)
+	s.Settle("long", credit.Claim{Group: "both", Workers: 2, Next: 1, Min: 1, Max: 6})
+	for i, step := range []struct {
+		busy bool
+		want int
+	}{{true, 5}, {true, 5}, {false, 6}, {true, 6}} {
+		s.Settle("long", credit.Claim{Group: "both", Workers: 1, Next: 1, Min: 1, Max: 6, Busy: step.busy})
+		if got := s.Settle("short", credit.Claim{Group: "both", Workers: 5, Next: 6, Min: 1, Max: 6, Waiting: true}); got != step.want {
+			t.Errorf("step %d: got %d workers, want %d", i, got, step.want)
+		}
+	}
+}
