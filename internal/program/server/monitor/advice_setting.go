@@ -30,6 +30,7 @@ type setting struct {
 	text      string // with {N} for the value
 	note      string
 	now, most int
+	inCode    bool // it is in the worker program, so a reload does not apply it
 }
 
 // advice says how to run up to factor times as many jobs at once. It returns "" unless their number would at
@@ -39,7 +40,9 @@ func (o origin) advice(w *workers, s *actors.PoolStats, factor int) string {
 	// Busy pools that share a maximum never reach it. The measurement has shown that their size is stable.
 	sharesMax := w.pool.Size != nil && w.pool.Size.Share != ""
 	mayGrow := s.Workers < s.MaxSize && !sharesMax
-	if w.slots() == 1 || sharesLimit || mayGrow {
+	// Without processes or Go handlers, the work is done by HTTP endpoints, whose load is unknown.
+	callsEndpoints := !o.library && (w.pool.Mode == actors.Coroutine || w.pool.Mode == actors.Thread)
+	if w.slots() == 1 || sharesLimit || mayGrow || callsEndpoints || w.hasLowCPULimit() {
 		return ""
 	}
 	set := o.setting(w)
@@ -51,8 +54,13 @@ func (o origin) advice(w *workers, s *actors.PoolStats, factor int) string {
 	if set.text == "" || value < 2*set.now {
 		return ""
 	}
-	return fmt.Sprintf("Jobs are waiting, but the workers use little CPU. To run %d jobs at once instead of %d, set %s, then restart the instance.%s",
-		w.slots()/set.now*value, w.slots(), strings.ReplaceAll(set.text, "{N}", strconv.Itoa(value)), set.note)
+	apply := "run `magne-actors reload`"
+	if set.inCode || o.library || o.flags || o.file == "-" {
+		apply = "restart the instance"
+	}
+	return fmt.Sprintf("Jobs are waiting, but the workers use little CPU. To run %d jobs at once instead of %d, set %s, then %s.%s "+
+		"Do not raise it if the jobs wait for something that is already at its limit, such as a database or a lock.",
+		w.slots()/set.now*value, w.slots(), strings.ReplaceAll(set.text, "{N}", strconv.Itoa(value)), apply, set.note)
 }
 
 func (o origin) setting(w *workers) setting {
@@ -88,9 +96,7 @@ func (o origin) inProgram(w *workers, fixed bool) (set setting) {
 	switch language, _, _ := strings.Cut(w.sdk, "/"); language {
 	case "py":
 		set = w.perWorker("`Worker(concurrency={N})` in the Python program")
-		if w.each == 1 {
-			set.note = " Tasks without `async` then run in threads: they must be thread-safe, and a timeout cannot interrupt them."
-		}
+		set.note = " The value applies to all queues of the program. Tasks without `async` run in that many threads: they must be thread-safe, and a timeout cannot interrupt them."
 	case "node":
 		set = w.perWorker("`new Worker({ concurrency: {N} })` in the Node.js program")
 		set.note = " This helps only tasks that wait with `await`."
@@ -99,6 +105,7 @@ func (o origin) inProgram(w *workers, fixed bool) (set setting) {
 	default:
 		return o.moreWorkers(w)
 	}
+	set.inCode = true
 	if fixed { // the lower of the two values applies
 		set.text += " and " + o.key(w.pool, "concurrency")
 	}

@@ -90,7 +90,10 @@ func TestAdviceNamesTheSettingWhereTheUserSetsIt(t *testing.T) {
 		"`pools.a-b.workers` to 8":                                   func(b *backlog) { b.sdk = "sh/1" },
 		"`pools.a-b.size.max` to 8":                                  func(b *backlog) { b.sdk, b.pool.Size = "", &actors.Size{} },
 		"`MAGNE_POOLS_A_B_WORKERS=8`":                                func(b *backlog) { b.sdk, b.file = "", "-" },
-		"`pools.a-b.slots` to 10":                                    func(b *backlog) { b.pool.Mode = actors.Coroutine },
+		"`pools.a-b.slots` to 10":                                    func(b *backlog) { b.pool.Mode = actors.Oneshot },
+		"magne.yaml, then run `magne-actors reload`":                 func(b *backlog) { b.sdk = "sh/1" },
+		"Python program, then restart the instance":                  func(b *backlog) { b.quota = 2 },
+		"run in that many threads":                                   func(b *backlog) { b.each = 2 },
 		"`Concurrency: 10` in each `magne.Job`":                      func(b *backlog) { b.pool.Mode, b.library = actors.Coroutine, true },
 		"`--concurrency 8`":                                          func(b *backlog) { b.configure("celery", 1); b.flags = true },
 		"`--concurrency 40`":                                         func(b *backlog) { b.configure("celery", 4); b.flags = true },
@@ -131,6 +134,9 @@ func TestNoAdviceWithoutEvidenceThatItHelps(t *testing.T) {
 		"autoscaling has room":    func(b *backlog) { b.stats.MaxSize = 4 },
 		"one job at a time":       func(b *backlog) { b.count = 1 },
 		"concurrency: 1":          func(b *backlog) { b.configure("json", 1) },
+		"HTTP tasks":              func(b *backlog) { b.pool.Mode = actors.Coroutine },
+		"a container's CPU limit": func(b *backlog) { b.quota = 1.5 },
+		"a process's CPU limit":   func(b *backlog) { b.pool.Process.Spec.Limits.CPU = 0.2 },
 		"already high":            func(b *backlog) { b.each = 60 },
 	} {
 		b := newBacklog()

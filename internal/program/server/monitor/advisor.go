@@ -35,6 +35,7 @@ func (a *advisor) advise(system *actors.System, in *health.Input, work *control.
 		if w == nil {
 			continue
 		}
+		w.quota = osproc.CPUQuota(os.DirFS("/"))
 		m := cmp.Or(before[p.Pool], new(measurement))
 		a.measured[p.Pool] = m
 		m.update(in.Now, s, w, osproc.CPUDemand)
@@ -50,15 +51,23 @@ func (a *advisor) advise(system *actors.System, in *health.Input, work *control.
 // workers describes the running workers of a pool.
 type workers struct {
 	pool        *actors.Pool
-	count, each int    // how many there are, and how many jobs each runs at once
-	sdk         string // such as "py/0.6.0"
-	limited     int64  // how many of their jobs had a limit
-	pids        []int  // the processes that run the jobs, except shared ones
-	sharing     int    // how many workers use a shared process, which other pools use too
-	cpus        int    // how many CPUs they would use if the jobs were CPU-bound
+	count, each int     // how many there are, and how many jobs each runs at once
+	sdk         string  // such as "py/0.6.0"
+	limited     int64   // how many of their jobs had a limit
+	pids        []int   // the processes that run the jobs, except shared ones
+	sharing     int     // how many workers use a shared process, which other pools use too
+	cpus        int     // how many CPUs they would use if the jobs were CPU-bound
+	quota       float64 // the CPU limit of the instance, or 0 or +Inf if there is none
 }
 
 func (w *workers) slots() int { return w.count * w.each }
+
+// hasLowCPULimit reports whether the workers may use fewer CPUs than their load is compared with. That is one for
+// each process, and at most GOMAXPROCS, which Go never lowers below 2 for a limit.
+func (w *workers) hasLowCPULimit() bool {
+	isBelow := func(limit, cpus float64) bool { return limit > 0 && limit < cpus }
+	return isBelow(w.quota, 2) || w.pool.Process != nil && isBelow(w.pool.Process.Spec.Limits.CPU, 1)
+}
 
 // workersOf returns nil if the pool is gone, or if one of its processes is not ready.
 func workersOf(system *actors.System, s *actors.PoolStats) *workers {
