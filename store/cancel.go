@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // This file cancels jobs, and undoes that.
@@ -27,7 +28,8 @@ func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) 
 	for i, key := range keys {
 		rows[i] = []string{key}
 	}
-	return s.write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
+	write := s.singleOr(s.write, len(keys))
+	return write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
 }
 
 // Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
@@ -35,24 +37,81 @@ func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) 
 // running becomes a dead letter when it reaches a worker. That includes a job without a record,
 // because it may still be in its queue. Cancel does not change a job that has ended.
 func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
-	for began := int64(-1); ; {
-		current, err := s.handedOver(ctx, id)
+	if err := CheckID(id); err != nil {
+		return Record{}, err
+	}
+	found, err := s.cancelBatch(ctx, []string{id})
+	if err != nil {
+		return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
+	}
+	return summary(id, found.current(id, "")), nil
+}
+
+// cancelBatchSize is how many jobs CancelAll cancels with one commit.
+const cancelBatchSize = 1000
+
+// CancelAll is like [Store.Cancel] for the ids of many records. It returns how many jobs it has cancelled or told
+// to stop, even together with an error. It also finishes earlier cancellations that were interrupted.
+func (s runtime) CancelAll(ctx context.Context, ids []string) (n int, err error) {
+	for batch := range slices.Chunk(ids, cancelBatchSize) {
+		found, err := s.cancelBatch(ctx, batch)
 		if err != nil {
-			return Record{}, err
+			return n, fmt.Errorf("store: cancel jobs: %w", err)
+		}
+		for _, id := range batch {
+			if state := summary(id, found.current(id, "")).State; state == Cancelled || !state.Final() {
+				n++
+			}
+		}
+	}
+	if err := s.finishCancellations(ctx); err != nil {
+		return n, fmt.Errorf("store: finish earlier cancellations: %w", err)
+	}
+	return n, nil
+}
+
+// cancelBatch cancels jobs, and returns their records. It reads them again after each write, because a chain or a
+// replacement may have continued meanwhile.
+func (s *Store) cancelBatch(ctx context.Context, ids []string) (snapshot, error) {
+	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
+	for began := int64(-1); ; {
+		found, current, err := s.handedOver(ctx, ids...)
+		if err != nil {
+			return nil, err
 		}
 		if began < 0 {
 			began = current.readAt()
 		}
-		r := current.find(func(r *row) bool { return !r.State.Final() && r.cancelled < max(r.latestRevision, 1) })
-		if len(current) == 0 {
-			r = current.unused(id)
-		} else if r == nil {
-			return summary(id, current), errors.Join(s.repeatCancellations(ctx, current, began), s.wakeCancelled(ctx, current))
+		keys := found.uncancelled(ids, began)
+		if len(keys) == 0 {
+			return found, errors.Join(s.repeatCancellations(ctx, current, began), s.wakeCancelled(ctx, current))
 		}
-		if err := s.cancelKeys(ctx, r.latestRevision, r.key); err != nil {
-			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
+		for revision, group := range keys {
+			slices.Sort(group) // instances that lock rows in the same order cannot deadlock
+			if err := s.cancelKeys(ctx, revision, slices.Compact(group)...); err != nil {
+				return nil, err
+			}
 		}
 	}
+}
+
+// uncancelled returns the keys of the records that still have to be cancelled, by the revision to pass to
+// cancelKeys. A revision is a time, so one statement serves all those up to began.
+func (found snapshot) uncancelled(ids []string, began int64) map[int64][]string {
+	keys := map[int64][]string{}
+	for _, id := range ids {
+		current := found.current(id, "")
+		if len(current) == 0 {
+			keys[0] = append(keys[0], id)
+		}
+		for _, r := range current {
+			if !r.State.Final() && r.cancelled < max(r.latestRevision, 1) {
+				revision := max(r.latestRevision, began)
+				keys[revision] = append(keys[revision], r.key)
+			}
+		}
+	}
+	return keys
 }
 
 // repeatCancellations moves earlier cancellations to the time began, so that they apply to a job that has been
@@ -67,22 +126,33 @@ func (s *Store) repeatCancellations(ctx context.Context, records []*row, began i
 	if len(keys) == 0 {
 		return nil
 	}
-	return s.write(ctx, true, statement{
+	write := s.singleOr(s.write, len(keys))
+	return write(ctx, true, statement{
 		sql:  "UPDATE magne_job SET cancelled = $2, version = version + 1 WHERE id {among} AND cancelled < $2",
 		args: []any{encode(keys), began},
 	})
 }
 
-// handedOver is like Store.current, and first writes the records that it would only derive.
-func (s *Store) handedOver(ctx context.Context, id string) (copies, error) {
+// handedOver returns the records of ids with those of their chains, and the current ones among them. It first
+// writes the records that snapshot.current would only derive.
+func (s *Store) handedOver(ctx context.Context, ids ...string) (snapshot, copies, error) {
 	for {
-		current, err := s.current(ctx, id, "")
-		r := copies(current).find(func(r *row) bool { return r.unwritten })
-		if r == nil {
-			return current, err
+		found, err := s.loadChains(ctx, ids...)
+		if err != nil {
+			return nil, nil, fmt.Errorf("read the records: %w", err)
 		}
-		if err := s.handOver(ctx, r.ID); err != nil {
-			return nil, fmt.Errorf("store: replace job %q: %w", id, err)
+		var current copies
+		for _, id := range ids {
+			current = append(current, found.current(id, "")...)
+		}
+		unwritten := slices.DeleteFunc(slices.Clone(current), func(r *row) bool { return !r.unwritten })
+		if len(unwritten) == 0 {
+			return found, current, nil
+		}
+		for _, r := range unwritten {
+			if err := s.handOver(ctx, r.ID); err != nil {
+				return nil, nil, fmt.Errorf("replace job %q: %w", r.ID, err)
+			}
 		}
 	}
 }
@@ -98,10 +168,7 @@ func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
 			ids = append(ids, r.ID)
 		}
 	}
-	if err := errors.Join(s.cancelMembers(ctx, keys), s.wake(ctx, keys), s.endInBacklog(ctx, math.MaxInt64, ids...)); err != nil {
-		return fmt.Errorf("store: cancel job %q: %w", records[0].ID, err)
-	}
-	return nil
+	return errors.Join(s.endWaits(ctx, keys), s.endInBacklog(ctx, math.MaxInt64, ids...))
 }
 
 // Restore undoes a cancellation whose message has not arrived yet, and reports whether there was one. The job
@@ -111,10 +178,13 @@ func (s runtime) Restore(ctx context.Context, id, queue string) (restored bool, 
 		return false, nil
 	}
 	for {
-		current, err := s.handedOver(ctx, id)
+		_, current, err := s.handedOver(ctx, id)
+		if err != nil {
+			return restored, fmt.Errorf("store: undo the cancellation of job %q: %w", id, err)
+		}
 		r := current.find(func(r *row) bool { return r.awaitsCancellation() && r.isIn(queue) })
-		if err != nil || r == nil {
-			return restored, err
+		if r == nil {
+			return restored, nil
 		}
 		if err := s.restore(ctx, r); err != nil {
 			return false, fmt.Errorf("store: undo the cancellation of job %q: %w", id, err)
@@ -133,13 +203,13 @@ func (s *Store) restore(ctx context.Context, r *row) error {
 	until := r.until
 	switch {
 	case r.Task == "" && !hasSignals: // the cancellation has created the record
-		return s.write(ctx, true, statement{sql: s.forgetRecord() + unchanged, args: []any{r.key, r.version}})
+		return s.writeSingle(ctx, true, statement{sql: s.forgetRecord() + unchanged, args: []any{r.key, r.version}})
 	case r.isSuspended(): // the cancellation has returned it to its queue
 		until = r.now + suspendedFor.Milliseconds()
 	case r.Task != "" && until >= r.Updated.Add(longestDelay).UnixMilli():
 		until -= longestDelay.Milliseconds()
 	}
-	return s.write(ctx, true, statement{
+	return s.writeSingle(ctx, true, statement{
 		sql:  "UPDATE magne_job SET state = 'waiting', cancelled = NULL, version = version + 1, updated = $3, until = $4" + unchanged,
 		args: []any{r.key, r.version, r.now, until},
 	})

@@ -51,10 +51,10 @@ func (all copies) find(matches func(*row) bool) *row {
 
 // readAt returns when the records were read, or 0 if there are none.
 func (all copies) readAt() int64 {
-	if len(all) == 0 {
-		return 0
+	if r := all.find(func(r *row) bool { return r.now != 0 }); r != nil { // a step that has not started was not read
+		return r.now
 	}
-	return all[0].now
+	return 0
 }
 
 // unused returns a record that does not exist yet, with the next key.

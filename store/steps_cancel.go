@@ -11,6 +11,36 @@ import (
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
+// endWaits cancels the members of cancelled jobs, and then resumes those jobs. In that order, a job that is still
+// suspended shows that its cancellation was interrupted.
+func (s *Store) endWaits(ctx context.Context, keys []string) error {
+	if err := s.cancelMembers(ctx, keys); err != nil {
+		return fmt.Errorf("cancel the members: %w", err)
+	}
+	return s.wake(ctx, keys)
+}
+
+// finishCancellations ends the waits of all jobs that are cancelled but still suspended. A repeated cancellation
+// of all unfinished jobs would not select them.
+func (s *Store) finishCancellations(ctx context.Context) error {
+	if !s.has(jobschema.Steps) {
+		return nil
+	}
+	var keys []string
+	err := s.read(ctx, statement{
+		"SELECT job FROM magne_suspended u WHERE due > {now} AND (SELECT j.state FROM magne_job j WHERE j.id = u.job) = 'cancelled'",
+		nil,
+		func(r *sql.Rows) error {
+			keys = append(keys, "")
+			return r.Scan(&keys[len(keys)-1])
+		},
+	})
+	if err != nil {
+		return err
+	}
+	return s.endWaits(ctx, keys)
+}
+
 // cancelMembers cancels the members of durable jobs that have been cancelled, and their members in turn. A
 // run records a gather before it sends the members, and learns of a cancellation by that write. So no
 // member is sent that this function does not find.

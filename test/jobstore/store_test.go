@@ -38,6 +38,8 @@ func storeCases() []testCase {
 		{"many calls wait at once", testManyWaiters},
 		{"the count of waiting jobs skips old records", testCountWaiting},
 		{"waiting records are split into queued, delayed and others", testSplitWaiting},
+		{"many jobs are cancelled at once", testCancelAll},
+		{"the own dead letter of a record", testOwnLetters},
 		{"replayed jobs", testReplayed},
 		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
 		{"a job is sent again", testRepeatedSend},

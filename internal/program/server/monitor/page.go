@@ -67,7 +67,10 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	}
 	if p.Store != nil {
 		o.CountJobs = p.Store.Count
-		o.SplitWaiting = p.Store.Runtime(durable.Access{}).SplitWaiting
+		records := p.Store.Runtime(durable.Access{})
+		o.SplitWaiting = records.SplitWaiting
+		o.CancelAll = records.CancelAll
+		o.OwnLetters = records.OwnLetters
 	}
 	return web.New(o)
 }

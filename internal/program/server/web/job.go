@@ -83,7 +83,8 @@ func (v *jobView) Version() string {
 // may also have found those of other jobs.
 func (v *jobView) deadLetter() *deadMatch {
 	for _, m := range slices.Backward(v.Search.Dead) {
-		if !v.Recorded() || v.MayBeDead() && m.Queue == v.Queue && (v.Error == nil || m.Reason == v.Error.Reason) {
+		fits := !m.ofOtherJob && m.Queue == v.Queue && (v.Error == nil || m.Reason == v.Error.Reason)
+		if !v.Recorded() || v.MayBeDead() && fits {
 			return &m
 		}
 	}

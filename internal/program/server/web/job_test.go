@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
@@ -98,6 +100,23 @@ func TestOnlyAnOperatorStartsOrDeletesAJob(t *testing.T) {
 			if got := ask(h, "POST "+action+" job="+deadID).Code; got != http.StatusForbidden {
 				t.Errorf("%s: got status %d, want 403", action, got)
 			}
+		}
+	}
+}
+
+func TestJobPageActsOnlyOnItsOwnDeadLetter(t *testing.T) {
+	for _, c := range []struct {
+		own, buttons bool
+		err          error
+	}{{own: true, buttons: true}, {}, {own: true, err: context.DeadlineExceeded}} {
+		s := newShop()
+		s.Options.OwnLetters = func(context.Context, []durable.Message) ([]bool, error) { return []bool{c.own}, c.err }
+		p := s.page(t)
+		search(p, deadID)
+		v := jobView{Search: p.searches.recent[0]}
+		v.Record = store.Record{ID: deadID, State: store.Failed, Queue: v.Search.Dead[0].Queue}
+		if got := v.deadLetter() != nil; got != c.buttons {
+			t.Errorf("%+v: got buttons: %t", c, got)
 		}
 	}
 }

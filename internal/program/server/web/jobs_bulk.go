@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -140,15 +141,19 @@ func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.F
 
 func (p *Page) cancelJobs(_ http.ResponseWriter, r *http.Request) (string, error) {
 	jobs, confirmed, err := p.selectJobs(r, cancellable)
-	n := 0
-	for i := 0; i < len(jobs) && err == nil; i++ {
-		var record store.Record
-		record, err = p.o.Source.Jobs.Cancel(detached(r), jobs[i].id)
-		if err == nil && (record.State == store.Cancelled || !record.State.Final()) {
-			n++
-		}
+	if err != nil {
+		return "", err
 	}
-	return bulkOutcome("Cancelled", n, confirmed, "The others had ended, or no longer matched.", err)
+	ids := make([]string, len(jobs))
+	for i, j := range jobs {
+		ids[i] = j.id
+	}
+	n, err := p.o.CancelAll(detached(r), ids)
+	if err != nil {
+		return "", fmt.Errorf("the cancellation was interrupted after at least %s of %s, and the others may still run; repeat it: %w",
+			display.Number(n), display.Quantity(confirmed, "job"), err)
+	}
+	return bulkOutcome("Cancelled", n, confirmed, "The others had ended, or no longer matched.", nil)
 }
 
 func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error) {

@@ -71,6 +71,9 @@ type Options struct {
 	CountJobs func(ctx context.Context, f store.Filter) (map[store.State]int, error)
 	// SplitWaiting is the job store's method of that name. It is required with CountJobs.
 	SplitWaiting func(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error)
+	// CancelAll and OwnLetters are the job store's methods too, and are required for actions on jobs.
+	CancelAll  func(ctx context.Context, ids []string) (int, error)
+	OwnLetters func(ctx context.Context, letters []durable.Message) ([]bool, error)
 
 	// OnlySends says that this process has no pools. Source.Work then describes the queues of other instances, and
 	// Source needs no Inspect or Operator.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -43,6 +44,9 @@ type deadMatch struct {
 	BodySum string
 	Preview string
 	command string
+
+	described  durable.Message
+	ofOtherJob bool // it is not known to belong to the job that the id's record describes
 }
 
 // Omitted returns the number of matches that were counted but not kept.
@@ -98,6 +102,7 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 			p.searchDead(detached(r), s, q)
 		}
 	}
+	p.markOtherJobs(detached(r), s)
 	s.At = p.o.Now()
 	p.searches.add(s)
 	return "", nil
@@ -106,17 +111,39 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 func (p *Page) searchDead(ctx context.Context, s *jobSearch, q deadQueue) {
 	coverage, err := p.o.Messages.FindDead(ctx, q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
 		s.Total++
-		if len(s.Dead) < keptMatches {
-			m := deadMatch{Letter: *l, In: q, BodySum: messages.BodySum(d), Preview: preview(d)}
-			m.Queue = cmp.Or(q.Work, m.Queue)
-			m.command = commandOf(d, m.Queue)
-			s.Dead = append(s.Dead, m)
+		m := deadMatch{Letter: *l, In: q, BodySum: messages.BodySum(d), Preview: preview(d)}
+		m.Queue = cmp.Or(q.Work, m.Queue)
+		m.command = commandOf(d, m.Queue)
+		m.described = dlq.Describe(d, m.Queue)
+		s.Dead = append(s.Dead, m)
+		if len(s.Dead) > keptMatches { // the record's own letter is usually the last
+			s.Dead = s.Dead[1:]
 		}
 	})
 	if errors.Is(err, broker.ErrDenied) {
 		err = errors.New("the broker's user may not read it")
 	}
 	s.noteGaps(q.Name, "dlq show POOL ID", coverage, err)
+}
+
+// markOtherJobs finds the dead letters that only share their id with the recorded job.
+func (p *Page) markOtherJobs(ctx context.Context, s *jobSearch) {
+	if p.o.OwnLetters == nil || len(s.Dead) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	var letters []durable.Message
+	for i := range s.Dead {
+		letters = append(letters, s.Dead[i].described)
+	}
+	own, err := p.o.OwnLetters(ctx, letters)
+	if err != nil {
+		s.Failures = append(s.Failures, fmt.Sprintf("Could not compare the dead letters with the job's record, so search again: %v", err))
+	}
+	for i := range s.Dead {
+		s.Dead[i].ofOtherJob = err != nil || !own[i]
+	}
 }
 
 // noteGaps records why a part of the search was incomplete. command is the one that has no scan limit.

@@ -1,0 +1,59 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testCancelAll(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{Lease: time.Hour})
+	started := func(id string) *store.Claim {
+		return claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
+	}
+	started("running")
+	started("other")
+	finish(s, started("done"), store.Outcome{State: store.Done})
+	finish(s, started("chain"), store.Outcome{State: store.Done, Next: "chain.2"})
+	suspend(s, started("sleeping"), store.StepSleep, "sleeping", time.Hour)
+	suspend(s, started("interrupted"), store.StepSleep, "interrupted", time.Hour)
+	replaced := replacement(t, s, "replaced")
+	ids := []string{"running", "running", "done", "chain", "chain.2", "sleeping", "replaced"}
+	for i := range 1000 {
+		ids = append(ids, fmt.Sprint(i))
+	}
+	r := s.Runtime(durable.Access{})
+	want(t, "cancelled jobs", must(r.CancelAll(t.Context(), ids))(t), len(ids)-1)
+	want(t, "the running job is told to stop", must(s.Get(t.Context(), "running"))(t).CancelRequested, true)
+	want(t, "another job is told to stop", must(s.Get(t.Context(), "other"))(t).CancelRequested, false)
+	for _, j := range []store.Job{replaced, {ID: "chain.2", Previous: "chain"}, {ID: "0"}, {ID: "999"}} {
+		claim(t, s, j, store.WasCancelled)
+	}
+	want(t, "resumed", resume(t, s, func() {}), "sleeping")
+
+	exec(t, db, "UPDATE magne_job SET state = 'cancelled', cancelled = updated WHERE id = 'interrupted'")
+	must(r.CancelAll(t.Context(), nil))(t)
+	want(t, "resumed by a repetition", resume(t, s, func() {}), "interrupted")
+}
+
+func testOwnLetters(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	r := s.Runtime(durable.Access{})
+	now := must(s.Now(t.Context()))(t).UnixMilli()
+	letters := []durable.Message{
+		{ID: "corrected", Digest: 1},
+		{ID: "corrected", Digest: 2},
+		{ID: "replaced", Digest: 1, Origin: durable.Origin{Revision: now - 1}},
+		{ID: "replaced", Digest: 1, Origin: durable.Origin{Revision: now}},
+	}
+	for i := range letters {
+		letters[i].Queue = "work"
+		letters[i].Task = "sync"
+		finish(s, claim(t, s, r.JobOf(letters[i]), store.Run), store.Outcome{State: store.Failed})
+	}
+	want(t, "own letters", fmt.Sprint(must(r.OwnLetters(t.Context(), letters))(t)), "[false true false true]")
+}
