@@ -71,6 +71,9 @@ func (l *lineLog) write(line osproc.Line, pid int64) {
 	ctx := context.Background()
 	line.Text = l.redact.line(line)
 	level, message, attrs := l.read(line.Text)
+	if line.Cut > 0 && l.parse != ParseText {
+		level = takeLevel(leadingFields(line.Text))
+	}
 	if l.missed.Add(int64(line.Dropped)) > 0 && line.Time.Sub(l.reported) >= dropReportInterval {
 		l.reported = line.Time
 		l.reportDropped(0, pid)
@@ -112,7 +115,7 @@ func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	if !ok {
 		return slog.LevelInfo, text, nil // a JSON object, but not a log record
 	}
-	level := levelOf(take(fields, "level", "levelname", "severity", "lvl"))
+	level := takeLevel(fields)
 	take(fields, "time", "ts", "timestamp") // the time at which the line was read is used instead
 	if len(fields) == 0 {
 		return level, message, nil
@@ -130,6 +133,29 @@ func decodeFields(text string, fields *map[string]any) bool {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	return d.Decode(fields) == nil && strings.TrimSpace(text[d.InputOffset():]) == ""
+}
+
+// leadingFields returns the complete fields of a JSON object that has been truncated.
+func leadingFields(text string) map[string]any {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	if first, _ := d.Token(); first != json.Delim('{') {
+		return nil
+	}
+	fields := map[string]any{}
+	for {
+		token, _ := d.Token() // nil after an error
+		name, ok := token.(string)
+		var value any
+		if !ok || d.Decode(&value) != nil {
+			return fields
+		}
+		fields[name] = value
+	}
+}
+
+func takeLevel(fields map[string]any) slog.Level {
+	return levelOf(take(fields, "level", "levelname", "severity", "lvl"))
 }
 
 // take removes the first of the keys that is present in fields, and returns its value.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
@@ -40,5 +41,20 @@ func TestNumbersInLogFieldsKeepTheirDigits(t *testing.T) {
 	_, _, attrs := l.read(`{"msg": "paid", "order": 1234567890123456789}`)
 	if got, want := attrs[0].String(), "fields=[order=1234567890123456789]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestTruncatedRecordKeepsItsLevel(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"time":1,"level":"error","msg":"a lo`: "level=ERROR",
+		`{"a":{"level":"error"},"msg":"a lo`:    "level=INFO",
+		`"level" "error" and more te`:           "level=INFO",
+	} {
+		var out strings.Builder
+		l := newLineLog(slog.New(slog.NewTextHandler(&out, nil)), newRedactor(nil), Log{}.Parse)
+		l.write(osproc.Line{Text: text, Cut: 9}, 1)
+		if !strings.HasPrefix(out.String(), want) {
+			t.Errorf("got %s, want %s", &out, want)
+		}
 	}
 }
