@@ -33,6 +33,7 @@ func (l *linter) all() {
 		l.magne(p)
 		l.delayed(p)
 		l.process(p)
+		l.restart(p)
 		l.intensity(poolPath(p.Name), p.Intensity, p.Period)
 		if other, shared := queues[p.Queue]; shared {
 			l.read.warn(poolPath(p.Name)+".queue", "pool %s consumes from %q as well: a message goes to either of the two", other, p.Queue)
@@ -62,6 +63,12 @@ func (l *linter) queue(p *Pool) {
 			name = "the value"
 		}
 		l.read.warn(at, "%s has a leading or trailing space, an invisible character or a typographic quote, so it names a different queue than it appears to", name)
+	}
+}
+
+func (l *linter) restart(p *Pool) {
+	if p.Restart == "temporary" {
+		l.read.warn(poolPath(p.Name)+".restart", "with temporary, a worker that fails is not replaced, and a pool without workers runs no jobs; use permanent")
 	}
 }
 

@@ -189,7 +189,9 @@ func TestGoodFilesHaveNeitherErrorsNorWarnings(t *testing.T) {
 			continue
 		}
 		for _, w := range f.Warnings() {
-			t.Errorf("warning: %v", w)
+			if name != "everything.yaml" || !strings.Contains(w.Error(), "with temporary") { // that file tests the value
+				t.Errorf("warning: %v", w)
+			}
 		}
 		if _, err := f.Options(nil, nil); err != nil {
 			t.Errorf("%s: Options: %v", name, err)

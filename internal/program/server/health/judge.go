@@ -125,10 +125,12 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 		v.tlsFailed = b.TLSFailed
 	}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
+	v.noWorkersLeft = hasNoWorkersLeft(s, nodes["pool:"+s.Pool])
 	p := aboutPool(s, nodes["router:"+s.Pool], v)
 	w := figures(&p, s, h, &in.Answer)
 	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile, brokerError: v.brokerError}
 	f.tlsFailed = v.tlsFailed
+	f.noWorkersLeft = v.noWorkersLeft
 	f.library = j.Library
 	if router := nodes["router:"+s.Pool]; router != nil {
 		f.crashSignal = router.CrashSignal
@@ -155,6 +157,14 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 	}
 	r.Pools = append(r.Pools, p)
 	r.Work.Pools = append(r.Work.Pools, w)
+}
+
+// hasNoWorkersLeft reports whether all workers have ended for good, and autoscaling does not replace them. workers
+// is the node of their supervisor, which still has a worker that waits for its restart.
+func hasNoWorkersLeft(s *actors.PoolStats, workers *supervisor.Node) bool {
+	isEmpty := workers != nil && workers.State == treenode.Up && len(workers.Children) == 0
+	growsWithTheNextJob := s.Size < s.MaxSize && s.Consuming && s.Queued == 0
+	return isEmpty && s.Workers == 0 && s.Size > 0 && !growsWithTheNextJob
 }
 
 // index maps the id of each node in a tree to the node.
@@ -245,6 +255,7 @@ type view struct {
 
 	failure       string // how the tasks are failing, or ""
 	resubscribing bool   // whether the pool had a consumer until a moment ago, and there was no error
+	noWorkersLeft bool
 }
 
 // unconfirmed returns how long a full pool with no running task has waited for the broker to confirm
@@ -299,6 +310,8 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 		return Draining, false, "is draining: the instance is shutting down"
 	case s.Suspended:
 		return Suspended, true, "was paused by an operator; `magne-actors resume` resumes it"
+	case v.noWorkersLeft:
+		return Failed, false, "has no workers left: they have ended, and its restart setting does not replace them"
 	case s.Liveness.Fault == actors.FaultStore:
 		return Connecting, false, because("starts no jobs", s.Liveness.Cause)
 	case intake == "failed":

@@ -78,7 +78,7 @@ const (
 	Suspended State = "suspended" // paused by an operator
 
 	Connecting State = "connecting" // trying to subscribe to its queue
-	Failed     State = "failed"     // unable to consume its queue
+	Failed     State = "failed"     // unable to consume its queue, or without workers for good
 	Parked     State = "parked"     // stopped by its supervisor after too many crashes
 	Draining   State = "draining"
 	Unknown    State = "unknown" // subscribed, but the broker lists no consumer

@@ -59,6 +59,8 @@ type facts struct {
 	brokerError string // why there is no connection to the broker
 	tlsFailed   bool   // that is because of a certificate or the TLS settings
 	crashSignal string // see supervisor.Node
+
+	noWorkersLeft bool
 }
 
 // warnings returns the reasons why the work of a pool is not getting done, the most urgent first.
@@ -121,6 +123,9 @@ func (f *facts) stuck() (cause, remedy string) {
 		}
 		return w.Sentence, "Check the broker and the network. `magne-actors why broker` shows the last error. The pool continues by itself when the broker is back."
 	case control.AtWorkers:
+		if f.noWorkersLeft {
+			return w.Sentence + detail("Last crash", w.LastCrash), "Change the pool's restart setting to permanent, then reload or restart the instance."
+		}
 		return w.Sentence + detail("Last crash", w.LastCrash), fmt.Sprintf("Run `magne-actors logs %s` to see why the workers do not start.", w.Pool)
 	default:
 		return w.Sentence, "Run `magne-actors doctor` to check the queue and the permissions on the broker. The pool keeps trying."

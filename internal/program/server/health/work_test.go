@@ -346,3 +346,25 @@ func TestFailingLastsWhileRetriesComeAndGo(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolWithoutAWayToGetAWorkerIsNotReady(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxSize, queued int64
+		workers         []*supervisor.Node
+		ready           bool
+	}{
+		"fixed size":                {},
+		"autoscaled, at its limit":  {maxSize: 1},
+		"autoscaled, and jobs wait": {maxSize: 2, queued: 1},
+		"autoscaled and idle":       {maxSize: 2, ready: true},
+		"a worker is restarting":    {workers: []*supervisor.Node{{ID: "p/1"}}, ready: true},
+	} {
+		r := new(health.Judge).Judge(health.Input{
+			Now: noon, Pools: []actors.PoolStats{{Pool: "p", Consuming: true, Size: 1, MaxSize: c.maxSize, Queued: c.queued}},
+			Tree: &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "pool:p", State: "up", Children: c.workers}}},
+		})
+		if r.Ready != c.ready {
+			t.Errorf("%s: got ready %t, want %t", name, r.Ready, c.ready)
+		}
+	}
+}
