@@ -320,7 +320,7 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.timeout.dump_signal", kind: text, def: "none", enum: []string{"none", "QUIT", "ABRT", "USR1", "USR2"}, modes: withProcess(), only: "resize",
-			doc: "A signal that is sent before SIGTERM, so that the worker can log its stack traces. Use QUIT for Go and Java, and for Python the signal passed to faulthandler.register.",
+			doc: "A signal that is sent before SIGTERM, so that the worker can log its stack traces. Use QUIT for Go and Java. For Python, use USR2 and pass that signal to faulthandler.register; the SDK needs USR1 itself.",
 		},
 		{
 			path: "pools.<pool>.abandon_after", kind: duration, def: "5s", lo: "1ms", hi: "24h",

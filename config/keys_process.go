@@ -73,7 +73,7 @@ func sizeKeys() []key {
 			doc: "The minimum number of processes.",
 		},
 		{path: "pools.<pool>.size.max", kind: whole, required: true, lo: "1", hi: "10000", shown: "8", doc: "The maximum number of processes."},
-		{path: "pools.<pool>.size.spare", kind: whole, def: "0", lo: "0", hi: "10000", doc: "The number of idle processes to keep ready in addition to min."},
+		{path: "pools.<pool>.size.spare", kind: whole, def: "0", lo: "0", hi: "10000", doc: "The number of idle processes to keep ready, up to max. An idle pool has min or spare processes, whichever is more."},
 		{
 			path: "pools.<pool>.size.mode", kind: text, def: "dynamic", enum: []string{"static", "dynamic"},
 			later: map[string]string{"ondemand": "a pool keeps at least one process; use dynamic with min: 1"},
@@ -94,7 +94,7 @@ func sizeKeys() []key {
 		{
 			path: "pools.<pool>.size.share", kind: text, rule: "no sharing", shown: "resizers", pattern: `^[^\x00-\x1f]{1,255}$`, patternDoc: "a name",
 			doc: "Pools that have the same value here share max processes, which go to the pools where jobs are waiting. Each pool keeps at least min. " +
-				"A pool that needs no more than min does not count towards the shared total.",
+				"A pool that needs no more than min does not count towards the shared total. One that has needed more counts until it has a free slot.",
 		},
 		{
 			path: "pools.<pool>.size.running", kind: whole, reload: ActionRestart, rule: "no limit", shown: "1", lo: "1", hi: "1000000",
@@ -136,7 +136,7 @@ func recycleKeys() []key {
 		{path: at + ".max_tasks", kind: whole, def: "0", lo: "0", hi: "1000000000", doc: "Replace a process after it has run this many jobs; 0 means never."},
 		{path: at + ".max_rss", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Replace a process after its current job if it and its children use more memory than this; 0 means never."},
 		{path: at + ".max_rss_hard", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Kill a process immediately, even during a job, if it and its children use more memory than this; 0 means never."},
-		{path: at + ".lifetime", kind: duration, def: "0s", lo: "0s", hi: "8760h", doc: "Replace a process after it has been running for this long; 0s means never."},
+		{path: at + ".lifetime", kind: duration, def: "0s", lo: "0s", hi: "8760h", doc: "Replace a process after it has been running for this long; 0s means never. The old process stays until its jobs have ended. If jobs take longer than this, a worker can have one old process for each running job, and needs memory for all of them."},
 		{path: at + ".jitter", kind: number, def: "0.15", lo: "0", hi: "1", doc: "Varies max_tasks and lifetime at random by up to this fraction, so that the processes are not all replaced at the same time."},
 		{path: at + ".strict", kind: boolean, def: "false", doc: "If true, the old process gets no job beyond its limit and exits before the new one starts. The pool then briefly has one process fewer."},
 	}
@@ -146,7 +146,7 @@ func logKeys() []key {
 	const at = "pools.<pool>.logs"
 	return []key{
 		{path: at, kind: section, reload: ActionRoll, modes: withProcess(), doc: "What a process prints to stdout and stderr is logged line by line."},
-		{path: at + ".max_line", kind: size, def: "16KiB", lo: "64B", hi: "1MiB", doc: "Longer lines are truncated. With app, the default is 1MiB."},
+		{path: at + ".max_line", kind: size, def: "16KiB", lo: "64B", hi: "1MiB", doc: "Longer lines are truncated. A truncated JSON record is logged as text, and keeps its level if that comes before the cut. With app, the default is 1MiB."},
 		{path: at + ".rate", kind: rate, def: "500/s", lo: "0/s", hi: "1000000/s", doc: "Lines above this rate are dropped and counted; 0/s means no limit, which is the default with app."},
 		{path: at + ".burst", kind: whole, def: "1000", lo: "1", hi: "1000000", doc: "How many lines may be logged in a burst above the rate."},
 		{

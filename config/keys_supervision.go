@@ -75,7 +75,8 @@ func poolSupervisionKeys() []key {
 		},
 		{
 			path: "pools.<pool>.restart", kind: text, rule: "supervision.defaults.restart", shown: "permanent", enum: restarts(),
-			doc: "When a worker that has ended is restarted. permanent: always. transient: after a failure. temporary: never.",
+			doc: "When a worker that has ended is restarted. permanent: always. transient: after a failure. temporary: never, so the pool can lose all its workers. " +
+				"With any value, a worker replaces its process if that has completed a job, or was stopped by a timeout or an operator.",
 		},
 		{
 			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: shutdownKeywords(), shown: "5s",

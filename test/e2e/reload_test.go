@@ -130,3 +130,22 @@ func TestControlOverTCP(t *testing.T) {
 		t.Error("the token is in the log")
 	}
 }
+
+func TestReloadFailsIfARestartedPoolDoesNotStart(t *testing.T) {
+	instance.OnBothIsolated(t, func(t *testing.T, queues *instance.Queues) {
+		const works = "max_body: 1MiB, process: {command: [magne-actors, worker, example]}"
+		a := instance.Start(t, instance.Setup{URL: queues.URL, Pools: "p: {mode: process, workers: 1, " + works + "}"})
+		for want, broken := range map[string]string{
+			"its workers fail to start":   "max_body: 2MiB, process: {command: [sh, -c, exit 3]}",
+			"it cannot consume its queue": "priorities: 3, " + works,
+		} {
+			a.Rewrite(works, broken)
+			for range 2 {
+				instance.Contains(t, instance.Command(t, nil, "reload", "--socket", a.Socket).Want(t, 1).Stderr, want)
+			}
+			a.Rewrite(broken, works)
+			a.Look(0, "reload")
+		}
+		a.Stop()
+	})
+}

@@ -72,7 +72,7 @@ func TestAReloadRestartsTheParkedPoolThatItRepairs(t *testing.T) {
 	a.Says("child parked")
 	a.Says("control socket open")
 	a.Rewrite("intensity: 0", "intensity: 0, workers: 3")
-	a.Look(0, "reload")
+	a.Look(1, "reload")
 	testenv.Eventually(t, "it is parked again", func() (bool, any) {
 		tree := instance.Command(t, nil, "tree", "--socket", a.Socket).Stdout
 		return strings.Contains(tree, "parked"), tree
@@ -106,4 +106,17 @@ func TestTheFirstTaskRunsWithAPasswordInADirectoryThatIsOpenToAll(t *testing.T) 
 	instance.Contains(t, p.command(1, "run"), "another instance is listening")
 	instance.CommandIn(t, t.TempDir(), p.env, nil, "publish", "--wait", "-c", p.Config, "flaky").Want(t, 0)
 	p.Stop()
+}
+
+func TestAPoolWhoseWorkersAreNotRestartedIsUnhealthy(t *testing.T) {
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{Pools: "p: {mode: process, workers: 1, restart: temporary, process: {command: [magne-actors, worker, example]}}"})
+	a.Look(0, "worker", "signal", "p/1", "KILL")
+	testenv.Eventually(t, "status reports the empty pool", func() (bool, any) {
+		got := instance.Command(t, nil, "status", "--socket", a.Socket).Stdout
+		return strings.Contains(got, "DEGRADED") && strings.Contains(got, "has no workers left"), got
+	})
+	a.Look(0, "scale", "p", "1")
+	a.Healthy()
+	a.Stop()
 }

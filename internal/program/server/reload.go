@@ -60,6 +60,8 @@ type reloader struct {
 	throttled atomic.Pointer[config.File] // the same for throttles
 	latest    atomic.Pointer[config.File] // the last valid configuration that a reload has read; nil means first
 
+	unstarted map[string]bool // the pools that a reload has changed, and has not seen running since
+
 	outboxes *outboxes // nil in the parent of replicas
 	drift    *drift    // nil in the parent of replicas, which compare the file themselves
 }
@@ -77,7 +79,7 @@ func newReloader(in *instance) *reloader {
 		system: in.system, fleet: in.system.Fleet, log: in.log, begin: in.watch.notify.Reloading,
 		file: in.file, changes: in.changes, outboxes: in.outboxes,
 		read:  func() (*config.File, error) { return readAgain(in.file) },
-		asked: make(chan chan<- outcome, 1), first: in.config, none: &none,
+		asked: make(chan chan<- outcome, 1), first: in.config, none: &none, unstarted: map[string]bool{},
 	}
 	r.attach = func(f *config.File, pools []actors.Pool) {
 		in.tellBroker(f, pools)
@@ -185,6 +187,9 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	for _, c := range r.plan(next, options) {
 		if c.Action == config.ActionKeep {
 			running[c.Pool] = next
+			if r.unstarted[c.Pool] {
+				r.expectStart(ctx, c) // its program may have been corrected
+			}
 			continue
 		}
 		if c.Action == config.ActionManual {
@@ -199,7 +204,7 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 			}
 			continue
 		}
-		c.Text += r.retryIfParked(ctx, c)
+		c.Text += r.expectStart(ctx, c)
 		r.log.Info("reloaded", "pool", c.Pool, "action", c.Action, "change", c.Text)
 		o.changes = append(o.changes, c)
 		running[c.Pool] = next
@@ -216,6 +221,7 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	if err != nil {
 		errs = append(errs, err)
 	}
+	errs = append(errs, r.awaitStarts(ctx)...)
 	if o.err = joined(errs); o.err == nil && len(o.changes) == 0 {
 		r.log.Info("nothing differs in the configuration")
 	}
@@ -349,23 +355,6 @@ func (r *reloader) statsByPool() map[string]*actors.PoolStats {
 		byName[all[i].Pool] = &all[i]
 	}
 	return byName
-}
-
-// retryIfParked restarts a changed pool that is waiting for its next retry, because the change may have
-// repaired it. It returns a note for a pool that was parked.
-func (r *reloader) retryIfParked(ctx context.Context, c control.Change) string {
-	switch s := r.statsByPool()[c.Pool]; {
-	case s == nil || !s.Parked:
-		return ""
-	case !s.Recovers:
-		return fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", c.Pool)
-	case c.Action == config.ActionLimit: // watermarks cannot repair a worker
-		return "; it is parked, and its next retry uses the new configuration"
-	}
-	if err := r.system.Restart(ctx, "pool:"+c.Pool); err != nil {
-		return fmt.Sprintf("; it is parked, and could not be restarted: %v", err)
-	}
-	return "; it was parked, and is starting again"
 }
 
 // planPool returns the step of a reload for one pool.

@@ -201,8 +201,8 @@ func TestReloadThatKeepsThePool(t *testing.T) {
 // TestReloadOfAParkedPool: the new configuration does not start what was given up,
 // and says so of this pool alone.
 func TestReloadOfAParkedPool(t *testing.T) {
-	system := &fakePools{stats: []actors.PoolStats{{Pool: "a", Parked: true}, {Pool: "b"}}}
-	next := parsed(t, echo("a", ", timeout: 5s"), echo("b", ", timeout: 5s"))
+	system := &fakePools{stats: []actors.PoolStats{{Pool: "a", Parked: true}, {Pool: "b", Workers: 1}}}
+	next := parsed(t, echo("a", ", workers: 37"), echo("b", ", workers: 37"))
 	o := reloading(t, parsed(t, echo("a", ""), echo("b", "")), system, &next).once(t.Context())
 	if o.err != nil || len(o.changes) != 2 {
 		t.Fatalf("got %v, %v", o.changes, o.err)
@@ -311,4 +311,30 @@ func TestReloadsTakeTurns(t *testing.T) {
 		}
 		over()
 	})
+}
+
+func TestReloadFailsUntilTheRestartedPoolRuns(t *testing.T) {
+	for want, stats := range map[string]actors.PoolStats{
+		"fail to start":  {Parked: true, Recovers: true},
+		"parked until":   {Parked: true},
+		"cannot consume": {Workers: 1, Liveness: actors.Liveness{State: actors.LiveFailed}},
+		"shutting down":  {Liveness: actors.Liveness{State: actors.LiveDraining}},
+		"still starting": {Workers: 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			stats.Pool = "a"
+			system := &fakePools{stats: []actors.PoolStats{stats}}
+			next := parsed(t, echo("a", ", timeout: 5s"))
+			r := reloading(t, parsed(t, echo("a", "")), system, &next)
+			for _, changes := range []string{"restart a", ""} {
+				if o := r.once(t.Context()); !strings.Contains(fmt.Sprint(o.err), want) || actions(o.changes) != changes {
+					t.Errorf("got %v and %v, want %q and an error with %q", o.changes, o.err, changes, want)
+				}
+			}
+			system.stats = []actors.PoolStats{{Pool: "a", Workers: 1, Suspended: true}}
+			if o := r.once(t.Context()); o.err != nil {
+				t.Errorf("got %v for a paused pool with a worker", o.err)
+			}
+		})
+	}
 }

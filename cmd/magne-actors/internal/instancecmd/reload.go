@@ -33,6 +33,8 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			"the program is shown as manual. Only the configuration is compared: to deploy a new version of a\n" +
 			"worker program, use `worker restart POOL`.\n\n" +
 			"After `run PROGRAM` there is no file: reload loads the program again, and applies changes to its queues.\n\n" +
+			"reload waits up to 45 s for the pools that it has added or restarted. It fails if one of them has no\n" +
+			"worker or cannot consume its queue, and so does each further reload until that pool runs.\n\n" +
 			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",
 		Example: "  magne-actors diff -c magne.yaml && magne-actors reload",
 		Args:    term.NoArgs,
