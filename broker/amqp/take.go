@@ -37,6 +37,7 @@ type Taking struct {
 	newest          uint64   // tag of the latest delivery
 	taken           int
 	bytes           int
+	remaining       int                // ready messages according to the latest basic.get
 	picked          bool               // nothing more may be fetched, as after Pick
 	single          bool               // use only basic.get, because a consumer received fewer messages than expected
 	unconfirmedAcks int                // number of acks sent since the last reply from the queue
@@ -71,16 +72,26 @@ func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 		return nil, err
 	}
 	if t.Ready == 0 {
-		// A quorum queue without a leader reports 0 messages. Detect that with basic.get, which fails
-		// in that case.
-		if err := t.get(); err != nil {
+		if err := t.countByGet(); err != nil {
 			_ = t.Close() // err is the more useful error
 			return nil, err
 		}
-		t.Ready = t.taken
 	}
 	t.Most = t.Ready
 	return t, nil
+}
+
+// countByGet checks that the queue is empty, and otherwise corrects Ready. RabbitMQ answers a declaration with 0 messages
+// and 0 consumers if a quorum queue has no leader or takes over 250 ms. The reply to basic.get comes from the queue itself.
+func (t *Taking) countByGet() error {
+	if err := t.get(); err != nil || t.taken == 0 {
+		return err
+	}
+	t.Ready = t.taken + t.remaining
+	if t.delayed != nil && t.delayed.lock == "" {
+		t.lockDelayed()
+	}
+	return nil
 }
 
 // begin opens the channel of a Taking, and decides whether its messages need republishing.
@@ -220,7 +231,7 @@ func (t *Taking) receive(in <-chan amqp091.Delivery, n int) (got int, err error)
 				return got, err
 			}
 			quiet++
-			if q.Messages == 0 {
+			if q.Messages == 0 && q.Consumers > 0 { // a count without this consumer is that of a slow queue
 				empty++
 			}
 		}
@@ -240,6 +251,7 @@ func (t *Taking) get() error {
 	}
 	t.unconfirmedAcks = 0
 	if ok {
+		t.remaining = int(d.MessageCount)
 		err = t.prepare() // needed if the queue was empty when reading began
 		t.begins = true
 		t.take(&d)

@@ -43,7 +43,7 @@ type delayReader struct {
 // beginDelayed prepares the reading of a delay queue on RabbitMQ, and does nothing for other queues. If
 // another reader does not finish in time, the Taking is Shared and reads no message.
 func (t *Taking) beginDelayed() error {
-	suffix, isDelayQueue := strings.CutPrefix(t.queue, delayExchanges)
+	isDelayQueue := strings.HasPrefix(t.queue, delayExchanges)
 	if product, _ := t.admin.Product(); !isDelayQueue || product != rabbitMQ {
 		return nil
 	}
@@ -51,13 +51,20 @@ func (t *Taking) beginDelayed() error {
 	if t.Ready == 0 && !t.Shared {
 		return nil
 	}
-	// After any other error, such as a missing permission or a queue limit, reading continues unlocked.
-	if errors.Is(t.lock(lockPrefix+suffix), ErrLocked) {
-		t.Shared = true
-		t.picked = true
+	t.lockDelayed()
+	if t.picked {
 		return nil
 	}
 	return t.count()
+}
+
+// lockDelayed ends the fetching if another reader keeps the lock. After any other error, such as a missing permission
+// or a queue limit, reading continues unlocked.
+func (t *Taking) lockDelayed() {
+	if errors.Is(t.lock(lockPrefix+strings.TrimPrefix(t.queue, delayExchanges)), ErrLocked) {
+		t.Shared = true
+		t.picked = true
+	}
 }
 
 // lock declares an exclusive queue, which the broker also deletes if the process is killed.
