@@ -44,7 +44,7 @@ func (l *poolList) describeForRequests(queue string) (all []requests.Pool) {
 		_, plain := p.Codec.(codec.JSON)
 		all = append(all, requests.Pool{
 			Name: p.Name, Store: p.Store, RecordOnly: p.RecordOnly, PlainJSON: plain,
-			HasLimits: p.hasLimits, Queued: func() int { return int(p.stats().Queued) },
+			Queued: func() int { return int(p.stats().Queued) },
 		})
 	}
 	return all

@@ -28,6 +28,8 @@ func postgres() *dialect {
 		"{rows}", "jsonb_array_elements(CAST(CAST($1 AS TEXT) AS jsonb))",
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
+		"{in}", "= ANY (ARRAY(", // IN can become a join that reads all candidates for each row of the subquery
+		"{endIn}", "))",
 		"{concat}", "string_agg",
 		"{bytes}", "octet_length",
 		"{skipLocked}", "FOR UPDATE SKIP LOCKED",
@@ -62,6 +64,8 @@ func sqlite(each, bytes string) *dialect {
 		"{rows}", each+"(?1)",
 		"{among}", "IN (SELECT value FROM json_each(?1))",
 		"{among2}", "IN (SELECT value FROM json_each(?2))",
+		"{in}", "IN (",
+		"{endIn}", ")",
 		"{concat}", "group_concat",
 		"{bytes}", bytes,
 		"{skipLocked}", "",

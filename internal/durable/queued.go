@@ -20,9 +20,10 @@ type Reservation struct {
 	Skip     bool   `json:"skip,omitempty"`    // that job needs no further message
 }
 
-// Emptied says that the broker has deleted the messages of a queue unread. Its times are by the database's clock.
+// Emptied says that a command has deleted the messages of a queue. Its times are by the database's clock.
 type Emptied struct {
-	Queue    string    `json:"queue"`
-	Certain  time.Time `json:"certain,omitzero"` // the jobs that were queued then are gone; zero if consumers have kept some
-	Possible time.Time `json:"possible"`         // the jobs that were queued then may be gone
+	Queue      string    `json:"queue"`
+	Certain    time.Time `json:"certain,omitzero"`      // the jobs that were queued then are gone; zero if consumers have kept some
+	Possible   time.Time `json:"possible"`              // the jobs that were queued then may be gone
+	StillEmpty bool      `json:"still_empty,omitempty"` // no message has arrived since Certain
 }

@@ -38,7 +38,6 @@ type ReportResult struct {
 
 	HasRecords bool `json:"has_records,omitempty"` // the jobs of that queue may have records
 	HasWaiting bool `json:"has_waiting,omitempty"` // one of those records is waiting
-	Unlimited  bool `json:"unlimited,omitempty"`   // the queue's pool has no limit; release 0.6.0 does not say
 
 	Versions       []int64  `json:"versions,omitempty"`        // for each job in Sending, its durable.SentJob.Version
 	Recorded       bool     `json:"recorded,omitempty"`        // the instance knows Sent and Emptied; release 0.6.0 does not

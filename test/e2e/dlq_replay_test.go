@@ -68,7 +68,7 @@ func TestDlqReplay(t *testing.T) {
 		if len(seen) != 10 {
 			t.Errorf("got %v", seen)
 		}
-		if got := report(0, "--id", "id-0", "--id", "id-2", "--id", "id-1"); got.Replayed != 2 {
+		if got := report(1, "--id", "id-0", "--id", "id-2", "--id", "id-1"); got.Replayed != 2 { // id-1 has been replayed already
 			t.Errorf("by id: got %+v", got)
 		}
 		r.Take(queue, 2)

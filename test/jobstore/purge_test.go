@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -151,4 +152,18 @@ func bytesReadBy(t *testing.T, a *instance.App) int {
 	}
 	text := must(os.ReadFile(fmt.Sprintf("/proc/%d/io", a.Cmd.Process.Pid)))(t)
 	return must(strconv.Atoi(strings.Fields(string(text))[1]))(t)
+}
+
+// RabbitMQ refuses basic.get on a quorum queue with a single active consumer.
+func TestPurgeOfAQueueThatCannotBeRead(t *testing.T) {
+	t.Parallel()
+	_, url := testenv.SharedNode(t).VirtualHost(t)
+	r := instance.Dial(t, url)
+	a := instance.Start(t, instance.Setup{URL: url, Top: sqliteStore(t, ""), Pools: helloAndReset})
+	r.Declare("single", amqp091.Table{"x-queue-type": "quorum", "x-single-active-consumer": true})
+	r.Task("single", "hello", 1)
+	r.Holds("single", 1)
+	for _, text := range []string{"1 message gone", "0 messages gone"} {
+		instance.Contains(t, instance.Command(t, nil, "queue", "purge", "single", "--yes", "-c", a.Config).Want(t, 0).Stdout, text)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
-	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -163,25 +161,12 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"
 
-// publishRecorded repeats `publish --record-queued` while it warns that the reply was late. Each run publishes the jobs,
-// but only those of the last run are certain to have records.
-func publishRecorded(t *testing.T, a *instance.App, args ...string) (stderr string, runs int) {
-	t.Helper()
-	args = append([]string{"publish", "--record-queued", "--socket", a.Socket}, args...)
-	testenv.Eventually(t, "the job store replies in time", func() (bool, any) {
-		runs++
-		stderr = instance.CommandIn(t, a.Dir, nil, nil, args...).Want(t, 0).Stderr
-		return !strings.Contains(stderr, "no instance with a job store has replied in time"), stderr
-	})
-	return stderr, runs
-}
-
 func TestStartListAndCancelPendingScans(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
 		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
 		defer func() { _ = p.Close(context.Background()) }()
-		ctx := queued.WithReplyTimeout(t.Context(), testenv.Timeout)
+		ctx := t.Context()
 		scan := magne.Job[int]{Name: "scan", Queue: "work", RecordQueued: true}
 		tenSenders := func(id string) {
 			var all sync.WaitGroup
@@ -199,17 +184,15 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 		tenSenders("films")
 		must(scan.Send(ctx, p, 1))(t)
 		must(scan.SendMany(ctx, p, []int{2, 3}))(t)
-		_, runs := publishRecorded(t, a, "-n", "2", "scan", "4")
-		extra := 2 * (runs - 1)
+		a.Look(0, "publish", "--record-queued", "-n", "2", "scan", "4")
+		awaitRecords(t, a, store.Filter{State: store.Waiting}, 6)
 		pending := must(magne.List(ctx, p, store.Filter{State: store.Waiting, Task: "scan", Queue: "work"}))(t).Jobs
-		if len(pending) < 6 || len(pending) > 6+extra {
-			t.Fatalf("got %d pending scans, want 6 and at most %d from repeated commands", len(pending), extra)
-		}
+		want(t, "the pending scans", len(pending), 6)
 		for _, j := range pending {
 			want(t, "the state", must(magne.Cancel(ctx, p, j.ID))(t).State, store.Cancelled)
 		}
 		a.Look(0, "resume", "work")
-		a.Settled("work", 15+extra)
+		a.Settled("work", 15)
 		r.Holds(instance.Dead("work"), len(pending))
 
 		must(scan.Send(ctx, p, 77, magne.ID("films"), magne.UnlessPending(), magne.In(time.Hour)))(t)
@@ -220,33 +203,42 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 		})
 		instance.Contains(t, a.Look(0, "job", "wait", "films"), "77")
 
-		stderr, _ := publishRecorded(t, a, "--id", "h", "hello")
-		instance.Contains(t, stderr, `"plain" keeps no records`)
+		out := instance.Command(t, nil, "publish", "--record-queued", "--id", "h", "hello", "-c", a.Config).Want(t, 0)
+		instance.Contains(t, out.Stderr, "may have no records")
 		want(t, "a job of that pool", must(magne.Status(ctx, p, "h"))(t).State, store.Unknown)
 	})
 }
 
 func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
-		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
-		publishRecorded(t, a, "--id", "delayed", "--in", "1h", "scan")
-		remove := func(command string) {
-			a.Look(0, "publish", "--record-queued", "-n", "2500", "nap", "1")
-			publishRecorded(t, a, "--id", command, "nap", "1")
-			testenv.Eventually(t, "the job has its record", func() bool { return instance.Command(t, nil, "job", "status", command, "-c", a.Config).Code == 0 })
-			out := instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, 0)
-			t.Log(out.Stderr)
-			instance.Contains(t, a.Look(0, "job", "status", command), "purged")
-			instance.Contains(t, a.Look(0, "job", "list", "--state", "waiting", "--task", "nap", "-o", "json"), "[]")
-			instance.Contains(t, a.Look(0, "job", "status", "delayed"), "waiting")
+		setup := instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools}
+		a := instance.Start(t, setup)
+		a.Look(0, "publish", "--record-queued", "--id", "delayed", "--in", "1h", "scan")
+		fill := func() {
+			a.Look(0, "pause", "work")
+			channel := r.Channel()
+			testenv.Eventually(t, "the queue has no consumer", func() bool {
+				return must(channel.QueueDeclarePassive("work", true, false, false, false, nil))(t).Consumers == 0
+			})
+			a.Look(0, "publish", "--record-queued", "-n", "20", "nap", "1")
+			awaitRecords(t, a, store.Filter{State: store.Waiting}, 21)
 		}
-		a.Look(0, "publish", "-n", "20000", "nap", "1") // too many to read
-		remove("purge")
-		a.Look(0, "pause", "work")
-		channel := r.Channel()
-		testenv.Eventually(t, "the queue has no consumer", func() bool {
-			return must(channel.QueueDeclarePassive("work", true, false, false, false, nil))(t).Consumers == 0
-		})
-		remove("delete")
+		remove := func(command string, code, cancelled int) {
+			instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, code)
+			if code == 0 {
+				want(t, "the cancelled jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Cancelled}))(t).Jobs), cancelled)
+			}
+		}
+		fill()
+		a.Stop()
+		remove("purge", 75, 0)
+		r.Holds("work", 0)
+		a.Again(t, setup)
+		a.Healthy()
+		a.Says("in the fleet")
+		remove("purge", 0, 20)
+		fill()
+		remove("delete", 0, 40)
+		instance.Contains(t, a.Look(0, "job", "status", "delayed"), "waiting")
 	})
 }

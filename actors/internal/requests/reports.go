@@ -90,7 +90,7 @@ func (h *handlers) beforePurge(ctx context.Context, queue string) (job.ReportRes
 		return job.ReportResult{}, nil
 	}
 	waiting, err := h.Store.List(ctx, store.Filter{State: store.Waiting, Queue: queue, Limit: 1})
-	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0, Unlimited: p != nil && !p.HasLimits()}, err
+	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0}, err
 }
 
 func (h *handlers) restore(ctx context.Context, all []durable.Message) (ids []string, err error) {

@@ -39,10 +39,9 @@ type Options struct {
 // Pool describes a pool of the instance.
 type Pool struct {
 	Name              string
-	Store, RecordOnly bool        // the pool's options of these names
-	PlainJSON         bool        // its codec is codec.JSON
-	HasLimits         func() bool // reports whether a limit or fair queuing can defer its jobs
-	Queued            func() int  // returns how many of its jobs have been delivered and have not started
+	Store, RecordOnly bool       // the pool's options of these names
+	PlainJSON         bool       // its codec is codec.JSON
+	Queued            func() int // returns how many of its jobs have been delivered and have not started
 }
 
 // Call is a request whose sender waits for a reply. It is the context's value for task.ResultKey.

@@ -43,7 +43,7 @@ func (session) QueueLength(_ context.Context, name string) (int, error) {
 }
 
 func poolsFor(queue string) []Pool {
-	p := Pool{Name: queue, PlainJSON: true, HasLimits: func() bool { return false }, Queued: func() int { return 2 }}
+	p := Pool{Name: queue, PlainJSON: true, Queued: func() int { return 2 }}
 	switch queue {
 	case "work":
 		p.Store = true
@@ -224,7 +224,7 @@ func TestReportedMessageNeedsARecordOnlyInAPoolWithRecords(t *testing.T) {
 
 func TestReportBeforeAPurgeSaysWhetherTheQueueHasRecords(t *testing.T) {
 	r := newRig(t)
-	for queue, want := range map[string]string{"plain": `{}`, "work": `{"has_records":true,"unlimited":true}`, "other": `{"has_records":true}`} {
+	for queue, want := range map[string]string{"plain": `{}`, "work": `{"has_records":true}`, "other": `{"has_records":true}`} {
 		if got := r.call(store.TaskStatus, "[]", fmt.Sprintf(`{"purging": %q}`, queue)); got != want {
 			t.Errorf("%s: got %s, want %s", queue, got, want)
 		}

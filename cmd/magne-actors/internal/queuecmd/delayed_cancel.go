@@ -68,7 +68,7 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 			"dead letter. With job records, the id stays cancelled as after `job cancel`. This cannot be undone.\n\n" +
 			"Name the messages by id, or select them with --queue, --task and --kind. For a selection, cancel says how\n" +
 			"many of each kind it would delete and asks first; without a terminal it needs --yes. A message that is\n" +
-			"already due cannot be cancelled here. The exit status is 1 if no message matched.",
+			"already due cannot be cancelled here. The exit status is 1 if no message matched, or an id was not found.",
 		Example: "  magne-actors delayed cancel 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
 			"  magne-actors delayed cancel --task resize --kind later --dry-run\n" +
 			"  magne-actors delayed cancel --all --yes -o json",

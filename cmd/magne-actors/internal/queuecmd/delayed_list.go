@@ -153,5 +153,5 @@ func (br *browser) showDelayed(ctx context.Context, ids []string, body int) erro
 	if unread := s.StoreError(); unread != nil {
 		fmt.Fprintln(br.Env.Stderr, unread)
 	}
-	return err
+	return errors.Join(err, s.CheckIDs())
 }

@@ -102,7 +102,7 @@ func browse(e *term.Env, cmd *cobra.Command, f *scanFlags, do func(context.Conte
 	}
 	q.Dialer.ConnectionName = cmd.Parent().CommandPath()
 	err = messages.Open(ctx, messages.Options{
-		Dialer: q.Dialer, Limit: f.limit, LimitIDs: limited, InPlace: f.inPlace, WithoutStore: withoutStore(q),
+		Dialer: q.Dialer, Limit: f.limit, LimitIDs: limited, InPlace: f.inPlace, WithoutStore: withoutStore(q), KeepsRecords: recordsByQueue(q),
 		DialError:   func(err error) error { return connect.Unreachable(q.File, err) },
 		Warn:        func(text string) { fmt.Fprintln(e.Stderr, text) },
 		NewProgress: func(title string) messages.Progress { return term.NewProgress(e.Stderr, title) },

@@ -106,7 +106,7 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 	case found > len(out):
 		fmt.Fprintf(&text, "%d of %d shown: -n shows more\n", len(out), found)
 	}
-	return errors.Join(br.Env.Print(out, text.String()), s.Incomplete())
+	return errors.Join(br.Env.Print(out, text.String()), s.CheckIDs())
 }
 
 // shownLetter is the JSON output of dlq show for one dead letter.

@@ -18,7 +18,7 @@ func explainScan(err error) error {
 	case errors.Is(err, amqp.ErrCannotRepublish):
 		return explainRepublish(err)
 	case errors.Is(err, context.Canceled):
-		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the messages that were not processed are still in the queue")
+		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the messages that were not processed are still in the queue: run the same command again to continue")
 	}
 	return connect.Refused(err)
 }
@@ -56,4 +56,12 @@ func explainDelay(err error) error {
 		return exit.Failed(exit.CodeError, err, "some delay queues are missing: `magne-actors publish --in 1s` declares them")
 	}
 	return explainMove(err)
+}
+
+// explainRemoval adds an exit status and advice to an error of `queue purge` or `queue delete`.
+func explainRemoval(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return explainMove(ctx.Err())
+	}
+	return connect.Refused(err)
 }

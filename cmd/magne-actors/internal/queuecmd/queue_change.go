@@ -38,8 +38,25 @@ func purge(ctx context.Context, q *connect.Broker, names []string) ([]messages.P
 // withoutStore reports whether the configuration is known and has no job store.
 func withoutStore(q *connect.Broker) bool { return q.File != nil && !q.File.HasStore() }
 
+// recordsByQueue returns messages.Options.KeepsRecords.
+func recordsByQueue(q *connect.Broker) map[string]bool {
+	if q.File == nil {
+		return nil
+	}
+	keeps := map[string]bool{}
+	for i := range q.File.Pools {
+		p := &q.File.Pools[i]
+		queue := p.BrokerQueue().Name
+		keeps[queue] = keeps[queue] || p.Store
+	}
+	return keeps
+}
+
 func clientOn(ctx context.Context, q *connect.Broker) *messages.Client {
-	return messages.On(ctx, q.Admin, messages.Options{Dialer: q.Dialer, WithoutStore: withoutStore(q), Warn: func(text string) { fmt.Fprintln(q.Env.Stderr, text) }})
+	return messages.On(ctx, q.Admin, messages.Options{
+		Dialer: q.Dialer, WithoutStore: withoutStore(q), KeepsRecords: recordsByQueue(q),
+		Warn: func(text string) { fmt.Fprintln(q.Env.Stderr, text) },
+	})
 }
 
 // mayDefer reports whether a pool may defer jobs. The code of a worker program can declare limits that
@@ -61,8 +78,8 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 			"jobs that are sent while it runs, messages that a consumer holds, waiting retries and jobs sent for later;\n" +
 			"`delayed cancel --queue` removes the last two, and `delayed cancel --task` the waiting jobs of only one task.\n" +
 			"Pools with limits or records are paused meanwhile, if you may pause them, so that their prefetched jobs are removed too.\n" +
-			"With a job store, an instance must be running, and the default timeout is 15 minutes if many jobs may have records.\n" +
-			"Job records that wait for the removed messages become cancelled.\n" +
+			"With a job store, an instance must be running, and the default timeout is 15 minutes.\n" +
+			"Job records that wait for the removed messages become cancelled. After exit status 75, run it again to finish.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
 		Args:    cobra.MinimumNArgs(1),
@@ -109,8 +126,9 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 	if yes {
 		together = len(names)
 	}
-	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
-		if !cmd.Flags().Changed("timeout") && clientOn(ctx, q).HasManyRecords(ctx, names) {
+	var failure error // WithBroker would blame its own timeout, which may have been replaced
+	err := connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
+		if !cmd.Flags().Changed("timeout") && clientOn(ctx, q).HasStore(ctx) {
 			var stop func()
 			ctx, stop = withLongTimeout(ctx)
 			defer stop()
@@ -138,8 +156,10 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 				fmt.Fprintf(&text, "also removed %s that a limit or fair queuing had deferred\n", display.Count(c.Deferred, "message"))
 			}
 		}
-		return errors.Join(e.Print(done, text.String()), connect.Refused(err))
+		failure = explainRemoval(ctx, err)
+		return e.Print(done, text.String())
 	})
+	return errors.Join(err, failure)
 }
 
 // withLongTimeout replaces the default timeout, which is too short to end very many records.
@@ -154,7 +174,7 @@ func withLongTimeout(ctx context.Context) (context.Context, func()) {
 
 // askAbout shows the queue's message and consumer counts and asks for confirmation.
 func askAbout(ctx context.Context, q *connect.Broker, answers *bufio.Reader, verb, name string) error {
-	counts, err := q.Admin.Queue(ctx, name)
+	counts, err := clientOn(ctx, q).Counts(ctx, name)
 	if err != nil {
 		return err
 	}

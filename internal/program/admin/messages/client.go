@@ -31,6 +31,8 @@ type Options struct {
 
 	// WithoutStore says that the configuration has no job store, so that no instance needs to be running.
 	WithoutStore bool
+	// KeepsRecords says for each queue of the configuration whether its pool keeps records.
+	KeepsRecords map[string]bool
 
 	// DialError adds an exit status and advice to a failure to connect. The default adds only
 	// exit.CodeUnreachable.
@@ -74,11 +76,8 @@ type Client struct {
 
 // Open connects to the broker, calls do, and closes the connection.
 func Open(ctx context.Context, o Options, do func(*Client) error) error {
-	cleanup, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cancel(nil)
-	defer context.AfterFunc(ctx, func() {
-		time.AfterFunc(gracePeriod, func() { cancel(errors.New("the broker did not respond in time")) })
-	})()
+	cleanup, cancel := withGracePeriod(ctx)
+	defer cancel()
 	c := &Client{opts: o, ctx: cleanup}
 	var err error
 	if c.admin, err = o.Dialer.Admin(ctx); err != nil {
@@ -91,14 +90,39 @@ func Open(ctx context.Context, o Options, do func(*Client) error) error {
 	return do(c)
 }
 
+// withGracePeriod returns a context that ends gracePeriod after ctx.
+func withGracePeriod(ctx context.Context) (context.Context, func()) {
+	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		time.AfterFunc(gracePeriod, func() { cancel(errors.New("the broker did not respond in time")) })
+	})
+	return longer, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
 // On returns a Client for a connection that the caller closes. ctx limits all its operations.
 func On(ctx context.Context, admin *amqp.Admin, o Options) *Client {
 	return &Client{opts: o, admin: admin, ctx: ctx}
 }
 
-// Counts returns how many ready messages and consumers a queue has.
+// Counts returns how many ready messages and consumers a queue has. A slow quorum queue seems to have neither, so Counts
+// checks that reply with amqp.Admin.Take, if the queue may be read. Consumers can then still be 0 by mistake.
 func (c *Client) Counts(ctx context.Context, queue string) (amqp.Counts, error) {
-	return c.admin.Queue(ctx, queue)
+	counts, err := c.admin.Queue(ctx, queue)
+	if err != nil || counts.Ready+counts.Consumers > 0 {
+		return counts, err
+	}
+	t, err := c.admin.Take(c.ctx, queue) //nolint:contextcheck // c.ctx outlives the operation
+	if errors.Is(err, broker.ErrDenied) || errors.Is(err, amqp.ErrLocked) {
+		return counts, nil
+	}
+	if err != nil {
+		return counts, err
+	}
+	counts.Ready = t.Ready
+	return counts, t.Close()
 }
 
 // searchFor makes the following scans end as soon as they have found these ids. Without ids, they

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -57,29 +58,39 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 	out := &DelayedChange{Cancelled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}, Kinds: KindCounts{}}
 	records := new(records)
 	if !dryRun {
-		byID := len(filter.IDs) > 0 && c.only == nil // the web UI selects messages, although it searches by id
-		records = c.openRecords(ctx, storeTimeout)
-		records.report(cancelsPerRequest, func(all []durable.Message) {
-			records.ask(c.ctx, store.TaskCancel, job.Report{Deleted: all, ByID: byID})
-		})
+		records = c.openRecords(ctx)
 	}
+	byID := len(filter.IDs) > 0 && c.only == nil // the web UI selects messages, although it searches by id
+	batch := &deletions{client: c, records: records, size: cancelsPerRequest}
+	batch.report = func(all []durable.Message) job.Report { return job.Report{Deleted: all, ByID: byID} }
 	s := changeScan(filter, records, dryRun)
 	s.omitBodies(c)
+	s.finish = batch.finish
 	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		out.add(m)
 		if dryRun {
 			out.Kinds[m.Kind]++
 			return nil
 		}
-		return remove(d.Tag, func() {
+		tag := d.Tag // a batch must not keep the bodies in memory
+		count := func() {
 			*out.Cancelled++
 			out.Kinds[m.Kind]++
-			records.add(m.describe(d))
+		}
+		if m.In != InStore && m.In != InInstance {
+			return batch.add(m.describe(d), func() error { return remove(tag, count) })
+		}
+		if err := batch.flush(); err != nil { // the previous page
+			return err
+		}
+		return remove(tag, func() {
+			count()
+			batch.note(m.describe(d))
 		})
 	}
-	err := s.change(ctx, c, cutoffNow(records.ahead))
+	err := batch.finish(nil, s.change(ctx, c, cutoffNow(records.ahead)))
 	if err := records.close(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
-		c.warn(fmt.Sprintf("the messages are deleted, but the records of their jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
+		c.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
 	}
 	out.LookedAt = s.Seen
 	out.Matched = s.Matched
@@ -100,8 +111,8 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 			return nil, err
 		}
 		defer mv.close()
-		records = c.openRecords(ctx, storeTimeout)
-		records.report(jobsPerBatch, func(all []durable.Message) {
+		records = c.openRecords(ctx)
+		records.report(func(all []durable.Message) {
 			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: due})
 		})
 	}
@@ -111,7 +122,8 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 	s.finish = mv.finish
 	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		if m.Due != nil && m.Due.Equal(due) {
-			out.AlreadyDue++ // for example a copy that this call has published
+			out.AlreadyDue++           // for example a copy that this call has published
+			records.add(m.describe(d)) // an interrupted command may have left the old time in its record
 			return nil
 		}
 		if m.In == InInstance && time.Until(*m.Due) < rescheduleMargin {
@@ -139,11 +151,14 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		*out.Rescheduled = mv.confirmed
 		out.Failed = mv.failed
 	}
-	if err := records.close(c.ctx); err != nil && *out.Rescheduled > 0 { //nolint:contextcheck // also after an interrupt
-		c.warn(fmt.Sprintf("the jobs are rescheduled, but their records may still show the old time: %v", err))
+	const oldTime = "the jobs are rescheduled, but their records may still show the old time"
+	if failure := records.close(c.ctx); isStalled(failure) && s.Matched > 0 { //nolint:contextcheck // also after an interrupt
+		err = cmp.Or(err, storeError{failure}.explained(oldTime))
+	} else if failure != nil && *out.Rescheduled > 0 {
+		c.warn(oldTime + ": " + failure.Error())
 	}
-	if imminent > 0 {
-		c.warn(fmt.Sprintf("did not reschedule %s that will be due within %v", display.Count(imminent, "job"), rescheduleMargin))
+	if imminent > 0 && err == nil {
+		err = exit.Failed(exit.CodeError, fmt.Errorf("did not reschedule %s that will be due within %v", display.Count(imminent, "job"), rescheduleMargin), "such a job runs at its old time")
 	}
 	if expiring > 0 {
 		c.warn(fmt.Sprintf("the new time is after the expiry time of %s, which will not run: choose an earlier time; `magne-actors delayed show ID` shows it as %s",

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
@@ -34,9 +36,11 @@ type DelayedScan struct {
 	from durable.BacklogCursor // where the listings of the instances and the store begin
 	omit durable.Omission
 
-	records   *records    // if nil, the scan opens its own
-	unread    *storeError // why the jobs in the store were not scanned, or nil
-	unreached string      // a warning if an instance could not be asked for its jobs
+	records   *records            // if nil, the scan opens its own
+	unread    *storeError         // why the jobs in the store were not scanned, or nil
+	unreached string              // a warning if an instance could not be asked for its jobs
+	becameDue int                 // the jobs that left an instance before they could be removed
+	unmatched map[string]struct{} // the searched ids without a match so far
 	client    *Client
 	progress  Progress
 	queues    []string        // the delay queues that exist
@@ -73,6 +77,7 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	s.Kinds = KindCounts{}
 	defer s.progress.End()
 	c.searchFor(s.filter.IDs)
+	s.unmatched = maps.Clone(c.missing)
 	limit := c.opts.Limit
 	if c.missing != nil && !c.opts.LimitIDs {
 		limit = NoLimit
@@ -127,8 +132,12 @@ func (s *DelayedScan) findQueues(ctx context.Context) (lengths []int, err error)
 	if err != nil {
 		return nil, err
 	}
+	count := s.client.admin.Queue                       // an estimate is enough, because each queue is scanned in any case
+	if s.headsFirst && s.client.opts.Limit != NoLimit { // a change must not exceed its limit
+		count = s.client.Counts
+	}
 	for _, name := range delayqueue.QueuesOf(levels) {
-		counts, err := s.client.admin.Queue(ctx, name)
+		counts, err := count(ctx, name)
 		if errors.Is(err, amqp.ErrNoQueue) {
 			continue
 		}
@@ -195,6 +204,8 @@ func (s *DelayedScan) count(remove removeFunc, d *broker.Delivery, m *DelayedMes
 		return nil
 	}
 	s.Matched++
+	delete(s.unmatched, m.ID)
+	delete(s.unmatched, m.Alias)
 	s.Kinds[m.Kind]++
 	if s.visit == nil {
 		return nil
@@ -204,11 +215,24 @@ func (s *DelayedScan) count(remove removeFunc, d *broker.Delivery, m *DelayedMes
 
 // check returns an error if a scan that ran to its end matched nothing or missed messages.
 func (s *DelayedScan) check() error {
-	if s.Matched == 0 && !s.filter.Empty() {
+	switch {
+	case s.becameDue > 0:
+		return exit.Failed(exit.CodeError, fmt.Errorf("could not remove %s that became due or returned to the queue meanwhile", display.Count(s.becameDue, "job")),
+			"such a job runs at its old time, and also at the new one if it was rescheduled")
+	case s.foundEachID():
+		return s.Incomplete()
+	case s.unreached != "":
+		return exit.Failed(exit.CodeTemporary, errors.New("the jobs that wait in the instances were not all scanned"), "check `magne-actors status`, and run the command again to finish")
+	case s.Matched == 0 && !s.filter.Empty():
 		return s.NotFound()
 	}
-	return cmp.Or(s.Incomplete(), s.client.warnIfStopped(s.StoreError()))
+	return cmp.Or(s.Incomplete(), s.client.warnIfStopped(s.StoreError(), s.filter.Queues...), s.CheckIDs())
 }
+
+func (s *DelayedScan) foundEachID() bool { return len(s.filter.IDs) > 0 && len(s.unmatched) == 0 }
+
+// CheckIDs returns an error that names the ids which the scan did not find, if there are any.
+func (s *DelayedScan) CheckIDs() error { return withMissingIDs(s.NotFound(), s.unmatched) }
 
 // StoreError returns an error if the jobs that wait in the job store could not be scanned.
 func (s *DelayedScan) StoreError() error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -30,8 +29,8 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 	case errors.Is(err, fleet.ErrNobody), errors.Is(err, broker.ErrForbidden): // usual where no instance has joined a fleet
 	case err != nil:
 		s.missInstances(err.Error())
-	case len(in.silent) > 0:
-		s.missInstances("no answer from " + display.Printable(strings.Join(in.silent, ", ")))
+	case in.unanswered() != nil:
+		s.missInstances(in.unanswered().Error())
 	}
 	for member, result := range results {
 		if len(result.Scheduled) == 0 || s.client.foundAll() {

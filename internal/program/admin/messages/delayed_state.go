@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// stateTimeout is short, because a listing is useful without the states, and holds messages while it waits.
+	// stateTimeout is short, because a listing is useful without the states, and holds messages while it waits for them.
 	stateTimeout = 2 * time.Second
 	batchBytes   = 8 << 20
 )
@@ -29,7 +29,9 @@ type stateReader struct {
 }
 
 func (c *Client) withStates(ctx context.Context, see func(*broker.Delivery, *DelayedMessage)) *stateReader {
-	return &stateReader{client: c, records: c.openRecords(ctx, stateTimeout), see: see}
+	r := c.openRecords(ctx)
+	r.timeout = stateTimeout
+	return &stateReader{client: c, records: r, see: see}
 }
 
 func (s *stateReader) add(ctx context.Context, d *broker.Delivery, m *DelayedMessage) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
@@ -20,7 +19,7 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 		return nil
 	}
 	if s.records == nil {
-		s.records = s.client.openRecords(ctx, stateTimeout)
+		s.records = s.client.openRecords(ctx)
 		defer func() { _ = s.records.close(ctx) }() // openBacklog reports a failure
 	}
 	b, err := s.client.openBacklog(ctx, s.records, in, "")
@@ -82,9 +81,8 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
 		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place())
 	}
-	if missed := len(page.deleted); missed > 0 && page.backlog.scheduled {
-		c.warn(fmt.Sprintf("could not remove %s that became due or returned to the queue meanwhile: such a job runs at its old time, and also at the new one if it was rescheduled",
-			display.Count(missed, "job")))
+	if page.backlog.scheduled {
+		s.becameDue += len(page.deleted)
 	}
 	return err
 }

@@ -67,7 +67,7 @@ func (c *Client) Export(ctx context.Context, queue string, filter *dlq.Filter, t
 	if err = errors.Join(err, w.Flush()); err != nil {
 		return out, err
 	}
-	return out, s.Incomplete()
+	return out, s.CheckIDs()
 }
 
 // ImportResult is the result of Client.Import, and the JSON output of `dlq import`.

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
@@ -19,7 +21,7 @@ type instances struct {
 	dialer amqp.Dialer
 	mu     sync.Mutex // a fleet.Client sends one command at a time
 	client *fleet.Client
-	silent []string // the names of the members that have not answered the last askAll
+	silent error // set if a connected member has not answered the last askAll
 
 	changed bool     // jobs have been deleted from the store
 	resumes []func() // each ends one pause
@@ -49,27 +51,22 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 			return nil, err
 		}
 	}
+	sent := time.Now()
 	replies, err := in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
+	in.silent = nil
+	switch {
+	case errors.Is(err, fleet.ErrNoReply):
+		in.silent = err
+	case err == nil && len(replies.Silent) > 0 && time.Since(sent) >= in.client.Patience: // All does not wait for a killed member
+		in.silent = fmt.Errorf("%w: %s", fleet.ErrNoReply, display.Printable(replies.Silent[0].Name))
+	}
+	if in.silent != nil { // a command waits the full time only once
+		in.client.Patience = fleet.ShortPatience
+	}
 	if err != nil {
 		return nil, err
 	}
-	in.silent = nil
-	for _, member := range replies.Silent {
-		in.silent = append(in.silent, member.Name)
-	}
 	return resultsOf(replies.Answers), nil
-}
-
-// repeatAfterTimeout repeats a request to the fleet until ask reports that it is done, for about storeTimeout. A request
-// that fails before fleet.Patience has passed is not repeated, because it has not waited for a busy instance.
-func repeatAfterTimeout(ask func() (done bool)) {
-	deadline := time.Now().Add(storeTimeout)
-	for time.Now().Before(deadline) {
-		sent := time.Now()
-		if ask() || time.Since(sent) < fleet.Patience {
-			return
-		}
-	}
 }
 
 // findStore returns the id of a member with the job store.
@@ -83,14 +80,14 @@ func (in *instances) findStore(ctx context.Context) (string, error) {
 			return member, nil
 		}
 	}
-	return "", errors.New("no instance with the job store answers in the fleet")
+	return "", cmp.Or(in.unanswered(), errors.New("no instance with the job store answers in the fleet"))
 }
 
-// anySilent reports whether a member has not answered the last askAll.
-func (in *instances) anySilent() bool {
+// unanswered returns an error if a connected member has not answered the last askAll.
+func (in *instances) unanswered() error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return len(in.silent) > 0
+	return in.silent
 }
 
 // askScheduled asks for the numbers of scheduled jobs. It also reaches the instances that have not joined the fleet.

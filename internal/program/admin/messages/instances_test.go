@@ -66,7 +66,7 @@ func (s *scene) findsBacklog(hasBacklog *bool) (bool, error) {
 	s.serve(store.Queue, 0, func(*broker.Delivery) object {
 		return object{"v": 1, "state": job.Done, "result": object{"now": time.Now(), "has_backlog": hasBacklog}}
 	})
-	r := s.openRecords(s.Context(), storeTimeout)
+	r := s.openRecords(s.Context())
 	defer func() { s.check(r.close(s.Context())) }()
 	in := &instances{dialer: s.opts.Dialer}
 	defer in.close(s.Context())

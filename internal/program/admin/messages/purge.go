@@ -3,6 +3,7 @@ package messages
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,6 +49,7 @@ type removal struct {
 	*Client
 	records   *records
 	instances *instances
+	deletions *deletions
 }
 
 // purge is the part of a removal for one queue.
@@ -63,18 +65,15 @@ type purge struct {
 	paused       bool // the purge has paused the pools, which return their prefetched jobs to the queue
 	withDeferred bool
 	lastArrival  cutoff // the jobs that reach a pool later are not deleted
-	emptied      cutoff // when the broker deleted unread messages that may have records, or zero
+	emptied      cutoff // the jobs that were queued later are not deleted
 	storeErr     error  // why jobs may be left in the store
 }
 
 // removeFrom calls begin for each queue, and then finish for those that have begun.
 func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*purge) error, finish func([]*purge) error) (results []PurgeResult, err error) {
-	r := &removal{Client: c, records: new(records), instances: &instances{dialer: c.opts.Dialer}}
-	if slices.ContainsFunc(queues, mayHaveRecords) {
-		r.records = c.openRecords(ctx, stateTimeout)
-	}
+	r, done := c.newRemoval(ctx, queues)
+	defer done()
 	var begun []*purge
-	defer func() { r.close(ctx, begun) }()
 	for i, name := range queues {
 		if slices.Contains(queues[:i], name) { // both would count the same messages
 			continue
@@ -82,6 +81,13 @@ func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*pu
 		p := &purge{removal: r, PurgeResult: PurgeResult{Name: name}}
 		if mayHaveRecords(name) {
 			p.inStore = r.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
+			if p.mayKeepRecords(name) && !errors.Is(r.records.err, errNoInstance) { // dropStored decides whether that matters
+				p.storeErr = r.records.err
+			}
+		}
+		if errors.Is(p.storeErr, errNoReply) {
+			err = storeError{p.storeErr}.explained("nothing was deleted from " + display.Printable(name))
+			break
 		}
 		if err = begin(p); err != nil {
 			break
@@ -98,28 +104,19 @@ func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*pu
 // mayHaveRecords is false for the runtime's own queues.
 func mayHaveRecords(queue string) bool { return !strings.HasPrefix(queue, "magne.v1.") }
 
-// reportRecords begins to report the deleted messages to the store, unless that has begun.
-func (r *removal) reportRecords(ctx context.Context) {
-	if r.records.changed == nil {
-		r.records.timeout = storeTimeout
-		r.records.report(jobsPerBatch, func(all []durable.Message) {
-			r.records.ask(context.WithoutCancel(ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
-		})
+// newRemoval also returns the function that resumes the pools and disconnects.
+func (c *Client) newRemoval(ctx context.Context, queues []string) (*removal, func()) {
+	cleanup, cancel := withGracePeriod(ctx)
+	r := &removal{Client: On(cleanup, c.admin, c.opts), records: new(records), instances: &instances{dialer: c.opts.Dialer}}
+	if slices.ContainsFunc(queues, mayHaveRecords) {
+		r.records = c.openRecords(ctx)
 	}
-}
-
-// close ends the records before it resumes the pools, because a new job may have the id of a deleted one.
-func (r *removal) close(ctx context.Context, all []*purge) {
-	r.records.flush()
-	var problem error
-	for _, p := range all {
-		problem = cmp.Or(problem, p.endUnreadRecords(ctx))
-	}
-	problem = cmp.Or(r.records.close(ctx), problem)
-	r.instances.close(ctx)
-	deleted := slices.ContainsFunc(all, func(p *purge) bool { return p.Messages+p.Deferred > 0 })
-	if problem != nil && deleted {
-		r.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
+	r.deletions = &deletions{client: r.Client, records: r.records, size: jobsPerBatch}
+	r.deletions.report = func(all []durable.Message) job.Report { return job.Report{Purged: all} }
+	return r, func() {
+		_ = r.records.close(ctx) // endRecords has reported a failure
+		r.instances.close(ctx)
+		cancel()
 	}
 }
 
@@ -128,10 +125,11 @@ func (p *purge) begin(ctx context.Context, withDeferred bool) error {
 	p.withDeferred = withDeferred
 	p.began = cutoffNow(p.records.ahead)
 	p.lastArrival = p.began
-	counts, err := p.admin.Queue(ctx, p.Name)
+	p.emptied = p.began
+	counts, err := p.Counts(ctx, p.Name)
 	p.left = counts.Ready
 	p.consumed = counts.Consumers > 0
-	if err != nil || !needsReading(p.left, p.consumed, p.inStore) { // a user may be allowed to purge a queue, but not to count it
+	if err != nil || !needsReading(p.left, p.inStore) { // a user may be allowed to purge a queue, but not to count it
 		return p.dropUnread(ctx)
 	}
 	return nil
@@ -143,6 +141,10 @@ func (p *purge) pause(ctx context.Context) error {
 		return nil
 	}
 	result := p.instances.pause(ctx, p.Name)
+	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
+	if err := p.instances.unanswered(); err != nil && p.consumed {
+		return storeError{err}.explained("jobs are left, because the pools of " + display.Printable(p.Name) + " could not be paused")
+	}
 	if !result.Paused && p.consumed && p.left > readWhileConsumed {
 		return p.dropUnread(ctx)
 	}
@@ -150,10 +152,9 @@ func (p *purge) pause(ctx context.Context) error {
 		return nil
 	}
 	p.paused = true
-	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
 	// No new job reaches a paused pool, so the purge can allow for clocks that differ.
 	p.lastArrival = cutoffNow(p.records.ahead).plus(clockMargin)
-	counts, err := p.admin.Queue(ctx, p.Name)
+	counts, err := p.Counts(ctx, p.Name)
 	if err == nil { // the pools may have taken messages since the first count
 		p.left = min(p.left, counts.Ready)
 	}
@@ -163,41 +164,35 @@ func (p *purge) pause(ctx context.Context) error {
 // awaitsReturns reports whether prefetched jobs return to the queue because of this purge.
 func (p *purge) awaitsReturns() bool { return p.paused && p.consumed }
 
-// finishPurges deletes the jobs that were there at the beginning, and returns the first error. It first measures all
+// finishPurges deletes the jobs that were there at the beginning, and stops at the first error. It first measures all
 // queues, and then reads the shortest first, because a pool that is not paused keeps taking messages.
 func finishPurges(ctx context.Context, all []*purge) (err error) {
-	for _, p := range all {
-		err = cmp.Or(err, p.pause(ctx))
-	}
-	if slices.ContainsFunc(all, (*purge).awaitsReturns) {
-		if err := wait(ctx, betweenPasses); err != nil {
-			return err
+	forAll := func(step func(*purge, context.Context) error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = step(all[i], ctx)
 		}
 	}
-	for _, p := range all {
-		err = cmp.Or(err, p.measure(ctx))
+	forAll((*purge).pause)
+	if err == nil && slices.ContainsFunc(all, (*purge).awaitsReturns) {
+		err = wait(ctx, betweenPasses)
 	}
-	for _, p := range slices.SortedStableFunc(slices.Values(all), func(a, b *purge) int { return a.length - b.length }) {
-		err = cmp.Or(err, p.dropReady(ctx))
-	}
-	for _, p := range all {
-		err = cmp.Or(err, p.dropDeferred(ctx))
-	}
+	forAll((*purge).measure)
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b *purge) int { return a.length - b.length })
+	forAll((*purge).dropReady)
+	forAll((*purge).dropDeferred)
+	forAll((*purge).conclude)
 	return err
 }
 
-// dropDeferred deletes the deferred jobs, and says which jobs may be left.
-func (p *purge) dropDeferred(ctx context.Context) error {
-	if err := cmp.Or(p.repeatPasses(ctx), ctx.Err()); err != nil {
-		return exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
-			"run the command again; a longer --timeout helps if there are very many")
-	}
+// conclude ends the remaining records, and says which jobs may be left.
+func (p *purge) conclude(ctx context.Context) error {
 	consumed := p.isConsumed(ctx)
+	p.consumed = p.consumed || consumed
 	if consumed && !p.paused { // the pools of Celery and Dramatiq do not pause
 		p.warnOfScheduled(ctx)
 	}
-	if p.storeErr != nil {
-		return p.warnIfStopped(storeError{p.storeErr}.explained("jobs that wait for a limit may be left in the job store"))
+	if err := p.endRecords(ctx); err != nil {
+		return p.warnIfStopped(storeError{err}.explained("the messages are deleted, but "+leftInStore), p.Name)
 	}
 	if consumed && p.Messages+p.Deferred > 0 {
 		p.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(p.Name)))
@@ -210,10 +205,10 @@ func (p *purge) isConsumed(ctx context.Context) bool {
 	return err == nil && counts.Consumers > 0
 }
 
-// repeatPasses deletes deferred jobs until it finds none. Those in the delay queues return to the queue meanwhile.
-func (p *purge) repeatPasses(ctx context.Context) error {
+// dropDeferred deletes deferred jobs until it finds none. Those in the delay queues return to the queue meanwhile.
+func (p *purge) dropDeferred(ctx context.Context) error {
 	mayHaveReturned := p.paused && p.withDeferred && !p.inStore.HasRecords
-	for range maxPasses {
+	for pass := 1; ; pass++ {
 		delayed, err := p.dropDelayed(ctx)
 		found := delayed + p.dropStored(ctx)
 		p.Deferred += found
@@ -223,6 +218,9 @@ func (p *purge) repeatPasses(ctx context.Context) error {
 		}
 		if found == 0 {
 			break
+		}
+		if pass == maxPasses {
+			return exit.Failed(exit.CodeTemporary, errors.New("deferred jobs may be left, because more keep arriving"), "pause the pool, and run the command again")
 		}
 		interval := betweenPasses
 		if !p.paused && p.isConsumed(ctx) {
@@ -239,6 +237,9 @@ func (p *purge) repeatPasses(ctx context.Context) error {
 }
 
 func wait(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
 	select {
 	case <-time.After(d):
 		return nil

@@ -9,18 +9,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
-	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 // This file deletes the messages of a purge from the broker.
 
 const (
 	// alwaysRead is the length up to which a purge reads the messages of a queue with records. The broker deletes a
-	// longer queue much faster, so that is read only if one of its records is waiting, and if no pool would be paused just for that.
+	// longer queue much faster, so that is read only if one of its records is waiting.
 	alwaysRead = 20_000
 
 	// readWhileConsumed is the length up to which a purge reads a queue whose pools it could not pause. For each
@@ -33,9 +31,8 @@ const (
 )
 
 // needsReading reports whether a purge reads the ready messages, in order to end their records.
-func needsReading(ready int, consumed bool, inStore job.ReportResult) bool {
-	onlyPausedToRead := consumed && inStore.Unlimited
-	return inStore.HasRecords && (ready <= alwaysRead || inStore.HasWaiting && !onlyPausedToRead)
+func needsReading(ready int, inStore job.ReportResult) bool {
+	return inStore.HasRecords && ready > 0 && (ready <= alwaysRead || inStore.HasWaiting)
 }
 
 // dropUnread lets the broker delete all ready messages.
@@ -51,7 +48,7 @@ func (p *purge) measure(ctx context.Context) error {
 	if p.left == 0 && !p.awaitsReturns() {
 		return nil
 	}
-	counts, err := p.admin.Queue(ctx, p.Name)
+	counts, err := p.Counts(ctx, p.Name)
 	p.length = counts.Ready
 	return err
 }
@@ -60,21 +57,12 @@ func (p *purge) measure(ctx context.Context) error {
 // Both are at the head of the queue. Their number is only an upper limit, because other clients may take some, so a
 // timestamp can still show that a message is new.
 func (p *purge) dropReady(ctx context.Context) error {
-	if p.inStore.HasRecords {
-		p.reportRecords(ctx)
-	}
 	if p.length == 0 {
 		return nil
 	}
-	limit := MaxTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = time.Until(deadline) / 2
-	}
-	reading, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	older := p.skipping(p.began.precedesSend)
 	older.opts.Limit = p.length
-	_, err := older.scan(reading, p.Name, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
+	_, err := older.scan(ctx, p.Name, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
 		switch {
 		case p.awaitsReturns() && wasDelivered(d): // it was at a pool, and so is not in the count
 		case p.left == 0:
@@ -82,13 +70,16 @@ func (p *purge) dropReady(ctx context.Context) error {
 		default:
 			p.left--
 		}
-		p.Messages++
-		return p.drop(t, d)
-	}, nil)
-	if err != nil {
-		return p.dropRest(ctx, err)
+		return p.drop(t, d, &p.Messages)
+	}, p.deletions.finish)
+	cannotBeRead := errors.Is(err, amqp.ErrLocked) || errors.Is(err, amqp.ErrCannotRepublish)
+	if !cannotBeRead {
+		return err
 	}
-	return nil
+	if counts, failure := p.admin.Queue(ctx, p.Name); failure != nil || counts.Ready == 0 || counts.Ready > p.length { // a slow queue reports 0
+		return fmt.Errorf("stop the senders and purge again, because new jobs may be behind the old ones: %w", err)
+	}
+	return p.dropUnread(ctx)
 }
 
 // wasDelivered reports whether a message, or the one that it is a copy of, has been delivered before.
@@ -96,26 +87,14 @@ func wasDelivered(d *broker.Delivery) bool {
 	return d.Redelivered || d.Headers[broker.HeaderReturns] != nil
 }
 
-// dropRest lets the broker delete the messages that could not be read, unless new ones have arrived behind them.
-func (p *purge) dropRest(ctx context.Context, cause error) error {
-	cause = fmt.Errorf("only %s could be read first: %w", display.Count(p.Messages, "message"), cause)
-	counts, err := p.admin.Queue(ctx, p.Name)
-	if err != nil {
-		return err
+// drop deletes a message with its batch, and then increments count.
+func (p *purge) drop(t *amqp.Taking, d *broker.Delivery, count *int) error {
+	tag := d.Tag // a batch must not keep the bodies in memory
+	remove := func() error { return ackIn(t)(tag, func() { *count++ }) }
+	if !p.inStore.HasRecords {
+		return remove()
 	}
-	if counts.Ready > p.left {
-		return exit.Failed(exit.CodeError, fmt.Errorf("messages are left in %s, because new jobs have arrived behind them: %w", display.Printable(p.Name), cause),
-			"stop the senders and run the command again; a longer --timeout helps if there are very many")
-	}
-	return p.dropUnread(ctx)
-}
-
-func (p *purge) drop(t *amqp.Taking, d *broker.Delivery) error {
-	err := t.Ack(d.Tag)
-	if err == nil && p.inStore.HasRecords {
-		p.records.add(p.records.describe(d, p.Name))
-	}
-	return err
+	return p.deletions.add(dlq.Describe(d, p.Name), remove)
 }
 
 // dropReturned deletes the deferred jobs that have returned to the queue during the purge.
@@ -125,9 +104,8 @@ func (p *purge) dropReturned(ctx context.Context) error {
 			t.Pass(d.Tag)
 			return nil
 		}
-		p.Messages++
-		return p.drop(t, d)
-	}, nil)
+		return p.drop(t, d, &p.Messages)
+	}, p.deletions.finish)
 	return err
 }
 
@@ -141,8 +119,7 @@ func (p *purge) dropDelayed(ctx context.Context) (dropped int, err error) {
 		if m, ok := readDelayed(d, l); !ok || m.Queue != p.Name || m.Kind != KindDeferred {
 			return nil
 		}
-		dropped++
-		return p.drop(t, d)
+		return p.drop(t, d, &dropped)
 	}
 	levels, err := topology.DelayLevels(ctx, p.admin)
 	if err != nil {
@@ -155,20 +132,16 @@ func (p *purge) dropDelayed(ctx context.Context) (dropped int, err error) {
 				continue
 			}
 			name := delayqueue.DelayQueue(level, digit)
-			counts, err := p.admin.Queue(ctx, name)
-			if errors.Is(err, broker.ErrDenied) {
-				return dropped, nil // this user may not access the delay queues
-			}
-			if errors.Is(err, amqp.ErrNoQueue) {
-				continue
-			}
-			if err == nil && counts.Ready > 0 {
-				var s Scan
-				if s, err = older.scan(ctx, name, drop, nil); err == nil && s.Shared {
-					err = s.Incomplete()
+			s, err := older.scan(ctx, name, drop, p.deletions.finish)
+			if errors.Is(err, broker.ErrDenied) { // that matters only if this user can see that messages wait there
+				if counts, _ := p.admin.Queue(ctx, name); counts.Ready == 0 {
+					continue
 				}
 			}
-			if err != nil {
+			if err == nil && s.Shared {
+				err = s.Incomplete()
+			}
+			if err != nil && !errors.Is(err, amqp.ErrNoQueue) {
 				return dropped, err
 			}
 		}

@@ -5,23 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
-
-// HasManyRecords reports whether the removal of the queues' jobs may have to end very many records.
-func (c *Client) HasManyRecords(ctx context.Context, queues []string) bool {
-	r := c.openRecords(ctx, stateTimeout)
-	defer func() { _ = r.close(ctx) }() // Purge and Delete report a store that fails
-	return r.usable() && slices.ContainsFunc(queues, func(queue string) bool {
-		stored, _ := r.hasBacklog(ctx, queue)
-		counts, _ := c.admin.Queue(ctx, queue)
-		return stored != nil && *stored || counts.Ready > jobsPerBatch
-	})
-}
 
 // dropStored deletes the queue's jobs that wait in the job store. If the store fails, it sets p.storeErr, so that
 // the purge still does its work on the broker.
@@ -33,16 +22,15 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 	b, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.Name)
 	query := durable.BacklogQuery{Queues: []string{p.Name}, After: durable.ArrivedBy(p.lastArrival.at), Omit: durable.OmitMessage}
 	for page, err := range b.pages(ctx, query) {
-		p.reportRecords(ctx)
 		for i := 0; err == nil && i < len(page.jobs); i++ {
 			d := page.delivery(i)
 			err = page.remove(d.Tag, func() {
 				dropped++
-				p.records.add(page.describe(d, p.Name))
+				p.deletions.note(page.describe(d, p.Name))
 			})
 		}
 		if err == nil {
-			err = page.commit(ctx)
+			err = cmp.Or(page.commit(ctx), p.deletions.flush())
 		}
 		if err != nil {
 			p.storeErr = err
@@ -70,11 +58,15 @@ func (p *purge) deleteQueue(ctx context.Context, ifUnused, ifEmpty bool) error {
 				"`magne-actors delayed list --kind deferred` shows them")
 		}
 	}
-	p.consumed = p.inStore.HasWaiting && p.isConsumed(ctx)
+	p.consumed = p.inStore.HasRecords && p.isConsumed(ctx)
 	p.began = cutoffNow(p.records.ahead)
 	p.lastArrival = p.began
+	p.emptied = p.began
 	n, err := p.admin.Delete(ctx, p.Name, ifUnused, ifEmpty)
 	p.noteEmptied(n)
+	if errors.Is(err, amqp.ErrNoQueue) && p.inStore.HasWaiting { // an earlier command has not finished
+		return nil
+	}
 	return err
 }
 
@@ -84,14 +76,14 @@ func (p *purge) deleteBacklog(ctx context.Context, ifEmpty bool) error {
 	} else if mayHaveRecords(p.Name) {
 		_, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.Name)
 	}
-	if p.storeErr == nil {
+	err := p.endRecords(ctx)
+	if err == nil {
 		return nil
 	}
-	err := fmt.Errorf("the queue is deleted, but jobs that wait for a limit may be left in the job store: %w", cmp.Or(ctx.Err(), p.storeErr))
-	advice := "while an instance runs, `magne-actors delayed cancel --kind deferred --queue " + display.Printable(p.Name) + "` deletes them"
+	err = storeError{err}.explained("the queue is deleted, but " + leftInStore)
 	if errors.Is(err, errNoInstance) { // that is the usual time to delete a queue
-		p.warn(err.Error() + "; " + advice)
+		p.warn(err.Error() + "; `magne-actors queue purge` or `queue delete` removes them while an instance runs")
 		return nil
 	}
-	return exit.Failed(exit.CodeError, err, "%s", advice)
+	return err
 }

@@ -1,19 +1,26 @@
 package messages
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // beginReading begins the purge of a queue whose jobs may have records, so that its messages are read.
 func (s *scene) beginReading(queue string) *purge {
-	r := &removal{Client: s.Client, records: new(records), instances: &instances{dialer: s.opts.Dialer}}
+	r, done := s.newRemoval(s.Context(), nil)
+	s.Cleanup(done)
 	p := &purge{removal: r, PurgeResult: PurgeResult{Name: queue}, inStore: job.ReportResult{HasRecords: true}}
 	s.check(p.begin(s.Context(), true))
 	return p
@@ -25,7 +32,6 @@ func TestAPurgeThatReadsItsQueueLeavesLaterJobs(t *testing.T) {
 			s.publish(message("work", fmt.Sprint(i)))
 		}
 		p := s.beginReading("work")
-		defer p.close(s.Context(), nil)
 		s.publish(message("work", "without a timestamp"))
 		<-time.After(time.Second)
 		urgent := message("work", "urgent")
@@ -44,7 +50,6 @@ func TestAPurgeLeavesLaterJobsIfAnotherClientHasRemovedOldOnes(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.publish(message("work", "old"))
 		p := s.beginReading("work")
-		defer p.close(s.Context(), nil)
 		_, err := s.admin.Purge(s.Context(), "work")
 		s.check(err)
 		<-time.After(time.Second)
@@ -62,7 +67,6 @@ func TestAPurgeReadsNoFurtherThanItHasMeasured(t *testing.T) {
 		s.publish(message("work", "old"))
 		s.holds("work", "old")
 		p := s.beginReading("work")
-		defer p.close(s.Context(), nil)
 		p.paused = true
 		p.consumed = true
 		s.check(p.measure(s.Context()))
@@ -75,44 +79,21 @@ func TestAPurgeReadsNoFurtherThanItHasMeasured(t *testing.T) {
 func TestWhichQueuesAPurgeReads(t *testing.T) {
 	records := job.ReportResult{HasRecords: true}
 	waiting := job.ReportResult{HasRecords: true, HasWaiting: true}
-	unlimited := job.ReportResult{HasRecords: true, HasWaiting: true, Unlimited: true}
 	for _, c := range []struct {
-		ready    int
-		consumed bool
-		inStore  job.ReportResult
-		want     bool
+		ready   int
+		inStore job.ReportResult
+		want    bool
 	}{
-		{1, false, job.ReportResult{}, false},
-		{alwaysRead, true, records, true},
-		{alwaysRead + 1, false, records, false},
-		{alwaysRead + 1, false, waiting, true},
-		{alwaysRead + 1, true, waiting, true},
-		{alwaysRead + 1, false, unlimited, true},
-		{alwaysRead + 1, true, unlimited, false},
+		{1, job.ReportResult{}, false},
+		{0, waiting, false},
+		{alwaysRead, records, true},
+		{alwaysRead + 1, records, false},
+		{alwaysRead + 1, waiting, true},
 	} {
-		if got := needsReading(c.ready, c.consumed, c.inStore); got != c.want {
+		if got := needsReading(c.ready, c.inStore); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
-}
-
-func TestTheBrokerDeletesUnreadMessagesOnlyIfNoneIsNew(t *testing.T) {
-	inScene(t, func(s *scene) {
-		timedOut := errors.New("timed out")
-		s.publish(message("work", "old"))
-		s.publish(message("other", "old"))
-		busy := s.beginReading("work")
-		defer busy.close(s.Context(), nil)
-		quiet := s.beginReading("other")
-		defer quiet.close(s.Context(), nil)
-		s.publish(message("work", "new"))
-		if err := busy.dropRest(s.Context(), timedOut); !errors.Is(err, timedOut) {
-			s.Errorf("got %v, want an error with its cause", err)
-		}
-		s.check(quiet.dropRest(s.Context(), timedOut))
-		s.holds("work", "old", "new")
-		s.holds("other")
-	})
 }
 
 func TestAPurgeOfSeveralQueuesBeginsWithAllAtOnce(t *testing.T) {
@@ -134,5 +115,118 @@ func TestAPurgeOfSeveralQueuesBeginsWithAllAtOnce(t *testing.T) {
 		}
 		s.holds("work", "new")
 		s.holds("other", "new")
+	})
+}
+
+// fakeStore answers the requests of commands.
+type fakeStore struct {
+	failsWrites atomic.Bool
+	reported    atomic.Int64
+	emptied     atomic.Pointer[durable.Emptied]
+}
+
+func (s *scene) startStore(stall time.Duration) *fakeStore {
+	f := new(fakeStore)
+	s.serve(store.Queue, stall, func(d *broker.Delivery) object {
+		var body struct{ Kwargs job.Report }
+		_ = json.Unmarshal(d.Body, &body)
+		if d.Type == store.TaskCancel && f.failsWrites.Load() {
+			return object{"v": 1, "state": job.Failed, "error": job.Failure{Kind: store.KindUnavailable}}
+		}
+		f.reported.Add(int64(len(body.Kwargs.Purged) + len(body.Kwargs.Deleted)))
+		f.emptied.Store(body.Kwargs.Emptied)
+		return object{"v": 1, "state": job.Done, "result": object{"now": time.Now(), "has_backlog": false, "has_records": true, "has_waiting": true}}
+	})
+	return f
+}
+
+func (s *scene) purgeWork() (deleted int, err error) {
+	results, err := s.Purge(s.Context(), []string{"work"}, func(string) bool { return false })
+	for _, r := range results {
+		deleted += r.Messages
+	}
+	return deleted, err
+}
+
+func (s *scene) cancelAll() (int, error) {
+	out, err := s.Cancel(s.Context(), &DelayedFilter{}, false)
+	return *out.Cancelled, err
+}
+
+func (s *scene) expect(command func(*scene) (int, error), deleted, status int) {
+	s.Helper()
+	if got, err := command(s); got != deleted || exit.Status(err) != status {
+		s.Errorf("got %d deleted jobs and %v, want %d and the status %d", got, err, deleted, status)
+	}
+}
+
+func TestMessagesAndRecordsEndTogether(t *testing.T) {
+	for name, command := range map[string]func(*scene) (int, error){"purge": (*scene).purgeWork, "cancel": (*scene).cancelAll} {
+		run := func(condition string, test func(*scene)) {
+			t.Run(name+"/"+condition, func(t *testing.T) {
+				inScene(t, func(s *scene) {
+					s.publish(message("work", "queued"))
+					s.delay("delayed", time.Hour)
+					test(s)
+				})
+			})
+		}
+		run("busy", func(s *scene) {
+			s.startStore(busy)
+			s.expect(command, 1, exit.CodeOK)
+		})
+		run("frozen", func(s *scene) {
+			s.startStore(frozen)
+			defer s.took(time.Now(), storeTimeout)
+			s.expect(command, 0, exit.CodeTemporary)
+		})
+		run("frozen, but the pool keeps no records", func(s *scene) {
+			s.startStore(frozen)
+			s.opts.KeepsRecords = map[string]bool{"work": false}
+			s.expect(command, 1, exit.CodeTemporary)
+		})
+		run("locked", func(s *scene) {
+			f := s.startStore(0)
+			f.failsWrites.Store(true)
+			s.expect(command, 0, exit.CodeTemporary)
+			f.failsWrites.Store(false)
+			s.expect(command, 1, exit.CodeOK)
+			if got := f.reported.Load(); got != 1 {
+				s.Errorf("got %d reported jobs, want 1", got)
+			}
+		})
+		run("stopped", func(s *scene) {
+			s.check(s.session.Declare(s.Context(), broker.Queue{Name: store.Queue, Durable: true}))
+			defer s.took(time.Now(), 0)
+			s.expect(command, 1, exit.CodeOK)
+			s.opts.KeepsRecords = map[string]bool{"work": true}
+			s.expect(command, 0, exit.CodeTemporary)
+		})
+	}
+}
+
+func TestAPurgeIsCertainOnlyIfNoConsumerKeepsJobs(t *testing.T) {
+	inScene(t, func(s *scene) {
+		f := s.startStore(0)
+		for _, certain := range []bool{true, false} {
+			s.expect((*scene).purgeWork, 0, exit.CodeOK)
+			if e := f.emptied.Load(); e == nil || e.Certain.IsZero() == certain {
+				s.Errorf("got %+v, want a report that is certain: %v", e, certain)
+			}
+			_, err := s.session.Consume(s.Context(), broker.Source{Queue: broker.Queue{Name: "work", Declare: broker.DeclarePassive}, Credit: 1})
+			s.check(err)
+		}
+		fakeMember{stall: frozen}.join(s)
+		s.expect((*scene).purgeWork, 0, exit.CodeTemporary)
+		s.expect((*scene).cancelAll, 0, exit.CodeTemporary)
+	})
+}
+
+func TestDeletingAQueueAgainEndsItsRecords(t *testing.T) {
+	inScene(t, func(s *scene) {
+		f := s.startStore(0)
+		if _, err := s.Delete(s.Context(), []string{"deleted"}, false, false); err != nil || f.emptied.Load() == nil {
+			s.Errorf("got %v and the report %v, want a report", err, f.emptied.Load())
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -11,20 +12,44 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file tells the job store about the messages that a command has changed, and asks it about others. A
-// failure is only a warning, because the command has done its work on the broker in any case.
+// This file tells the job store about the messages that a command has changed, and asks it about others.
 
 const (
-	storeTimeout = 10 * time.Second
+	// storeTimeout is how long a command waits for a reply of the store, as for one of an instance.
+	storeTimeout = fleet.Patience
+	// slowCount is the time after which RabbitMQ stops waiting for a quorum queue, and says that it has no consumers.
+	slowCount    = 250 * time.Millisecond
 	jobsPerBatch = 500
 )
 
-var errNoInstance = errors.New("no instance with the job store is running")
+var (
+	errNoInstance = errors.New("no instance with the job store is running")
+	errNoReply    = errors.New("an instance is running, but the job store has not answered")
+)
+
+// isStalled reports whether an instance has received a request, but cannot carry it out at present.
+func isStalled(err error) bool {
+	failure, replied := errors.AsType[*publisher.TaskError](err)
+	return errors.Is(err, errNoReply) || errors.Is(err, fleet.ErrNoReply) || replied && failure.Kind == store.KindUnavailable
+}
+
+// HasStore reports whether an instance with a job store has ever run on the broker.
+func (c *Client) HasStore(ctx context.Context) bool {
+	_, err := c.admin.Queue(ctx, store.Queue)
+	return err == nil
+}
+
+// mayKeepRecords is false if the configuration shows that a queue's jobs have no records.
+func (c *Client) mayKeepRecords(queue string) bool {
+	keeps, known := c.opts.KeepsRecords[queue]
+	return keeps || !known
+}
 
 // records is a connection to an instance with the job store. The zero value does nothing.
 type records struct {
@@ -41,15 +66,16 @@ type records struct {
 }
 
 // openRecords must be called before the first message is changed. The caller must call close.
-func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *records {
-	r := &records{timeout: timeout, unconfirmed: map[uint64]durable.Message{}}
+func (c *Client) openRecords(ctx context.Context) *records {
+	r := &records{timeout: storeTimeout, unconfirmed: map[uint64]durable.Message{}}
+	asked := time.Now()
 	switch q, err := c.admin.Queue(ctx, store.Queue); {
 	case errors.Is(err, amqp.ErrNoQueue), errors.Is(err, broker.ErrDenied): // without a store, an operator has no permission on that name
 		r.denied = errors.Is(err, broker.ErrDenied)
 		return r
 	case err != nil:
 		r.err = err
-	case q.Consumers == 0:
+	case q.Consumers == 0 && (q.Ready > 0 || time.Since(asked) < slowCount):
 		r.err = errNoInstance
 	default:
 		r.caller, r.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
@@ -59,6 +85,11 @@ func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *record
 		var status store.Record
 		r.err = r.call(ctx, store.TaskStatus, map[string]bool{"now": true}, &status)
 		r.began = status.Now
+	}
+	if errors.Is(r.err, errNoReply) {
+		if q, _ := c.admin.Queue(ctx, store.Queue); q.Ready > 0 && q.Consumers == 0 { // nobody has received the request
+			r.err = errNoInstance
+		}
 	}
 	if !r.began.IsZero() {
 		r.ahead = time.Until(r.began)
@@ -73,7 +104,7 @@ func (r *records) call(ctx context.Context, name string, kwargs, result any) err
 }
 
 func (r *records) callWithin(ctx context.Context, timeout time.Duration, name string, kwargs, result any) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
 	defer cancel()
 	m := &task.Message{Name: name}
 	if name == store.TaskStatus { // an instance that does not know the keyword arguments answers for this id
@@ -83,6 +114,12 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 		return err
 	}
 	raw, err := r.caller.Call(ctx, store.Queue, m)
+	if err != nil && errors.Is(context.Cause(ctx), errNoReply) {
+		if _, unsent := errors.AsType[*publisher.Error](err); unsent {
+			return fmt.Errorf("the broker has not accepted a request to the job store within %v, for example because of an alarm", timeout)
+		}
+		return fmt.Errorf("%w within %v", errNoReply, timeout)
+	}
 	if err != nil || len(raw) == 0 {
 		return err
 	}
@@ -98,11 +135,11 @@ func (r *records) ask(ctx context.Context, name string, report any) (result job.
 }
 
 // report calls send in the background with batches of the messages from add. Until flush, only send may call ask.
-func (r *records) report(batchSize int, send func([]durable.Message)) {
+func (r *records) report(send func([]durable.Message)) {
 	if !r.usable() {
 		return
 	}
-	r.changed = make(chan durable.Message, batchSize)
+	r.changed = make(chan durable.Message, jobsPerBatch)
 	r.done = make(chan struct{})
 	// Goroutines: sends the requests; ends in flush.
 	go func() {

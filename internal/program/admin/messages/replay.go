@@ -67,8 +67,8 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 			return nil, err
 		}
 		defer r.mover.close()
-		r.records = c.openRecords(ctx, storeTimeout)
-		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) })
+		r.records = c.openRecords(ctx)
+		r.records.report(func(all []durable.Message) { r.report(c.ctx, all) })
 	}
 	c.searchFor(filter.IDs)
 	began := cutoffNow(0)
@@ -89,7 +89,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		out.Failed = r.mover.failed
 		r.records.flush()
 		if err == nil && !s.Limited && s.Incomplete() == nil {
-			r.restore(ctx, c)
+			err = r.restore(ctx, c)
 		}
 		if err := r.records.close(c.ctx); err != nil && out.Replayed > 0 { //nolint:contextcheck // also after an interrupt
 			c.warn(fmt.Sprintf("the replayed jobs will run, but their records show the old failure until they start: %v", err))

@@ -3,6 +3,7 @@ package messages
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -42,9 +44,9 @@ func (r *replay) report(ctx context.Context, all []durable.Message) {
 
 // restore undoes the cancellations of the selected ids whose jobs are still queued or delayed. If an id has a
 // dead letter, the operator means that one, which may be another job.
-func (r *replay) restore(ctx context.Context, c *Client) {
+func (r *replay) restore(ctx context.Context, c *Client) error {
 	if r.opts.To != "" || r.queue.Work == "" {
-		return
+		return nil
 	}
 	var selected []durable.Message
 	for id := range c.missing {
@@ -55,10 +57,20 @@ func (r *replay) restore(ctx context.Context, c *Client) {
 	for some := range slices.Chunk(selected, jobsPerBatch) {
 		ids := r.records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
 		r.result.Restored += len(ids)
-		if err := c.unmark(ctx, ids); err != nil {
-			c.warn(fmt.Sprintf("a job that was cancelled with `cancel --all` may still become a dead letter, and needs another replay then: %v", err))
+		if isStalled(r.records.err) {
+			return storeError{r.records.err}.explained("some ids have no dead letter, and it is unknown whether their cancellations are undone")
+		}
+		for _, id := range ids {
+			delete(c.missing, id)
+		}
+		const stillMarked = "a job that was cancelled with `cancel --all` may still become a dead letter"
+		if err := c.unmark(ctx, ids); errors.Is(err, fleet.ErrNoLeader) {
+			return exit.Failed(exit.CodeError, fmt.Errorf(stillMarked+": %w", err), "if it does, run the command again")
+		} else if err != nil { // usual without a fleet, or without permissions on it
+			c.warn(fmt.Sprintf(stillMarked+", and needs another replay then: %v", err))
 		}
 	}
+	return nil
 }
 
 // unmark removes ids from the fleet's list of cancelled jobs.
@@ -72,8 +84,8 @@ func (c *Client) unmark(ctx context.Context, ids []string) error {
 	}
 	defer client.Close(ctx)
 	for _, id := range ids {
-		if _, err := client.Leader(ctx, fleet.Command{Op: fleet.OpUnmark, On: id}); err != nil {
-			return err
+		if answer, err := client.Leader(ctx, fleet.Command{Op: fleet.OpUnmark, On: id}); err != nil || answer.Error != "" {
+			return cmp.Or(err, errors.New(answer.Error))
 		}
 	}
 	return nil

@@ -1,9 +1,11 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,6 +47,8 @@ type Scan struct {
 	Limited  bool // the scan stopped at Options.Limit
 	Found    bool // the scan found all ids that it searched for
 	Uncopied int  // messages for which this read counts towards the queue's delivery limit
+
+	missing map[string]struct{} // Client.missing
 }
 
 // errEnough is returned by a visitFunc to end the scan without an error.
@@ -55,6 +59,7 @@ var errEnough = errors.New("the scan has read enough")
 // finish may be nil.
 func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish finishFunc) (s Scan, err error) {
 	s.Queue = queue
+	s.missing = c.missing
 	t, err := c.take(queue)
 	if err != nil {
 		return s, err
@@ -173,5 +178,18 @@ func (s *Scan) check(filter *dlq.Filter, matched int) error {
 	if matched == 0 && !filter.Empty() {
 		return s.NotFound()
 	}
-	return s.Incomplete()
+	return s.CheckIDs()
+}
+
+// CheckIDs is like Incomplete, and also names the ids that the scan did not find.
+func (s *Scan) CheckIDs() error {
+	return cmp.Or(s.Incomplete(), withMissingIDs(s.NotFound(), s.missing))
+}
+
+// withMissingIDs adds the ids to an error. It returns nil if there are none.
+func withMissingIDs(notFound error, ids map[string]struct{}) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", display.Printable(strings.Join(slices.Sorted(maps.Keys(ids)), ", ")), notFound)
 }

@@ -31,20 +31,28 @@ func (e storeError) Unwrap() error { return e.error }
 
 // explained adds the consequence, an exit status and advice.
 func (e storeError) explained(consequence string) error {
-	advice := "run the command again when that is solved"
-	if errors.Is(e.error, errNoInstance) {
-		advice = "start an instance, and run the command again. If you no longer use a job store, delete the queue " + store.Queue
+	err := fmt.Errorf("%s: %w", consequence, e.error)
+	switch {
+	case errors.Is(err, errNoInstance):
+		return exit.Failed(exit.CodeTemporary, err, "start an instance, and run the command again. If you no longer use a job store, delete the queue "+store.Queue)
+	case isStalled(err):
+		return exit.Failed(exit.CodeTemporary, err, "check `magne-actors status`, and run the command again to finish")
 	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", consequence, e.error), "%s", advice)
+	return exit.Failed(exit.CodeError, err, "run the command again when that is solved")
 }
 
-// warnIfStopped turns an error into a warning if its cause is that no instance runs. That is a usual time to delete
-// jobs, and no sign that any are stored.
-func (c *Client) warnIfStopped(err error) error {
+// warnIfStopped turns an error into a warning if its cause is that no instance runs, and none of the queues is known to
+// keep records. No queues stands for all.
+func (c *Client) warnIfStopped(err error, queues ...string) error {
 	if !errors.Is(err, errNoInstance) {
 		return err
 	}
-	c.warn(err.Error() + "; if the tasks have limits, run the command again while an instance runs")
+	for queue, keeps := range c.opts.KeepsRecords {
+		if keeps && (len(queues) == 0 || slices.Contains(queues, queue)) {
+			return err
+		}
+	}
+	c.warn(err.Error() + "; if the pool keeps records, run the command again while an instance runs")
 	return nil
 }
 
@@ -75,11 +83,7 @@ func (c *Client) openBacklog(ctx context.Context, r *records, in *instances, que
 	case known && !*hasJobs:
 		return nil, nil
 	}
-	var member string
-	repeatAfterTimeout(func() bool {
-		member, err = in.findStore(ctx)
-		return err == nil || !known // only a reply about the backlog shows that there is an instance to wait for
-	})
+	member, err := in.findStore(ctx)
 	if err == nil {
 		return &backlog{instances: in, member: member}, nil
 	}
@@ -94,14 +98,11 @@ func (r *records) hasBacklog(ctx context.Context, queue string) (*bool, error) {
 	switch {
 	case r.denied:
 		return nil, nil
-	case r.caller == nil:
+	case r.caller == nil, r.began.IsZero() && r.err != nil:
 		return new(false), r.err
 	}
 	var result job.ReportResult
 	err := r.callWithin(ctx, storeTimeout, store.TaskStatus, job.Report{Backlog: &queue}, &result)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = fmt.Errorf("the job store has not answered within %v", storeTimeout)
-	}
 	return result.HasBacklog, err
 }
 

@@ -63,7 +63,7 @@ func (c *Client) lookUp(ctx context.Context, exists map[string]bool, queue strin
 	if _, known := exists[queue]; known {
 		return nil
 	}
-	_, err := c.Counts(ctx, queue)
+	_, err := c.admin.Queue(ctx, queue)
 	exists[queue] = err == nil
 	if errors.Is(err, amqp.ErrNoQueue) {
 		return nil

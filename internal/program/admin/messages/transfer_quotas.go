@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -33,14 +32,7 @@ func (c *Client) sendToLeader(ctx context.Context, cmd fleet.Command) error {
 		return err
 	}
 	defer client.Close(ctx)
-	var answer fleet.Answer
-	repeatAfterTimeout(func() bool {
-		answer, err = client.Leader(ctx, cmd)
-		return !errors.Is(err, fleet.ErrNoLeader) // if no member is connected, the error is fleet.ErrNobody
-	})
-	if errors.Is(err, fleet.ErrNoLeader) {
-		return fmt.Errorf("the leader of the fleet has not answered within %v", storeTimeout)
-	}
+	answer, err := client.Leader(ctx, cmd)
 	if err == nil && answer.Error != "" {
 		return errors.New(answer.Error)
 	}

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	db, err := database.Open("sqlite:"+filepath.Join(t.TempDir(), "jobs.db"), database.Options{})
+	check(db, err)
+	defer db.Close()
+	s, err := Open(t.Context(), db, Options{})
+	check(s, err)
+	began := time.Now()
+	jobs := []struct {
+		id    string
+		state State
+		until time.Duration
+		want  [2]State // without and with StillEmpty
+	}{
+		{"overdue", Waiting, -time.Minute, [2]State{Cancelled, Cancelled}},
+		{"possibly still delayed", Waiting, -time.Second, [2]State{Waiting, Waiting}},
+		{"crashed", Running, -time.Second, [2]State{Cancelled, Cancelled}},
+		{"running", Running, time.Hour, [2]State{Running, Running}},
+		{"resumed", Waiting, suspendedFor, [2]State{Waiting, Cancelled}},
+	}
+	for _, j := range jobs {
+		const insert = "INSERT INTO magne_job (id, state, version, claim, queue, task, started, updated, until) VALUES (?, ?, 1, 1, 'q', 't', 1, ?, ?)"
+		check(db.ExecContext(t.Context(), insert, j.id, string(j.state), began.Add(-time.Hour).UnixMilli(), began.Add(j.until).UnixMilli()))
+	}
+	for i, stillEmpty := range []bool{false, true} {
+		check(runtime{s}.Emptied(t.Context(), durable.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
+		for _, j := range jobs {
+			if got, err := s.Get(t.Context(), j.id); got.State != j.want[i] {
+				t.Errorf("%s, StillEmpty %v: got %s, %v, want %s", j.id, stillEmpty, got.State, err, j.want[i])
+			}
+		}
+	}
+}
