@@ -21,7 +21,6 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/instance"
-	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -79,10 +78,10 @@ func TestSendersWorkBesideTheWorker(t *testing.T) {
 	second, _ := start(t, magne.Options{Configure: func(*actors.Options) {}}, recorded)
 	check(t, prometheus.NewRegistry().Register(first.Metrics()))
 
-	if file, err := recorded.Call(queued.WithReplyTimeout(ctx, testenv.Timeout), first, "sales"); file != "sales.csv" {
+	if file, err := recorded.Call(ctx, first, "sales"); file != "sales.csv" {
 		t.Fatalf("got %q, %v", file, err)
 	}
-	id, err := recorded.Send(queued.WithReplyTimeout(ctx, testenv.Timeout), first, "costs", magne.In(time.Hour))
+	id, err := recorded.Send(ctx, first, "costs", magne.In(time.Hour))
 	check(t, err)
 	testenv.Eventually(t, "the delayed job is listed", func() (bool, any) {
 		page, err := magne.List(ctx, second, store.Filter{State: store.Waiting})

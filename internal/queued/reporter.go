@@ -40,21 +40,6 @@ const (
 	maxText = 150 << 10
 )
 
-type replyTimeoutKey struct{}
-
-// WithReplyTimeout returns a context whose sends wait up to d for each reply. It lets tests on a busy machine rely on
-// the record when a send returns.
-func WithReplyTimeout(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, replyTimeoutKey{}, d)
-}
-
-func replyTimeoutIn(ctx context.Context) time.Duration {
-	if d, ok := ctx.Value(replyTimeoutKey{}).(time.Duration); ok {
-		return d
-	}
-	return replyTimeout
-}
-
 // Job is a job that is to get a record.
 type Job struct {
 	durable.SentJob
@@ -85,9 +70,11 @@ type Reporter struct {
 	begin func(context.Context, *broker.Publication) (Call, error)
 	warn  func(string)
 
-	mu       sync.Mutex
-	failedAt time.Time
-	warned   map[string]bool
+	mu          sync.Mutex
+	failedAt    time.Time
+	silence     time.Duration // for how long requests have waited since the last reply or failure
+	waitedUntil time.Time     // when the latest of them ended
+	warned      map[string]bool
 }
 
 // NewReporter returns a Reporter that publishes its requests with begin, and passes the causes of failures to warn.
@@ -163,15 +150,34 @@ func (r *Reporter) ask(ctx context.Context, report *job.Report) (reply job.Repor
 		r.post(ctx, report)
 		return reply, false
 	}
+	began := time.Now()
 	err := r.call(ctx, report, &reply)
-	if err != nil && !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the instances
+	switch {
+	case err == nil:
+		r.mu.Lock()
+		r.silence = 0
+		r.mu.Unlock()
+	case errors.Is(err, context.Canceled): // a caller that gives up says nothing about the instances
+	case ctx.Err() != nil && r.addSilence(began) < replyTimeout:
+		r.warnOnce("the deadline of a send left too little time for the job store's reply: allow more time")
+	default:
 		r.noteFailure(err)
 	}
 	return reply, err == nil
 }
 
+// addSilence adds a wait that the caller's deadline has ended, and returns the sum. Otherwise a sender that has only
+// short deadlines would never back off. Simultaneous waits count once.
+func (r *Reporter) addSilence(began time.Time) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.silence += min(time.Since(began), time.Since(r.waitedUntil))
+	r.waitedUntil = time.Now()
+	return r.silence
+}
+
 func (r *Reporter) call(ctx context.Context, report *job.Report, reply *job.ReportResult) error {
-	ctx, cancel := context.WithTimeout(ctx, replyTimeoutIn(ctx))
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	c, err := r.publish(ctx, report)
 	if err != nil {
@@ -216,6 +222,7 @@ func (r *Reporter) isBackingOff() bool {
 
 func (r *Reporter) noteFailure(err error) {
 	r.mu.Lock()
+	r.silence = 0
 	isFirst := time.Since(r.failedAt) >= backoff
 	if isFirst {
 		r.failedAt = time.Now()

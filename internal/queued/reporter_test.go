@@ -93,12 +93,30 @@ func TestOnlyOneSendWaitsForAMissingInstance(t *testing.T) {
 	})
 }
 
-func TestAContextCanRaiseTheReplyTimeout(t *testing.T) {
+func TestShortDeadlinesCauseABackoffOnlyAfterTheReplyTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		new(fakeInstance).reporter().Record(WithReplyTimeout(t.Context(), time.Minute), jobsWith(1, ""))
-		if took := time.Since(began); took != time.Minute {
-			t.Errorf("got a wait of %v, want one minute", took)
+		f := new(fakeInstance)
+		r := f.reporter()
+		for i, reply := range []string{"", "{}", "", ""} {
+			f.reply = reply
+			ctx, cancel := context.WithTimeout(t.Context(), replyTimeout/2)
+			r.Record(ctx, jobsWith(1, ""))
+			cancel()
+			if got, want := r.isBackingOff(), i == 3; got != want {
+				t.Errorf("send %d: got a backoff: %v, want %v", i, got, want)
+			}
+		}
+	})
+}
+
+func TestACancelledSendCausesNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fakeInstance)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		f.reporter().Record(ctx, jobsWith(1, ""))
+		if f.warnings != nil {
+			t.Errorf("got %q, want no warning", f.warnings)
 		}
 	})
 }
