@@ -749,12 +749,14 @@ _OUR_SPELLING = {
 
 
 def _refuse_options(unknown: Mapping[str, object]) -> None:
-    """Raise TypeError for the names that a sender's options() has got and does not know."""
+    """Raise an error for the names that a sender's options() has got and does not know."""
     for name in unknown:
         if name in ("timeout", "decode", *_POLICY):
             raise TypeError(f"{name} is an option of the task, not of one job: write @worker.task({name}=...)")
         if name in _OUR_SPELLING:
             raise TypeError(f"a job has no option {name}: write {_OUR_SPELLING[name]} in @worker.task(...)")
+        if name in ("replace", "unless_pending"):
+            raise ValueError(f"{name} does not work for a child job: send the job with Jobs")
         raise TypeError(f"options() got an unexpected keyword argument {name!r}")
 
 

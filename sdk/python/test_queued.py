@@ -206,6 +206,13 @@ class Fake(unittest.IsolatedAsyncioTestCase):
         results = await asyncio.gather(self.jobs.options(id="a").acall("double", 1), self.jobs.await_result("a"))
         self.assertEqual([results, self.runs], [[2, 2], [1]])
 
+    def test_a_child_job_cannot_share_a_job(self):
+        @self.worker.task
+        def parent():
+            self.assertRaisesRegex(ValueError, "with Jobs", current().options, unless_pending=True)
+
+        self.jobs.call("parent")
+
     def test_threads_share_one_job(self):
         sender = self.jobs.options(id="a", unless_pending=True)
         with ThreadPoolExecutor(10) as threads:

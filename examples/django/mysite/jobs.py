@@ -1,4 +1,4 @@
 from magne_actors import Jobs, Worker
 
-jobs = Jobs(queue="mail", record_queued=True)
+jobs = Jobs(queue="mail")
 worker = Worker(jobs=jobs)
