@@ -114,7 +114,8 @@ func (s *Store) reuseRecords(ctx context.Context, rows [][]any) error {
 	others := s.assignAllBut("%s = NULL", "id", "state", "version", "claim", "queue", "task", "args", "updated", "until")
 	others = strings.Replace(others, "failures = NULL", "failures = CASE WHEN magne_job.task = r.task THEN failures END", 1)
 	text := strings.NewReplacer("{claim}", fmt.Sprint(sentAgain), "{others}", others).Replace(writeReused)
-	err := twice(func() error { return s.write(ctx, false, statement{sql: text, args: []any{encode(rows)}}) })
+	write := s.singleOr(s.write, len(rows))
+	err := twice(func() error { return write(ctx, false, statement{sql: text, args: []any{encode(rows)}}) })
 	if err != nil {
 		return fmt.Errorf("store: record %d jobs that were sent again: %w", len(rows), err)
 	}
