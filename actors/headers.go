@@ -58,6 +58,9 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	if postponed && mayHaveReturned(d) {
 		keepEvidence(c, d, v)
 	}
+	if v.body != nil {
+		c.Body = v.body
+	}
 	stillRepeats := job.Repeats(d) && v.err == nil // it has not run since
 	if v.repeats || stillRepeats {
 		replayed, _ := d.Headers[job.HeaderReplayedAt].(string)

@@ -12,6 +12,7 @@ type verdictDetails struct {
 	schedulable  bool       // for retryIt: the job of an application is not due yet; see router_schedule.go
 	excess       bool       // for reasonTurn: the job is republished for another instance; see router_schedule_excess.go
 	repeats      bool       // for reasonBusy: see job.HeaderRepeats
+	body         []byte     // for reasonBusy: if not nil, the body of the deferred copy
 	mark         trial.Mark // for reasonSuspect
 	unknownSince int64      // see job.HeaderUnknownSince; 0 unless the job waits for its task
 
