@@ -87,7 +87,7 @@ func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	mayGrow := first && !full
 	next := c.Next
 	switch {
-	case shouldShrink && !giving && c.Finishing == 0 && c.Workers > c.Min:
+	case shouldShrink && !giving && c.Workers > c.Min:
 		m.giving = true
 		next = c.Workers - 1
 	case next > max(c.Workers, c.Min) && !mayGrow:
