@@ -31,7 +31,7 @@ const (
 
 var (
 	errIDReused   = errors.New("the job's id was already used for another task or other arguments: send the job with a new id, or replay it with --id to replace that record")
-	errSuperseded = errors.New("a job that was sent with replace has this id: to run this job instead, send it again with replace")
+	errSuperseded = errors.New("a job that was sent with replace or unless_pending has taken this id: to run this job too, send it again with one of those options; `magne-actors dlq drop` deletes this dead letter")
 	errDropped    = errors.New("a job with the same unique key started after this one was sent, and has succeeded")
 	// errLeaseLost is the cause of a task's context if another attempt has claimed its job.
 	errLeaseLost error = task.StopError("the job's lease has expired, and another worker has claimed it")
@@ -169,6 +169,9 @@ func awaiting(x *run, d durable.Details) verdict {
 	v := busy(x)
 	v.attempt = cmp.Or(d.Attempt, v.attempt)
 	v.repeats = d.Repeats
+	if d.Continues != nil {
+		v.body = withRevision(x.message.Body, d.Revision, *d.Continues)
+	}
 	if d.NotBefore > v.after {
 		v.after = min(d.NotBefore, longestAwait) + busyDelay(0, mathrand.Float64())
 	}

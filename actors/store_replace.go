@@ -2,6 +2,8 @@ package actors
 
 import (
 	"errors"
+	"fmt"
+	"regexp"
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
@@ -33,4 +35,10 @@ func showRevision(m *task.Message, revision int64) {
 		m.Headers = map[string]string{}
 	}
 	m.Headers[durable.HeaderRevision] = strconv.FormatInt(revision, 10)
+}
+
+// withRevision returns a JSON body with another revision. The other bytes stay, so that the job keeps its digest.
+func withRevision(body []byte, from, to int64) []byte {
+	header := regexp.MustCompile(fmt.Sprintf(`%q\s*:\s*"%d"`, job.HeaderRevision, from))
+	return header.ReplaceAllLiteral(body, fmt.Appendf(nil, `%q:"%d"`, job.HeaderRevision, to))
 }

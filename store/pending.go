@@ -49,6 +49,21 @@ func (r *row) isUnderway() bool {
 	return r.leased || waitsForRetry || r.isStored
 }
 
+// isDue reports whether the message of a job that is not underway should be in its queue. A suspended job that is not
+// underway has been resumed.
+func (r *row) isDue() bool { return r.until <= r.now || r.isSuspended() }
+
+// isDueMuchLater reports whether a duplicate would pass through the pool again and again, once a minute, until the job is due.
+func (r *row) isDueMuchLater() bool {
+	return !r.isSuspended() && r.until > r.now+time.Minute.Milliseconds()
+}
+
+// isResumedBy reports whether a waiting duplicate is to become a message of the job itself. A replacement would repeat
+// the job's steps. If the job's own message arrives after all, the two are like a message and its redelivery.
+func (r *row) isResumedBy(j *Job) bool {
+	return r.hasSteps && r.isDue() && j.origin.Repeats && r.Queue == j.Queue && r.digest == j.Digest
+}
+
 // share says which jobs a send with unless_pending shares.
 func (all copies) share() durable.Reservation {
 	r := all.latestJob()
@@ -56,7 +71,7 @@ func (all copies) share() durable.Reservation {
 	case r == nil: // with 0, a job would share the record that it gets in a backlog
 		return durable.Reservation{Shares: new(int64(1))}
 	case r.isPending():
-		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway()}
+		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway() || r.isDueMuchLater()}
 	}
 	return durable.Reservation{Shares: new(r.revision + 1)}
 }
@@ -98,7 +113,7 @@ func (all copies) judgeDuplicate(j *Job, shared *row) action {
 // Origin.Repeats if it has gone to the end of the queue after the job was due.
 func (all copies) seemsLost(r *row, j *Job) bool {
 	followsAnother := slices.ContainsFunc(all, func(other *row) bool { return other.revision < r.revision && other.inProgress })
-	hasProgress := r.State == Running || r.inProgress && r.hasSteps
+	hasProgress := r.inProgress && r.hasSteps // see row.isResumedBy
 	if !j.origin.Repeats || !r.isIn(j.Queue) || followsAnother || hasProgress {
 		return false
 	}

@@ -70,6 +70,7 @@ func TestADuplicateReplacesOnlyAJobThatWillNotRun(t *testing.T) {
 		{"not a job that has just become due", copies{recordIn(Waiting, unstarted)}, returned, awaitShared},
 		{"unless the arguments are equal", copies{recordIn(Waiting, unstarted)}, duplicate(deferredDuplicate, sameArguments), replaceShared},
 		{"but never early", copies{recordIn(Waiting, unstarted, notDue)}, duplicate(deferredDuplicate, sameArguments), awaitShared},
+		{"a job whose instance has crashed", copies{recordIn(Running, ofTheReplacement, overdue, func(r *row) { r.leased = false })}, returned, replaceShared},
 		{"not a job in another queue", copies{recordIn(Waiting, unstarted, overdue, inAnotherQueue)}, returned, awaitShared},
 		{"not a job with steps", copies{recordIn(Waiting, ofTheReplacement, overdue, func(r *row) { r.hasSteps = true })}, returned, awaitShared},
 		{"not a job that waits for another", copies{recordIn(Waiting, unstarted, overdue), recordIn(Running, overdue, inAnotherQueue)}, returned, awaitShared},
@@ -83,4 +84,53 @@ func TestOldMessagesDoNotTakeTheRecordOfAJobThatWasSentAgain(t *testing.T) {
 		{"a deferred duplicate of the failed job does not", again, message(deferredDuplicate), shareOutcome},
 		{"nor does its dead letter in a bulk replay", again, message(replayedInBulk, referring), endReused},
 	})
+}
+
+func TestWhichSendsNeedAMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		record        *row
+		pending, skip bool
+	}{
+		"due soon":        {recordIn(Waiting, unstarted, notDue), true, false},
+		"due in an hour":  {recordIn(Waiting, unstarted, func(r *row) { r.until += time.Hour.Milliseconds() }), true, true},
+		"resumed":         {recordIn(Waiting, resumed), true, false},
+		"running":         {recordIn(Running), true, true},
+		"being cancelled": {recordIn(Running, func(r *row) { r.CancelRequested = true }), false, false},
+	} {
+		if got := (copies{c.record}).share(); got.Pending != c.pending || got.Skip != c.skip {
+			t.Errorf("%s: got %+v, want Pending %v and Skip %v", name, got, c.pending, c.skip)
+		}
+	}
+}
+
+func resumed(r *row) {
+	r.until = judgedAt + suspendedFor.Milliseconds()
+	r.hasSteps = true
+}
+
+func TestOnlyAnEqualDuplicateResumesAJobWithSteps(t *testing.T) {
+	for name, c := range map[string]struct {
+		record  *row
+		message *Job
+		want    bool
+	}{
+		"equal":           {recordIn(Waiting, resumed), message(deferredDuplicate), true},
+		"its first turn":  {recordIn(Waiting, resumed), message(), false},
+		"other arguments": {recordIn(Waiting, resumed), message(deferredDuplicate, otherArguments), false},
+		"another queue":   {recordIn(Waiting, resumed, inAnotherQueue), message(deferredDuplicate), false},
+		"no steps":        {recordIn(Waiting), message(deferredDuplicate), false},
+	} {
+		if got := c.record.isResumedBy(c.message); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestASenderDoesNotReuseTheRecordOfAReplacement(t *testing.T) {
+	if (copies{recordIn(Failed)}).reusableIn("q") == nil {
+		t.Error("got no record, want that of the failed job")
+	}
+	if got := (copies{recordIn(Failed, ofTheReplacement)}).reusableIn("q"); got != nil {
+		t.Errorf("got %+v, want no record", got)
+	}
 }

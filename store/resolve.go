@@ -87,7 +87,10 @@ func (a action) decision() Decision {
 func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details, error) {
 	d := durable.Details{Revision: v.revision, Superseded: v.revision < v.record.latestRevision}
 	if v.action == awaitShared {
-		d.Repeats = v.record.until <= v.record.now // see copies.seemsLost
+		d.Repeats = v.record.isDue() // see copies.seemsLost
+		if v.record.isResumedBy(j) {
+			d.Continues = &v.record.revision
+		}
 		if !v.record.isSuspended() {
 			d.NotBefore = time.Duration(v.record.until-v.record.now) * time.Millisecond
 		}

@@ -58,6 +58,7 @@ type Details struct {
 	Running   bool          // an attempt of the same job has a valid lease
 	Repeats   bool          // see Origin
 	Attempt   int           // the attempt as which it comes back, or 0 for its own
+	Continues *int64        // the revision with which it comes back, or nil for its own
 	NotBefore time.Duration // how long the job that it waits for is not due
 }
 

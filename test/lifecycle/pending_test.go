@@ -40,6 +40,18 @@ func TestQueuedAndPendingJobs(t *testing.T) {
 			[]step{{op: unlessPending, fails: 1}, {after: 1, op: pause}, {after: 5, op: lose}, {op: unlessPending}},
 			"[1 4] [] {done 4}",
 		},
+		"an equal duplicate continues a lost job with steps": {
+			[]step{{op: unlessPending, task: durable}, {after: 1, op: pause}, {op: signal}, {after: 2, op: lose}, {op: unlessPending, equal: true}},
+			"[1 1] [] {done 1}",
+		},
+		"a purge frees the id of a lost job with steps": {
+			[]step{{op: unlessPending, task: durable}, {after: 1, op: pause}, {op: signal}, {after: 2, op: lose}, {op: purge}, {op: unlessPending}},
+			"[1 6] [] {done 6}",
+		},
+		"a purge leaves a suspended job": {
+			[]step{{op: unlessPending, task: durable}, {after: 1, op: purge}},
+			"[1 1] [] {done 1}",
+		},
 		"a long pause does not make a job seem lost": {
 			[]step{{op: pause}, {op: unlessPending, delay: 2}, {op: unlessPending}, {after: 100, op: resume}},
 			"[2] [] {done 2}",

@@ -50,6 +50,8 @@ func (s *session) send(ctx context.Context, m *magne.Runtime, e *event) {
 	original := e
 	if e.op == sendAgain {
 		original = last(s.history.on(e.id, send))
+	} else if e.equal {
+		original = s.history.sends(e.id)[0]
 	} else {
 		e.job = len(s.history.events) + 1
 	}

@@ -93,6 +93,7 @@ type step struct {
 	recorded bool // with record_queued
 	senders  int  // how many send the job at the same time, if more than one
 	killed   string
+	equal    bool // a send with unless_pending has the arguments of the first send of its id; never drawn
 }
 
 func (s step) String() string {
