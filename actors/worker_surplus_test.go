@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -178,4 +179,14 @@ func TestShrinkingKeepsTheWorkerWithItsOwnProcess(t *testing.T) {
 	r.endJobOf("work/2")
 	r.awaitWorkers("work/1")
 	r.endAll()
+}
+
+func TestSurplusWorkerGetsNoJobsWhenItComesUpAgain(t *testing.T) {
+	p := newPool(withQueue(Pool{Workers: 1}).withDefaults(), slog.New(slog.DiscardHandler))
+	d := newDispatcher(p, newLedger())
+	d.setSurplus(0, true)
+	d.onUp(&workerUp{start: 1})
+	if _, ok := d.mailboxes.Acquire(0); ok {
+		t.Error("got a slot of the surplus worker, want none")
+	}
 }
