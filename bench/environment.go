@@ -111,12 +111,23 @@ func (v *environment) findPython(ctx context.Context) {
 	}
 }
 
+// hueySQLite is the module for the SQLite in Huey's environment.
+const hueySQLite = "huey's SQLite"
+
+// hueyProbe leaves out a SQLite that sorts the whole queue for each of Huey's jobs, as 3.42 to 3.54 do.
+const hueyProbe = `
+import huey, sqlite3, sys
+query = "explain query plan select id, data from task where queue = ? order by priority desc, id limit 1"
+plan = huey.SqliteHuey(filename=sys.argv[1]).storage.sql(query, ("huey",), results=True)
+print(huey.__version__, sqlite3.sqlite_version if "task_priority_id" in str(plan) else "")
+`
+
 // findHuey looks in the conda environment that `make bench-deps` installs.
 func (v *environment) findHuey(ctx context.Context) {
 	python := filepath.Join(v.cache, "bench", "bin", "python3")
-	if out, err := exec.CommandContext(ctx, python, "-c", "import huey; print(huey.__version__)").Output(); err == nil {
+	if out, err := exec.CommandContext(ctx, python, "-c", hueyProbe, filepath.Join(v.dir, "huey-probe.db")).Output(); err == nil {
 		v.programs["huey-python"] = python
-		v.modules["huey"] = strings.TrimSpace(string(out))
+		v.modules["huey"], v.modules[hueySQLite], _ = strings.Cut(strings.TrimSpace(string(out)), " ")
 	}
 }
 

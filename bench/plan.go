@@ -28,6 +28,7 @@ func workloads() []workload {
 		{report.LiveSingle, 16, []int{0}},
 		{report.IO, 2000, []int{0}},
 		{report.IODefault, 2000, []int{0}},
+		{report.Distant, 2000, []int{0}},
 		{report.Latency, 16, []int{1500}},
 		{report.OneSend, 16, []int{1000}},
 		{report.Wait, 16, []int{500}},
@@ -42,7 +43,9 @@ func workloads() []workload {
 
 func (w workload) sleeps() bool { return w.name == report.Sleep }
 
-func (w workload) waitsForIO() bool { return w.name == report.IO || w.name == report.IODefault }
+func (w workload) waitsForIO() bool {
+	return w.name == report.IO || w.name == report.IODefault || w.name == report.Distant
+}
 
 // live reports whether the jobs are sent at full speed while they run.
 func (w workload) live() bool { return w.name == report.Live || w.name == report.LiveSingle }
@@ -114,13 +117,14 @@ const (
 )
 
 // mainTargets returns, for each workload, the targets that compare measures by default. Five rounds of
-// them should take at most 20 minutes on two cores.
+// them should take at most 25 minutes on two cores.
 func mainTargets() map[string][]string {
 	python := []string{"magne-python-run", "huey"}
 	river := []string{"magne-go-sqlite", "magne-go-postgres", "magne-postgres", "river"}
 	return map[string][]string{
-		report.IO:           append(readmeSystems(), "io-huey", "io-huey-fsync", "io-celery-prefork"),
-		report.IODefault:    append(readmeSystems(), "io-huey"),
+		report.IO:           append(readmeSystems(), "io-huey-fsync", "io-celery-prefork"),
+		report.IODefault:    readmeSystems(),
+		report.Distant:      distantSystems(),
 		report.Live:         slices.Concat(python, river),
 		report.LiveSingle:   river,
 		report.Latency:      python,

@@ -65,6 +65,14 @@ func summaryRatios() (all []report.Ratio) {
 	add(report.IO, report.Rate(), "io-python", "io-celery", "io-celery-prefork")
 	add(report.IO, report.Rate(), "io-node", "io-bullmq")
 	add(report.IO, report.Rate(), "io-go-postgres", "io-river")
+	add(report.Distant, report.Rate(), "distant-python", "io-dramatiq")
+	add(report.Distant, report.Rate(), "distant-python-no-records", "io-dramatiq")
+	add(report.Distant, report.Rate(), "distant-node", "io-bullmq")
+	add(report.Distant, report.Rate(), "distant-go", "io-river")
+	add(report.Distant, report.Rate(), "io-go-postgres", "io-river")
+	add(report.Sleep, report.Seconds(), "magne-python", "celery-gevent")
+	add(report.Sleep, report.Seconds(), "magne-python", "dramatiq-gevent")
+	add(report.Sleep, report.Seconds(), "magne-go", "asynq", "river")
 	all = append(all, mainRatios(report.Live, report.Rate())...)
 	for _, work := range []string{report.Live, report.LiveSingle} {
 		add(work, report.Rate(), "magne-go-sqlite", "river")
@@ -110,7 +118,7 @@ func requestRatios() []report.Ratio {
 
 // readmeSystems returns the rows of the README's table.
 func readmeSystems() []string {
-	return []string{"io-python", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
+	return []string{"io-python", "io-huey", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
 }
 
 // mainSystems returns the targets that are compared on empty jobs. Each has the same concurrency and

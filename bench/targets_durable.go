@@ -40,7 +40,7 @@ func firstTaskTargets() []*target {
 				Name: "huey", Label: "Huey, SQLite with fsync", Against: "magne-python-run",
 				About: "`fsync=True` and `store_none=True`, so that jobs and results are on disk as with magne-actors. For throughput and latency, an empty queue is polled every millisecond instead of every 0.1 to 10 s.",
 			},
-			works: works(report.Empty), estimatedRate: 2000, slots: 1, modules: []string{"huey"}, uses: usesSQLite,
+			works: works(report.Empty), estimatedRate: 2000, slots: 1, modules: []string{"huey", hueySQLite}, uses: usesSQLite,
 			store: hueyStore(), command: hueyWorker,
 		},
 		{

@@ -13,11 +13,16 @@ type setup struct {
 	processes, slots int
 }
 
-// ioTargets returns the targets of the workloads IO and IODefault.
+// ioTargets returns the targets of the workloads IO, IODefault and Distant.
 func ioTargets() []*target {
 	all := slices.Concat(ioPythonTargets(), ioNodeTargets(), ioGoTargets())
 	for _, c := range all {
-		c.works = []string{report.IO}
+		if c.works == nil {
+			c.works = []string{report.IO}
+			if slices.Contains(distantSystems(), c.Name) {
+				c.works = append(c.works, report.Distant)
+			}
+		}
 		if c.defaults.line != "" {
 			c.works = append(c.works, report.IODefault)
 		}
@@ -26,12 +31,24 @@ func ioTargets() []*target {
 	return all
 }
 
-// setup returns how the target runs in the workload IO or IODefault.
+// setup returns how the target runs in the workload IO, IODefault or Distant.
 func (t *trial) setup() setup {
 	if t.work.name == report.IODefault {
 		return t.target.defaults
 	}
 	return t.target.tuned
+}
+
+// distantSystems returns the targets of the workload Distant.
+func distantSystems() []string {
+	return []string{"distant-python", "distant-python-no-records", "io-dramatiq", "distant-node", "io-bullmq", "distant-go", "io-go-postgres", "io-river"}
+}
+
+// recordedStore returns a quorum queue whose jobs have ids, which their records need.
+func recordedStore() store {
+	s := quorumStore()
+	s.ids = true
+	return s
 }
 
 // defaultWorkers is the number of processes that `magne-actors run PROGRAM` starts.
@@ -40,6 +57,7 @@ func defaultWorkers() int { return min(max(runtime.NumCPU(), 2), 8) }
 func ioPythonTargets() []*target {
 	const (
 		ours     = "io-python"
+		onRabbit = "PROGRAM=python3 APP=app_magne.py WORKERS=2 CONCURRENCY=8 magne-actors run -c "
 		huey     = "huey-python -m huey.bin.huey_consumer app_huey.huey"
 		dramatiq = "python3 -m dramatiq app_dramatiq"
 		celery   = "python3 -m celery -A app_celery worker"
@@ -54,14 +72,24 @@ func ioPythonTargets() []*target {
 			tuned:    setup{"CONCURRENCY=8 magne-actors run tasks:worker --workers 2", 2, 8},
 		},
 		{
+			Target: report.Target{Name: "distant-python", Label: "magne-actors, Python, RabbitMQ and PostgreSQL", About: "A quorum queue, a record of each job, and threads."},
+			works:  []string{report.Distant}, modules: []string{"python"}, uses: serverPostgres, store: recordedStore(),
+			tuned: setup{onRabbit + "records.yaml", 2, 8},
+		},
+		{
+			Target: report.Target{Name: "distant-python-no-records", Label: "magne-actors, Python, RabbitMQ, no records", About: "The same without a job store."},
+			works:  []string{report.Distant}, modules: []string{"python"}, store: quorumStore(),
+			tuned: setup{onRabbit + "default.yaml", 2, 8},
+		},
+		{
 			Target:  report.Target{Name: "io-huey", Label: "Huey, SQLite without fsync", Against: ours, About: "Its default storage settings: no fsync, and no record of a job that returns nothing."},
-			modules: []string{"huey"}, uses: usesSQLite, store: hueyStore(),
+			modules: []string{"huey", hueySQLite}, uses: usesSQLite, store: hueyStore(),
 			defaults: setup{"DEFAULT_STORAGE=1 " + huey, 1, 1},
 			tuned:    setup{"DEFAULT_STORAGE=1 " + huey + " -w 16 -q", 1, 16},
 		},
 		{
 			Target:  report.Target{Name: "io-huey-fsync", Label: "Huey, SQLite with fsync", Against: ours, About: "`fsync=True` and `store_none=True`, so that results are on disk as with magne-actors."},
-			modules: []string{"huey"}, uses: usesSQLite, store: hueyStore(),
+			modules: []string{"huey", hueySQLite}, uses: usesSQLite, store: hueyStore(),
 			tuned: setup{huey + " -w 16 -q", 1, 16},
 		},
 		{
@@ -93,6 +121,11 @@ func ioNodeTargets() []*target {
 			tuned:    setup{"CONCURRENCY=100 magne-actors run worker.js --workers 1", 1, 100},
 		},
 		{
+			Target: report.Target{Name: "distant-node", Label: "magne-actors, Node.js, RabbitMQ and PostgreSQL", About: "A quorum queue, and a record of each job."},
+			works:  []string{report.Distant}, modules: []string{"node"}, uses: serverPostgres, store: recordedStore(),
+			tuned: setup{"PROGRAM=node APP=worker.js WORKERS=1 CONCURRENCY=100 magne-actors run -c records.yaml", 1, 100},
+		},
+		{
 			Target:  report.Target{Name: "io-bullmq", Label: "BullMQ, Redis without fsync", Against: "io-node", About: "Completed jobs are kept, and Redis has no append-only file. Both are the defaults."},
 			modules: bullMQModules(), store: bullMQStore(),
 			defaults: setup{"KEEP=1 node app_bullmq.js work", 1, 1},
@@ -112,6 +145,11 @@ func ioGoTargets() []*target {
 		{
 			Target: report.Target{Name: "io-go-postgres", Label: "magne-actors, Go, PostgreSQL", About: "The same program, with `MAGNE_STORE_URL`."},
 			uses:   serverPostgres, store: embeddedGoStore(), defaults: defaults, tuned: tuned,
+		},
+		{
+			Target: report.Target{Name: "distant-go", Label: "magne-actors, Go, RabbitMQ and PostgreSQL", About: "`magne.Start` on a quorum queue, with a record of each job."},
+			works:  []string{report.Distant}, uses: serverPostgres, store: recordedGoStore(),
+			tuned: setup{"features store work 100", 1, 100},
 		},
 		{
 			Target:   report.Target{Name: "io-river", Label: "River, PostgreSQL", Against: "io-go-postgres", About: "`MaxWorkers` has no default, so both workloads use the 100 of River's examples. For equal concurrency it has the intervals of its own benchmark."},

@@ -29,11 +29,15 @@ func embeddedGoTargets() []*target {
 	}
 }
 
+func recordedGoStore() store {
+	s := recordedStore()
+	s.client = "features store"
+	s.bulk = true
+	return s
+}
+
 func largePools() []*target {
-	ours := quorumStore()
-	ours.ids = true
-	ours.client = "features store"
-	ours.bulk = true
+	ours := recordedGoStore()
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "`magne.Start` on a quorum queue, with the job store in a new file. Each job has a random UUID."},
@@ -58,8 +62,7 @@ func largePools() []*target {
 
 // smallPools returns the targets with an ordinary concurrency, whose batches are small.
 func smallPools() []*target {
-	ours := quorumStore()
-	ours.ids = true
+	ours := recordedStore()
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-postgres-10", Label: "magne-actors, Go, PostgreSQL, concurrency 10", About: "As above, with a concurrency of 10."},
@@ -83,8 +86,7 @@ const dbosPackage = "@dbos-inc/dbos-sdk"
 // stepTargets returns the targets whose jobs have five durable steps.
 func stepTargets() []*target {
 	works := []string{report.Steps, report.StepLatency}
-	ours := quorumStore()
-	ours.ids = true
+	ours := recordedStore()
 	return []*target{
 		{
 			Target: report.Target{Name: "magne-steps", Label: "magne-actors, Node.js, five steps", About: "The Node.js SDK in one process with a concurrency of 100, a quorum queue, and the job store in PostgreSQL."},

@@ -87,17 +87,8 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 		}
 		l.control = func(ctx context.Context, args string) error { return v.run(ctx, "magne-actors "+args, env) }
 	}
-	l.run.Command = c.command(l.trial)
-	l.run.Copies = 1
-	if c.single {
-		l.run.Copies = l.processes()
-	}
-	for range l.run.Copies {
-		cmd, err := v.command(ctx, l.run.Command, env)
-		if err != nil {
-			return err
-		}
-		l.commands = append(l.commands, cmd)
+	if err := l.prepareWorkers(ctx, v, env); err != nil {
+		return err
 	}
 	l.run.Build = v.build
 	l.run.Machine = machine()
@@ -113,6 +104,30 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 		return nil // warmUp waits for the servers
 	}
 	return s.waitIdle(ctx)
+}
+
+// prepareWorkers builds the commands of the workers. Only they go through the proxies of the workload Distant.
+func (l *trialRun) prepareWorkers(ctx context.Context, v *environment, env []string) (err error) {
+	if l.work.name == report.Distant {
+		proxies, stop := context.WithCancel(ctx)
+		l.cleanups = append(l.cleanups, func() error { stop(); return nil })
+		if env, err = distantVariables(proxies, env); err != nil {
+			return err
+		}
+	}
+	l.run.Command = l.target.command(l.trial)
+	l.run.Copies = 1
+	if l.target.single {
+		l.run.Copies = l.processes()
+	}
+	for range l.run.Copies {
+		cmd, err := v.command(ctx, l.run.Command, env)
+		if err != nil {
+			return err
+		}
+		l.commands = append(l.commands, cmd)
+	}
+	return nil
 }
 
 // fill sends the jobs that are queued in advance. It closes the feed if no more jobs follow, because
@@ -378,7 +393,7 @@ func evaluate(r *report.Run, done []int64, began int64) {
 	r.Seconds = time.Duration(last - began).Seconds()
 	switch r.Work {
 	case report.Sleep, report.OneSend, report.Wait, report.Call, report.SendOptions, report.BatchOptions, report.Disk, report.Idle:
-	case report.IO, report.IODefault:
+	case report.IO, report.IODefault, report.Distant:
 		evaluateIO(r, done)
 	case report.Live, report.LiveSingle: // from the first send on, because the sender runs ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds

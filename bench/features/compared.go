@@ -25,8 +25,8 @@ func (p *program) comparedJob() magne.Job[tally.Args] {
 func (p *program) sendCompared(ctx context.Context, m *magne.Runtime, b *batch) error {
 	job := p.comparedJob()
 	all := make([]tally.Args, len(b.Seconds))
-	for i := range all {
-		all[i] = tally.Args{Index: b.First + i, Text: b.Text}
+	for i, seconds := range b.Seconds {
+		all[i] = tally.Args{Index: b.First + i, Seconds: seconds, Text: b.Text}
 	}
 	if b.Timed != "" {
 		return timeEach(ctx, m, job, all)

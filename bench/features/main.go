@@ -37,7 +37,7 @@ type args struct {
 	Text   string `json:"text"`
 }
 
-// batch describes consecutive jobs, one for each entry of Seconds. The jobs here never sleep.
+// batch describes consecutive jobs, one for each entry of Seconds. Only the compared jobs sleep.
 type batch struct {
 	First   int
 	Seconds []float64

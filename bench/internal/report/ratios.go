@@ -106,6 +106,8 @@ func (s series) question() string {
 	switch s.work {
 	case IO:
 		return "jobs of 5 to 50 ms per second"
+	case Distant:
+		return "jobs of 5 to 50 ms per second, servers 5 ms away"
 	case IODefault:
 		return "default settings, " + s.metric.name
 	case LiveSingle:

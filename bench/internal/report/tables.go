@@ -57,6 +57,7 @@ func (r *Report) sections() []section {
 	all := []section{
 		plain("Jobs of 5 to 50 ms, equal concurrency", "Python runs 16 jobs at a time, and Node.js and Go run 100.", IO, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
 		plain("Jobs of 5 to 50 ms, default settings", "", IODefault, 0, Rate(), utilization(), totalMemory(), Memory()),
+		plain("Jobs of 5 to 50 ms, servers 5 ms away", "A proxy adds 5 ms to each round trip between the workers and their broker or database.", Distant, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
 		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), CPU(), Memory(), serverCPU()),
 		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), CPU(), Memory()),
 		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), CPU(), serverCPU(), Memory(), offered()),
@@ -77,8 +78,8 @@ func (r *Report) sections() []section {
 		plain("Sending jobs", "", Send, 0, Rate(), CPU()),
 		plain("Features", "A call is one job here, and a chain is one job for each step. CPU and memory are the worker's.", Features, 0, Rate(), CPU(), Memory()),
 	}
-	all[4].plot = ""
-	all[6].panels = all[6].panels[:2]
+	all[5].plot = ""
+	all[7].panels = all[7].panels[:2]
 	for _, n := range r.sleepSizes() {
 		s := plain(grouped(n)+" sleeping jobs", "*Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run.",
 			Sleep, n, Seconds(), CPU(), Memory())
