@@ -143,13 +143,13 @@ func ioGoTargets() []*target {
 			store:  embeddedGoStore(), defaults: defaults, tuned: tuned,
 		},
 		{
-			Target: report.Target{Name: "io-go-postgres", Label: "magne-actors, Go, PostgreSQL", About: "The same program, with `MAGNE_STORE_URL`."},
-			uses:   serverPostgres, store: embeddedGoStore(), defaults: defaults, tuned: tuned,
-		},
-		{
 			Target: report.Target{Name: "distant-go", Label: "magne-actors, Go, RabbitMQ and PostgreSQL", About: "`magne.Start` on a quorum queue, with a record of each job."},
 			works:  []string{report.Distant}, uses: serverPostgres, store: recordedGoStore(),
 			tuned: setup{"features store work 100", 1, 100},
+		},
+		{
+			Target: report.Target{Name: "io-go-postgres", Label: "magne-actors, Go, PostgreSQL", About: "The same program, with `MAGNE_STORE_URL`."},
+			uses:   serverPostgres, store: embeddedGoStore(), defaults: defaults, tuned: tuned,
 		},
 		{
 			Target:   report.Target{Name: "io-river", Label: "River, PostgreSQL", Against: "io-go-postgres", About: "`MaxWorkers` has no default, so both workloads use the 100 of River's examples. For equal concurrency it has the intervals of its own benchmark."},

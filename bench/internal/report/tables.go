@@ -174,10 +174,20 @@ func withNotes(table string) string {
 // target, or "" if none does.
 func (r *Report) ahead(columns []series) string {
 	var peers []string
-	for _, target := range r.Targets {
+	rows := r.present(columns)
+	above := "" // the last row of magne-actors
+	for _, target := range rows {
+		ours := target.Against
+		if ours == "" {
+			above = target.Name
+			continue
+		}
+		if !slices.Contains(rows, r.target(ours)) {
+			ours = above
+		}
 		var where []string
 		for _, s := range columns {
-			if r.cell(s, target.Name).beats(r.cell(s, target.Against), s.metric) {
+			if r.cell(s, target.Name).beats(r.cell(s, ours), s.metric) {
 				title, _, _ := strings.Cut(s.title, ", ") // without the unit
 				where = append(where, title)
 			}
