@@ -168,7 +168,8 @@ func TestProduction(t *testing.T) {
 	}
 }
 
-func testPgBouncer(t *testing.T, server *testenv.Database) {
+// startPgBouncer returns a function that gives the URL of a database behind the pooler.
+func startPgBouncer(t *testing.T, server *testenv.Database) func(database string) string {
 	program, err := osexec.LookPath("pgbouncer")
 	if err != nil {
 		program = testenv.Program(t, "/usr/sbin/pgbouncer")
@@ -189,7 +190,11 @@ func testPgBouncer(t *testing.T, server *testenv.Database) {
 	pooled := func(database string) string { return "postgres://magne@" + address + "/" + database }
 	db := open(t, pooled("postgres"))
 	testenv.Eventually(t, "PgBouncer answers", func() (bool, any) { err := db.PingContext(t.Context()); return err == nil, err })
-	each(startBoth(t, server.URL, "pooled", pooled), func(a *application) {
+	return pooled
+}
+
+func testPgBouncer(t *testing.T, server *testenv.Database) {
+	each(startBoth(t, server.URL, "pooled", startPgBouncer(t, server)), func(a *application) {
 		a.works()
 		a.works()
 		if log := a.log(); strings.Contains(log, "prepared statement") {
