@@ -49,9 +49,13 @@ func (a *Admin) countAfterRenewal(ctx context.Context, ch *amqp091.Channel, queu
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
+	hadConsumers := false
 	for end := time.Now().Add(wait); ; <-time.After(10 * time.Millisecond) {
+		asked := time.Now()
 		q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
-		if err != nil || q.Consumers == 0 || !time.Now().Before(end) {
+		unreliable := q.Messages == 0 && time.Since(asked) >= 250*time.Millisecond // see countByGet
+		hadConsumers = q.Consumers > 0 || hadConsumers && unreliable
+		if err != nil || !hadConsumers || !time.Now().Before(end) {
 			return q, err
 		}
 	}
