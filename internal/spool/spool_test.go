@@ -495,20 +495,31 @@ func TestInvalid(t *testing.T) {
 	}
 }
 
+// withMissingQueue is a session that cannot route messages with the key "missing".
+type withMissingQueue struct{ broker.Session }
+
+func (s withMissingQueue) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
+	if p.RoutingKey != "missing" {
+		return s.Session.Publish(ctx, p, done)
+	}
+	done(broker.ErrUnroutable)
+	return nil
+}
+
 func TestASuccessKeepsTheErrorOfAMessageThatIsLeft(t *testing.T) {
 	s := open(t, t.TempDir(), 0)
 	defer shut(t, s)
 	b := fakebroker.New()
 	c := session(t, b, "work")
 	defer c.Close(t.Context())
-	for _, result := range []error{broker.ErrRefused, nil} {
-		keep(t, s, "a")
-		b.Refuse(result)
-		if _, err := s.Drain(t.Context(), c); err != nil {
-			t.Fatal(err)
-		}
+	unroutable := message("a")
+	unroutable.RoutingKey = "missing"
+	accepted(t, s, unroutable)(true)
+	keep(t, s, "b")
+	if _, err := s.Drain(t.Context(), withMissingQueue{c}); err != nil {
+		t.Fatal(err)
 	}
-	if st := s.Stats(); st.Messages > 0 && st.LastError == "" {
+	if st := s.Stats(); st.Messages != 1 || st.LastError == "" {
 		t.Errorf("got %+v, want the reason why a message is left", st)
 	}
 }
