@@ -5,7 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -61,7 +65,7 @@ var changes = []change{
 	{"queue declare own --type quorum", after(), prints("queue show own -o json", `"ready": 0`)},
 	{"queue purge work --yes", queuedJobs, noJobWaits},
 	{"queue delete work --yes", queuedJobs, noJobWaits},
-	{"delayed cancel j0 --yes", delayedJob, both(prints("delayed list -o json", "[]"), hasState("cancelled"))},
+	{"delayed cancel j0 --yes", delayedJob, both(hasState("cancelled"), prints("delayed list -o json", "[]"))},
 	{"delayed reschedule j0 --in 1s --yes", delayedJob, ran(1)},
 	{"dlq replay work --reason cancelled", deadLetters, ran(jobCount)},
 	{"dlq drop work --all --yes", deadLetters, hasDeadLetters(0)},
@@ -77,15 +81,25 @@ func after(lines ...string) func(*scene) { return func(s *scene) { s.do(lines...
 func queuedJobs(s *scene) {
 	s.do("pause work")
 	for i := range jobCount {
-		s.sendRecorded(i, "")
+		s.sendRecorded(i)
 	}
 }
 
-func delayedJob(s *scene) { s.sendRecorded(0, "--in 1h") }
+func delayedJob(s *scene) { s.sendRecorded(0, magne.In(time.Hour)) }
 
-func (s *scene) sendRecorded(i int, flags string) {
-	s.do(fmt.Sprintf("publish hook before%[1]d --id j%[1]d --record-queued %s", i, flags))
-	s.await("the job has a record", prints(fmt.Sprint("job status j", i), "waiting"))
+// sendRecorded repeats the send if the job has no record, for which a send waits only 2 s.
+func (s *scene) sendRecorded(i int, options ...magne.Option) {
+	p, err := publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: s.queues.URL}})
+	s.check(err)
+	defer p.Close(s.Context())
+	id := fmt.Sprint("j", i)
+	job := magne.Job[string]{Name: "hook", Queue: "work", RecordQueued: true}
+	s.await("the job has a record", func(*scene) bool {
+		_, err := job.Send(s.Context(), p, fmt.Sprint("before", i), append(options, magne.ID(id))...)
+		s.check(err)
+		record, err := magne.Status(s.Context(), p, id)
+		return err == nil && record.State == "waiting"
+	})
 }
 
 func runningJob(s *scene) {

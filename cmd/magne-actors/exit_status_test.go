@@ -54,7 +54,7 @@ func TestExitStatusMatchesWhatHappened(t *testing.T) {
 	root := newRoot(&term.Env{})
 	var cases sync.WaitGroup
 	defer cases.Wait()
-	slots := make(chan struct{}, 32) // more than t.Parallel allows, because the cases mostly wait
+	preparing := make(chan struct{}, 2) // only the preparations are limited, because the cases then mostly wait
 	for _, f := range []fault{
 		{name: "frozen instance", begin: (*scene).freezeInstance},
 		{name: "locked store", begin: (*scene).lockStore},
@@ -67,10 +67,16 @@ func TestExitStatusMatchesWhatHappened(t *testing.T) {
 				line += f.flags
 			}
 			if regexp.MustCompile(f.only).MatchString(line) {
-				slots <- struct{}{}
+				preparing <- struct{}{}
 				cases.Go(func() {
-					defer func() { <-slots }()
-					t.Run(f.name+"/"+c.line, func(t *testing.T) { newScene(t, f.rabbitMQ).try(c, f, line) })
+					prepared := sync.OnceFunc(func() { <-preparing })
+					defer prepared()
+					t.Run(f.name+"/"+c.line, func(t *testing.T) {
+						s := newScene(t, f.rabbitMQ)
+						c.prepare(s)
+						prepared()
+						s.try(c, f, line)
+					})
 				})
 			}
 		}
@@ -79,7 +85,6 @@ func TestExitStatusMatchesWhatHappened(t *testing.T) {
 
 // try runs a command line under a fault. Any exit status is right if it agrees with the output and the effect.
 func (s *scene) try(c change, f fault, line string) {
-	c.prepare(s)
 	if c.done(s) {
 		s.Fatal("the check holds before the command has run")
 	}
@@ -91,12 +96,14 @@ func (s *scene) try(c change, f fault, line string) {
 	end()
 	output := outputOf(p)
 	s.Logf("exit status %d:\n%s", code, output)
-	if code == 0 {
+	// The broker disconnects a frozen instance. Without an instance, queue delete only warns, as the manual says.
+	onlyWarns := strings.HasPrefix(line, "queue delete") && strings.Contains(output, "no instance with the job store is running")
+	if code == 0 && !onlyWarns {
 		s.await("all of the request is done, as status 0 says", c.done)
 		return
 	}
-	connected := !strings.Contains(output, "amqp: connect to") // on a busy machine, the login can use up --timeout
-	if connected && !saysWhetherToRepeat.MatchString(output) {
+	connected := !strings.Contains(output, "is the broker running") // on a busy machine, the login can use up --timeout
+	if code != 0 && connected && !saysWhetherToRepeat.MatchString(output) {
 		s.Error("the output does not say whether to repeat the command")
 	}
 	s.app.Until("the instance has recovered", func(_ *supervisor.Node, code int) bool { return code == 0 })
@@ -112,5 +119,11 @@ func (s *scene) try(c change, f fault, line string) {
 
 func (s *scene) await(what string, holds func(*scene) bool) {
 	s.Helper()
-	testenv.Eventually(s, what, func() bool { return holds(s) })
+	testenv.Eventually(s, what, func() bool {
+		if holds(s) {
+			return true
+		}
+		<-time.After(500 * time.Millisecond) // a check may start a process
+		return false
+	})
 }

@@ -54,7 +54,8 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	case errors.Is(err, fleet.ErrNoReply):
 		return exit.Failed(exit.CodeUnreachable, err, "the instance is busy or frozen: try again")
 	case errors.Is(err, fleet.ErrNobody):
-		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a job store, a schedule, a limit, or `fleet: {}` in magne.yaml")
+		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a job store, a schedule, a limit, or `fleet: {}` in magne.yaml.\n"+
+			"  If it is starting or reconnecting, try again")
 	case errors.Is(err, fleet.ErrNoLeader):
 		return exit.Failed(exit.CodeTemporary, err, "try again: if the leader hangs, another instance takes over within 15 s")
 	}
