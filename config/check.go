@@ -191,6 +191,9 @@ func (c *checker) watermarks(p *Pool, at string) {
 		w.Low = min((w.High+1)/2, max(w.High-1, 0))
 		if !c.read.set(at + ".high") {
 			w.Low = max(w.Low, min(p.Capacity(), w.High)-1)
+			if p.Store && !p.passesOn() { // finished jobs count until their outcome is on disk
+				w.Low = max(w.Low, min((w.High+p.Capacity())/2, w.High-1))
+			}
 		}
 		return
 	}
