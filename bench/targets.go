@@ -91,7 +91,7 @@ func goTargets() []*target {
 		{
 			Target: report.Target{
 				Name: "asynq", Label: "asynq, Redis without fsync", Against: "magne-go",
-				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
+				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is the total `Concurrency` of ten servers in one process.",
 			},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency, report.OneSend},
 			estimatedRate: 8000, store: store{server: serverRedis, client: "peers asynq", module: "github.com/hibiken/asynq"}, single: true, shortSlots: 100, command: goCommand("peers asynq work"),
@@ -253,11 +253,11 @@ func celeryWorker(t *trial, pool string, prefetch int) string {
 
 func dramatiqWorker(t *trial, module string) string {
 	threads := t.concurrency(8)
-	prefetch := 128
-	if t.work.sleeps() {
-		prefetch = threads
+	settings := "dramatiq_queue_prefetch=128"
+	if t.work.sleeps() { // by default, each of the thousands of idle greenlets wakes once a second
+		settings = fmt.Sprint("dramatiq_worker_timeout=30000 dramatiq_queue_prefetch=", threads)
 	}
-	return fmt.Sprintf("dramatiq_queue_prefetch=%d python3 -m %s app_dramatiq -p %d -t %d", prefetch, module, t.processes(), threads)
+	return fmt.Sprintf("%s python3 -m %s app_dramatiq -p %d -t %d", settings, module, t.processes(), threads)
 }
 
 // processes returns the number of worker processes for the trial.

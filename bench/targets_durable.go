@@ -84,7 +84,7 @@ func fsyncTargets() []*target {
 		{
 			Target: report.Target{
 				Name: "asynq-fsync", Label: "asynq, Redis with fsync", RedisDefault: "asynq", Against: "magne-go-100",
-				About: "Redis has `appendonly yes` and `appendfsync always`. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
+				About: "Redis has `appendonly yes` and `appendfsync always`. An empty queue is polled every 10 ms instead of every second. The number is the total `Concurrency` of ten servers in one process.",
 			},
 			works: works, estimatedRate: 3000, shortSlots: 100, command: goCommand("peers asynq work"),
 			store: store{server: serverRedisFsync, client: "peers asynq", module: "github.com/hibiken/asynq"},

@@ -49,7 +49,20 @@ func (p asynqPeer) remove(ctx context.Context) error {
 	return p.redis.Del(ctx, keys...).Err()
 }
 
+// asynqServers share the concurrency. A server fetches one job at a time, so a single one waits for an fsync of
+// Redis for each job, and runs a third as many.
+const asynqServers = 10
+
 func (p asynqPeer) work(_ context.Context, concurrency int, do func(taskArgs)) error {
+	ended := make(chan error, asynqServers)
+	for range asynqServers {
+		// Goroutines: each runs until the program is killed.
+		go func() { ended <- p.serve((concurrency+asynqServers-1)/asynqServers, do) }()
+	}
+	return <-ended
+}
+
+func (p asynqPeer) serve(concurrency int, do func(taskArgs)) error {
 	server := asynq.NewServerFromRedisClient(p.redis, asynq.Config{
 		Concurrency: concurrency, Queues: map[string]int{p.queue: 1}, LogLevel: asynq.WarnLevel,
 		TaskCheckInterval: 10 * time.Millisecond,
