@@ -161,8 +161,12 @@ func (cr *claimRecorder) checkExpired(x *run, v *verdict) {
 	}
 }
 
-// longestAwait limits one deferral behind a job that is not due, because an operator may end that job early.
-const longestAwait = time.Minute
+const (
+	// longestAwait limits one deferral behind a job that is not due, because an operator may end that job early.
+	longestAwait = time.Minute
+	// longestSharedAwait is the same for a duplicate. It then usually has nothing to do, and a job can have thousands.
+	longestSharedAwait = 30 * time.Minute
+)
 
 // awaiting returns the verdict that defers x behind another job or message with its id or unique key.
 func awaiting(x *run, d durable.Details) verdict {
@@ -172,8 +176,12 @@ func awaiting(x *run, d durable.Details) verdict {
 	if d.Continues != nil {
 		v.body = withRevision(x.message.Body, d.Revision, *d.Continues)
 	}
+	longest := longestAwait
+	if d.Shares {
+		longest = longestSharedAwait
+	}
 	if d.NotBefore > v.after {
-		v.after = min(d.NotBefore, longestAwait) + busyDelay(0, mathrand.Float64())
+		v.after = min(d.NotBefore, longest) + busyDelay(0, mathrand.Float64())
 	}
 	return v
 }

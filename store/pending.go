@@ -53,11 +53,6 @@ func (r *row) isUnderway() bool {
 // underway has been resumed.
 func (r *row) isDue() bool { return r.until <= r.now || r.isSuspended() }
 
-// isDueMuchLater reports whether a duplicate would pass through the pool again and again, once a minute, until the job is due.
-func (r *row) isDueMuchLater() bool {
-	return !r.isSuspended() && r.until > r.now+time.Minute.Milliseconds()
-}
-
 // isResumedBy reports whether a waiting duplicate is to become a message of the job itself. A replacement would repeat
 // the job's steps. If the job's own message arrives after all, the two are like a message and its redelivery.
 func (r *row) isResumedBy(j *Job) bool {
@@ -71,7 +66,7 @@ func (all copies) share() durable.Reservation {
 	case r == nil: // with 0, a job would share the record that it gets in a backlog
 		return durable.Reservation{Shares: new(int64(1))}
 	case r.isPending():
-		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway() || r.isDueMuchLater()}
+		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway()}
 	}
 	return durable.Reservation{Shares: new(r.revision + 1)}
 }

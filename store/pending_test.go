@@ -92,7 +92,7 @@ func TestWhichSendsNeedAMessage(t *testing.T) {
 		pending, skip bool
 	}{
 		"due soon":        {recordIn(Waiting, unstarted, notDue), true, false},
-		"due in an hour":  {recordIn(Waiting, unstarted, func(r *row) { r.until += time.Hour.Milliseconds() }), true, true},
+		"due in an hour":  {recordIn(Waiting, unstarted, func(r *row) { r.until += time.Hour.Milliseconds() }), true, false},
 		"resumed":         {recordIn(Waiting, resumed), true, false},
 		"running":         {recordIn(Running), true, true},
 		"being cancelled": {recordIn(Running, func(r *row) { r.CancelRequested = true }), false, false},

@@ -87,6 +87,7 @@ func (a action) decision() Decision {
 func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details, error) {
 	d := durable.Details{Revision: v.revision, Superseded: v.revision < v.record.latestRevision}
 	if v.action == awaitShared {
+		d.Shares = true
 		d.Repeats = v.record.isDue() // see copies.seemsLost
 		if v.record.isResumedBy(j) {
 			d.Continues = &v.record.revision

@@ -54,6 +54,7 @@ type Details struct {
 	Superseded bool  // its id has a later one
 
 	// These are for a message that has to wait.
+	Shares    bool          // it is a duplicate that was sent with unless_pending
 	KeyHeld   bool          // another job has its unique key
 	Running   bool          // an attempt of the same job has a valid lease
 	Repeats   bool          // see Origin
