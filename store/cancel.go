@@ -29,7 +29,9 @@ func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) 
 		rows[i] = []string{key}
 	}
 	write := s.singleOr(s.write, len(keys))
-	return write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
+	return twice(func() error {
+		return write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
+	})
 }
 
 // Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
@@ -56,6 +58,7 @@ func (s runtime) CancelAll(ctx context.Context, ids []string) (n int, err error)
 	for batch := range slices.Chunk(ids, cancelBatchSize) {
 		found, err := s.cancelBatch(ctx, batch)
 		if err != nil {
+			s.cancelInterrupted.Store(true)
 			return n, fmt.Errorf("store: cancel jobs: %w", err)
 		}
 		for _, id := range batch {

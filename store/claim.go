@@ -334,7 +334,8 @@ func (s *Store) Renew(ctx context.Context, claims []*Claim) (cancelled, lost []*
 func (s *Store) extend(ctx context.Context, claims []*Claim) error {
 	var rows [][]any
 	due := map[*Claim]*Progress{}
-	for _, c := range claims {
+	byKey := func(a, b *Claim) int { return cmp.Compare(a.key, b.key) } // the order in which other statements lock rows
+	for _, c := range slices.SortedFunc(slices.Values(claims), byKey) {
 		if p := c.progress.Load(); p != c.reported || time.Since(c.renewed) >= s.options.Lease/3 {
 			rows = append(rows, []any{c.key, c.id, encode(p)})
 			due[c] = p

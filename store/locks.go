@@ -27,7 +27,7 @@ type locks struct {
 const (
 	// usualConnections is assumed for a connection pool without a limit.
 	usualConnections = 8
-	// writerConnections are left for the batches of claims and of outcomes.
+	// writerConnections are left for the batches and the renewal of leases.
 	writerConnections = 2
 
 	deadlockDetected = "40P01"

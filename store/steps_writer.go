@@ -132,7 +132,7 @@ func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 	if err != nil {
 		return err
 	}
-	return s.wake(ctx, slices.Compact(waking))
+	return s.wakeWith(ctx, s.writeOtherRows, slices.Compact(waking))
 }
 
 // stillSuspended is the condition that the record of r.job says that the claim r.claim has suspended it.
@@ -182,7 +182,7 @@ func (s *Store) writeSuspended(ctx context.Context, batch []*suspending) error {
 		return err
 	}})
 	if err == nil {
-		err = s.wake(ctx, keys)
+		err = s.wakeWith(ctx, s.writeOtherRows, keys)
 	}
 	if err != nil {
 		return err
@@ -208,11 +208,15 @@ const wakeSuspended = `UPDATE magne_suspended AS u SET due = {now} WHERE job {am
 RETURNING 1`
 
 func (s *Store) wake(ctx context.Context, keys []string) error {
+	return s.wakeWith(ctx, s.singleOr(s.writeOtherRows, len(keys)), keys)
+}
+
+// wakeWith lets the writer of steps avoid the queue of statements for single jobs.
+func (s *Store) wakeWith(ctx context.Context, write writeFunc, keys []string) error {
 	if len(keys) == 0 || !s.has(jobschema.Steps) {
 		return nil
 	}
 	woken := false
-	write := s.singleOr(s.writeOtherRows, len(keys))
 	err := write(ctx, true, statement{
 		wakeSuspended,
 		[]any{encode(keys)},

@@ -54,6 +54,9 @@ type Store struct {
 
 	steps     stepQueue
 	suspended suspendedState
+
+	// cancelInterrupted makes the sweep call finishCancellations, because no job may be left to cancel again.
+	cancelInterrupted atomic.Bool
 }
 
 // statementTimeout is how long the database may take for one statement before it counts as down.

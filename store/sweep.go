@@ -34,6 +34,9 @@ func (s *Store) keepSweeping(ctx context.Context) {
 		if s.prepare(ctx) != nil { // a newer schema must not be touched; the writer reports the error
 			continue
 		}
+		if s.cancelInterrupted.Swap(false) && s.finishCancellations(ctx) != nil {
+			s.cancelInterrupted.Store(true)
+		}
 		notice := time.AfterFunc(time.Minute, func() {
 			s.options.Logger.Info("many job records have expired, so deleting them takes a while; jobs go first", "store", s.options.Name)
 		})

@@ -1,12 +1,14 @@
 package jobstore
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -38,6 +40,17 @@ func testCancelAll(t *testing.T, db *sql.DB) {
 	exec(t, db, "UPDATE magne_job SET state = 'cancelled', cancelled = updated WHERE id = 'interrupted'")
 	must(r.CancelAll(t.Context(), nil))(t)
 	want(t, "resumed by a repetition", resume(t, s, func() {}), "interrupted")
+}
+
+func testSweepFinishesCancellation(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{Keep: time.Second}) // makes the sweep frequent
+	suspend(s, claim(t, s, store.Job{ID: "sleeping", Queue: "work", Task: "t"}, store.Run), store.StepSleep, "sleeping", time.Hour)
+	exec(t, db, "UPDATE magne_job SET state = 'cancelled', cancelled = updated")
+	interrupted, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	_, err := s.Runtime(durable.Access{}).CancelAll(interrupted, []string{"sleeping"})
+	wantError(t, err, "cancel jobs")
+	testenv.Eventually(t, "the job is resumed", func() bool { return resume(t, s, func() {}) == "sleeping" })
 }
 
 func testOwnLetters(t *testing.T, db *sql.DB) {

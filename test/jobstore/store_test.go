@@ -39,6 +39,7 @@ func storeCases() []testCase {
 		{"the count of waiting jobs skips old records", testCountWaiting},
 		{"waiting records are split into queued, delayed and others", testSplitWaiting},
 		{"many jobs are cancelled at once", testCancelAll},
+		{"the sweep finishes an interrupted cancellation", testSweepFinishesCancellation},
 		{"the own dead letter of a record", testOwnLetters},
 		{"replayed jobs", testReplayed},
 		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
