@@ -226,13 +226,14 @@ func TestPublishNeedsOnlyTheQueuesOwnExchange(t *testing.T) {
 	node := testenv.SharedNode(t)
 	vhost, url := node.VirtualHost(t)
 	a := instance.Start(t, instance.Setup{URL: url, Pools: "old: {codec: magne, tasks: {a: {builtin: echo}}}\n" +
+		"fan: {exchange: {name: fan, type: fanout}, tasks: {c: {builtin: echo}}}\n" +
 		"new: {exchange: {name: own, type: direct}, tasks: {b: {builtin: echo}}}"})
 	if out, err := node.Eval(t.Context(), fmt.Sprintf(`rabbit_auth_backend_internal:add_user(<<%[1]q>>, <<"guest">>, <<"test">>), `+
-		`rabbit_auth_backend_internal:set_permissions(<<%[1]q>>, <<%[1]q>>, <<"^$">>, <<"^(OLD|own)$">>, <<"^$">>, <<"test">>).`, vhost)); err != nil {
+		`rabbit_auth_backend_internal:set_permissions(<<%[1]q>>, <<%[1]q>>, <<"^$">>, <<"^(OLD|own|fan)$">>, <<"^$">>, <<"test">>).`, vhost)); err != nil {
 		t.Fatal(out, err)
 	}
 	producer := []string{"MAGNE_BROKER_URL=amqp://" + vhost + ":guest" + url[strings.Index(url, "@"):]}
-	for pool, task := range map[string]string{"old": "a", "new": "b"} {
+	for pool, task := range map[string]string{"old": "a", "new": "b", "fan": "c"} {
 		instance.CommandIn(t, a.Dir, producer, nil, "publish", task).Want(t, 0)
 		a.Settled(pool, 1)
 	}

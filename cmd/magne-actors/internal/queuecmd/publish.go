@@ -197,9 +197,6 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		q.Exchange = ""
 		q.Priorities = math.MaxUint8
 	}
-	if q.Source().Kind != "direct" || q.BindingKey() != q.Name { // such an exchange does not route by the queue's name
-		q.Exchange = ""
-	}
 	return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
 }
 
@@ -289,7 +286,7 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 	if err := t.setPriority(f.priority); err != nil {
 		return err
 	}
-	t.queue.Exchange = cmp.Or(f.exchange, t.queue.Exchange)
+	t.queue.Exchange = t.chooseExchange(ctx, e, f.exchange)
 	t.due = due
 	if err := t.checkUnusedExchange(ctx, e, f.exchange); err != nil {
 		return err
