@@ -223,22 +223,20 @@ func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
 			a.Look(0, "publish", "--record-queued", "-n", "20", "nap", "1")
 			awaitRecords(t, a, store.Filter{State: store.Waiting}, 21)
 		}
-		remove := func(command string, code, cancelled int) {
-			instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, code)
-			if code == 0 {
-				want(t, "the cancelled jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Cancelled}))(t).Jobs), cancelled)
-			}
+		remove := func(command string, cancelled int) {
+			instance.Command(t, nil, "queue", command, "work", "--yes", "-c", a.Config).Want(t, 0)
+			want(t, "the cancelled jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Cancelled}))(t).Jobs), cancelled)
 		}
 		fill()
 		a.Stop()
-		remove("purge", 75, 0)
+		instance.Contains(t, instance.Command(t, nil, "queue", "purge", "work", "--yes", "-c", a.Config).Want(t, 0).Stderr, "run the command again")
 		r.Holds("work", 0)
 		a.Again(t, setup)
 		a.Healthy()
 		a.Says("in the fleet")
-		remove("purge", 0, 20)
+		remove("purge", 20)
 		fill()
-		remove("delete", 0, 40)
+		remove("delete", 40)
 		instance.Contains(t, a.Look(0, "job", "status", "delayed"), "waiting")
 	})
 }

@@ -149,7 +149,7 @@ func (in *instances) pause(ctx context.Context, queue string) (all fleet.PauseRe
 		for {
 			select {
 			case <-time.After(fleet.PurgePause / 4):
-				_, _ = in.askAll(ctx, fleet.DeferredRequest{Pause: queue})
+				in.renewPause(ctx, queue)
 			case <-stop:
 				return
 			}
@@ -163,4 +163,14 @@ func (in *instances) pause(ctx context.Context, queue string) (all fleet.PauseRe
 		_, _ = in.askAll(ctx, fleet.DeferredRequest{Resume: queue})
 	})
 	return all
+}
+
+// renewPause waits only briefly for a frozen instance, because the pauses of the others would end meanwhile.
+func (in *instances) renewPause(ctx context.Context, queue string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	usual := in.client.Patience
+	in.client.Patience = fleet.ShortPatience
+	_, _ = in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &fleet.DeferredRequest{Pause: queue}})
+	in.client.Patience = usual
 }

@@ -143,7 +143,7 @@ func (p *purge) pause(ctx context.Context) error {
 	result := p.instances.pause(ctx, p.Name)
 	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
 	if err := p.instances.unanswered(); err != nil && p.consumed {
-		return storeError{err}.explained("jobs are left, because the pools of " + display.Printable(p.Name) + " could not be paused")
+		return storeError{err}.explained("jobs may be left, because the pools of " + display.Printable(p.Name) + " could not be paused")
 	}
 	if !result.Paused && p.consumed && p.left > readWhileConsumed {
 		return p.dropUnread(ctx)
@@ -192,7 +192,7 @@ func (p *purge) conclude(ctx context.Context) error {
 		p.warnOfScheduled(ctx)
 	}
 	if err := p.endRecords(ctx); err != nil {
-		return p.warnIfStopped(storeError{err}.explained("the messages are deleted, but "+leftInStore), p.Name)
+		return p.warnIfStopped(storeError{err}.explained("the messages are deleted, but " + leftInStore))
 	}
 	if consumed && p.Messages+p.Deferred > 0 {
 		p.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(p.Name)))

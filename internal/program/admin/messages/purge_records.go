@@ -36,7 +36,7 @@ func (p *purge) endRecords(ctx context.Context) error {
 	}
 	e := durable.Emptied{Queue: p.Name, Possible: p.emptied.at}
 	counts, err := p.Counts(ctx, p.Name)
-	consumersKeepJobs := !p.paused && p.consumed
+	consumersKeepJobs := p.consumed && (!p.paused || p.instances.unanswered() != nil)
 	if !consumersKeepJobs {
 		e.Certain = p.began.at
 		e.StillEmpty = err == nil && counts.Ready == 0 || errors.Is(err, amqp.ErrNoQueue)

@@ -80,10 +80,5 @@ func (p *purge) deleteBacklog(ctx context.Context, ifEmpty bool) error {
 	if err == nil {
 		return nil
 	}
-	err = storeError{err}.explained("the queue is deleted, but " + leftInStore)
-	if errors.Is(err, errNoInstance) { // that is the usual time to delete a queue
-		p.warn(err.Error() + "; `magne-actors queue purge` or `queue delete` removes them while an instance runs")
-		return nil
-	}
-	return err
+	return p.warnIfStopped(storeError{err}.explained("the queue is deleted, but " + leftInStore))
 }

@@ -200,7 +200,7 @@ func TestMessagesAndRecordsEndTogether(t *testing.T) {
 			defer s.took(time.Now(), 0)
 			s.expect(command, 1, exit.CodeOK)
 			s.opts.KeepsRecords = map[string]bool{"work": true}
-			s.expect(command, 0, exit.CodeTemporary)
+			s.expect(command, 0, exit.CodeOK)
 		})
 	}
 }

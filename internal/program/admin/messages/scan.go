@@ -170,7 +170,7 @@ func (s *Scan) NotFound() error {
 	if err := s.Incomplete(); err != nil {
 		return err
 	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter in %s", queue), "`magne-actors dlq groups` lists the dead letters in the queue")
+	return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter in %s", queue), "an earlier command may have removed it; `magne-actors dlq groups` lists the dead letters in the queue")
 }
 
 // check returns the error, if any, of a scan that ran to its end and matched that many messages.

@@ -41,16 +41,11 @@ func (e storeError) explained(consequence string) error {
 	return exit.Failed(exit.CodeError, err, "run the command again when that is solved")
 }
 
-// warnIfStopped turns an error into a warning if its cause is that no instance runs, and none of the queues is known to
-// keep records. No queues stands for all.
-func (c *Client) warnIfStopped(err error, queues ...string) error {
+// warnIfStopped turns an error into a warning if its cause is that no instance runs. Scripts purge between a stop and a
+// start, and nothing shows whether the store then has any job.
+func (c *Client) warnIfStopped(err error) error {
 	if !errors.Is(err, errNoInstance) {
 		return err
-	}
-	for queue, keeps := range c.opts.KeepsRecords {
-		if keeps && (len(queues) == 0 || slices.Contains(queues, queue)) {
-			return err
-		}
 	}
 	c.warn(err.Error() + "; if the pool keeps records, run the command again while an instance runs")
 	return nil
