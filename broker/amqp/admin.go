@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -42,7 +43,8 @@ type Admin struct {
 	limit   int      // see SetDeliveryLimit
 	copies  *session // publishes copies of messages that were read; nil until it is needed
 
-	renewalLasts time.Duration // tests set it; 0 means the constant
+	hasOtherReader atomic.Bool   // a consumer has stayed on a dead-letter queue for longer than an instance does
+	renewalLasts   time.Duration // tests set it; 0 means the constant
 }
 
 // Counts holds the numbers that AMQP reports for a queue. AMQP does not report the number of

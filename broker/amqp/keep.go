@@ -56,6 +56,9 @@ func (a *Admin) countAfterRenewal(ctx context.Context, ch *amqp091.Channel, queu
 		unreliable := q.Messages == 0 && time.Since(asked) >= 250*time.Millisecond // see countByGet
 		hadConsumers = q.Consumers > 0 || hadConsumers && unreliable
 		if err != nil || !hadConsumers || !time.Now().Before(end) {
+			if hadConsumers && wait == deadReadLasts { // such as a shovel, which may read all dead-letter queues
+				a.hasOtherReader.Store(true)
+			}
 			return q, err
 		}
 	}
@@ -63,8 +66,9 @@ func (a *Admin) countAfterRenewal(ctx context.Context, ch *amqp091.Channel, queu
 
 // instancesStay returns how long an instance may count as a consumer of a queue whose jobs it does not run.
 func (a *Admin) instancesStay(queue string) time.Duration {
+	isDead := strings.HasPrefix(queue, DeadExchange+".") || strings.HasSuffix(queue, ".XQ")
 	switch {
-	case strings.HasPrefix(queue, DeadExchange+"."), strings.HasSuffix(queue, ".XQ"):
+	case isDead && !a.hasOtherReader.Load():
 		return deadReadLasts
 	case a.connection.isRenewed():
 		return cmp.Or(a.renewalLasts, renewalLasts)
