@@ -32,7 +32,10 @@ func (r *reloader) expectStart(ctx context.Context, c control.Change) (note stri
 		return ""
 	case !s.Parked:
 	case !s.Recovers:
-		return fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", c.Pool)
+		note = fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", c.Pool)
+		if c.Action == config.ActionLimit { // that change is complete without a worker
+			return note
+		}
 	case c.Action == config.ActionLimit: // watermarks cannot repair a worker
 		return "; it is parked, and its next retry uses the new configuration"
 	default:
@@ -78,7 +81,7 @@ func (r *reloader) awaitStart(ctx context.Context, pool string, before *actors.P
 		case s.Liveness.State == actors.LiveDraining:
 			return "the instance is shutting down"
 		case ctx.Err() != nil:
-			return "it is still starting" + inParentheses(s.Liveness.Cause)
+			return "it is still starting, and another reload waits for it again" + inParentheses(s.Liveness.Cause)
 		}
 		select {
 		case <-time.After(poolStartPoll):

@@ -204,7 +204,7 @@ func TestReloadOfAParkedPool(t *testing.T) {
 	system := &fakePools{stats: []actors.PoolStats{{Pool: "a", Parked: true}, {Pool: "b", Workers: 1}}}
 	next := parsed(t, echo("a", ", workers: 37"), echo("b", ", workers: 37"))
 	o := reloading(t, parsed(t, echo("a", ""), echo("b", "")), system, &next).once(t.Context())
-	if o.err != nil || len(o.changes) != 2 {
+	if o.err == nil || !strings.Contains(o.err.Error(), "pool a ") || len(o.changes) != 2 {
 		t.Fatalf("got %v, %v", o.changes, o.err)
 	}
 	for _, c := range o.changes {
