@@ -55,7 +55,7 @@ func (j *interruptedJob) warning(pool string) supervisor.Warning {
 		Kind: "job_interrupted", Name: pool,
 		Cause: fmt.Sprintf("Job %s (%s) has been interrupted %d times, because its worker process was stopped while it ran. The last time: %s",
 			j.id, j.task, j.count, j.lastError),
-		Remedy: fmt.Sprintf("`magne-actors inspect %s/1` shows why each process was stopped. "+
+		Remedy: fmt.Sprintf("`magne-actors inspect %s/N` shows why the process of worker N was stopped. "+
 			"If a task blocks the whole process until its timeout, move that task to a pool with `concurrency: 1`.", pool),
 	}
 }
