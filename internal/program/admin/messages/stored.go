@@ -34,7 +34,7 @@ func (e storeError) explained(consequence string) error {
 	err := fmt.Errorf("%s: %w", consequence, e.error)
 	switch {
 	case errors.Is(err, errNoInstance):
-		return exit.Failed(exit.CodeTemporary, err, "start an instance, and run the command again. If you no longer use a job store, delete the queue "+store.Queue)
+		return exit.Failed(exit.CodeError, err, "start an instance, and run the command again. If you no longer use a job store, delete the queue "+store.Queue)
 	case isStalled(err):
 		return exit.Failed(exit.CodeTemporary, err, "check `magne-actors status`, and run the command again to finish")
 	}
