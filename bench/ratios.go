@@ -72,7 +72,7 @@ func summaryRatios() (all []report.Ratio) {
 	add(report.Distant, report.Rate(), "io-go-postgres", "io-river")
 	add(report.Sleep, report.Seconds(), "magne-python", "celery-gevent")
 	add(report.Sleep, report.Seconds(), "magne-python", "dramatiq-gevent")
-	add(report.Sleep, report.Seconds(), "magne-go", "asynq", "river")
+	add(report.Sleep, report.Seconds(), "magne-go", "river")
 	all = append(all, mainRatios(report.Live, report.Rate())...)
 	for _, work := range []string{report.Live, report.LiveSingle} {
 		add(work, report.Rate(), "magne-go-sqlite", "river")

@@ -77,7 +77,7 @@ func targets() []*target {
 func goTargets() []*target {
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go, concurrency 1,000", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
+			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go, high concurrency", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
 			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, single: true, shortSlots: 1000, command: goCommand("bench worker magne"),
 		},

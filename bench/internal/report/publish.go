@@ -105,11 +105,12 @@ func (r *Report) checkBuilds() error {
 	for _, target := range r.Targets {
 		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault})
 	}
+	inRatios := map[string][][]string{} // by workload
 	for _, q := range r.Ratios {
-		compared = append(compared, append([]string{q.Ours}, q.Others...))
+		inRatios[q.Work] = append(inRatios[q.Work], append([]string{q.Ours}, q.Others...))
 	}
 	for _, work := range r.workloads() {
-		for _, names := range compared {
+		for _, names := range slices.Concat(compared, inRatios[work]) {
 			part := r.of(work)
 			part.Runs = slices.DeleteFunc(part.Runs, func(run Run) bool { return !slices.Contains(names, run.System) })
 			if builds := part.builds(); strings.Contains(builds, ", ") {

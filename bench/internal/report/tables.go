@@ -81,7 +81,7 @@ func (r *Report) sections() []section {
 	all[5].plot = ""
 	all[7].panels = all[7].panels[:2]
 	for _, n := range r.sleepSizes() {
-		s := plain(grouped(n)+" sleeping jobs", "*Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run.",
+		s := plain(grouped(n)+" sleeping jobs", "All jobs can run at once, except with a fixed number of processes or threads. *Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run.",
 			Sleep, n, Seconds(), CPU(), Memory())
 		s.plot = fmt.Sprint(Sleep, "-", n)
 		all = append(all, s)
