@@ -31,7 +31,7 @@ func TestWorkersReachPostgresThroughTheProxy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, err := os.MkdirTemp("", "pg") // the path of t.TempDir can be too long for a socket
+	dir, err := os.MkdirTemp("", "pg") //nolint:usetesting // the path of t.TempDir can be too long for a socket
 	check(err)
 	defer os.RemoveAll(dir)
 	listener, err := net.Listen("unix", filepath.Join(dir, ".s.PGSQL.7"))
