@@ -18,14 +18,24 @@ import (
 
 // instances sends fleet.OpDeferred. It connects with the first request, and its user must call close.
 type instances struct {
-	dialer amqp.Dialer
-	mu     sync.Mutex // a fleet.Client sends one command at a time
-	client *fleet.Client
-	silent error // set if a connected member has not answered the last askAll
+	dialer  amqp.Dialer
+	once    sync.Once
+	sending chan struct{} // capacity 1; see lock
+	client  *fleet.Client
+	silent  error // set if a connected member has not answered the last askAll
 
 	changed bool     // jobs have been deleted from the store
 	resumes []func() // each ends one pause
 }
+
+// lock is needed because a fleet.Client sends one command at a time. It is held while a command waits, and a
+// sync.Mutex would then stop the clock of testing/synctest.
+func (in *instances) lock() {
+	in.once.Do(func() { in.sending = make(chan struct{}, 1) })
+	in.sending <- struct{}{}
+}
+
+func (in *instances) unlock() { <-in.sending }
 
 // close ends the pauses. If jobs have been deleted, it first has the instances count theirs again.
 func (in *instances) close(ctx context.Context) {
@@ -42,8 +52,8 @@ func (in *instances) close(ctx context.Context) {
 
 // askAll returns the results by member id. It leaves out the instances that fail, as those of older releases do.
 func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map[string]fleet.DeferredResult, err error) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
+	in.lock()
+	defer in.unlock()
 	if in.client == nil {
 		if in.client, err = fleet.Dial(ctx, in.dialer); errors.Is(err, broker.ErrForbidden) {
 			return nil, fmt.Errorf("this user needs an operator's permissions on %s, see `magne-actors topology permissions`: %w", fleet.Exchange, err)
@@ -85,16 +95,16 @@ func (in *instances) findStore(ctx context.Context) (string, error) {
 
 // unanswered returns an error if a connected member has not answered the last askAll.
 func (in *instances) unanswered() error {
-	in.mu.Lock()
-	defer in.mu.Unlock()
+	in.lock()
+	defer in.unlock()
 	return in.silent
 }
 
 // askScheduled asks for the numbers of scheduled jobs. It also reaches the instances that have not joined the fleet.
 func (in *instances) askScheduled(ctx context.Context) (map[string]fleet.DeferredResult, error) {
 	members, err := in.askAll(ctx, fleet.DeferredRequest{})
-	in.mu.Lock()
-	defer in.mu.Unlock()
+	in.lock()
+	defer in.unlock()
 	failed := err != nil && !errors.Is(err, fleet.ErrNobody)
 	if failed || in.client == nil {
 		return nil, err
@@ -118,8 +128,8 @@ func resultsOf(answers []fleet.Answer) map[string]fleet.DeferredResult {
 
 // ask sends a request to a member that has answered askAll.
 func (in *instances) ask(ctx context.Context, member string, r fleet.DeferredRequest) (result fleet.DeferredResult, err error) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
+	in.lock()
+	defer in.unlock()
 	a, err := in.client.One(ctx, member, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
 	if err != nil {
 		return result, err
@@ -167,8 +177,8 @@ func (in *instances) pause(ctx context.Context, queue string) (all fleet.PauseRe
 
 // renewPause waits only briefly for a frozen instance, because the pauses of the others would end meanwhile.
 func (in *instances) renewPause(ctx context.Context, queue string) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
+	in.lock()
+	defer in.unlock()
 	usual := in.client.Patience
 	in.client.Patience = fleet.ShortPatience
 	_, _ = in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &fleet.DeferredRequest{Pause: queue}})
