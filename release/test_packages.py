@@ -184,6 +184,16 @@ class Wheel(PackageTest):
             self.wait_for_log(f"the task ran in {venv}.")
             self.stop(instance)
 
+    def test_editable_installation(self):
+        source = shutil.copytree("sdk/python", self.home / "source")
+        venv = self.home / "venv"
+        python = venv / "bin/python3"
+        self.call(
+            TOOLS.parent / "python-new/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip", venv
+        )
+        self.call(python, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--editable", source)
+        self.call(python, "-c", "from magne_worker import Worker; from magne_actors import Jobs")
+
 
 class Npm(PackageTest):
     def install(self, *arguments):

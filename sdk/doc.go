@@ -14,5 +14,5 @@ var Files embed.FS
 // package magne_actors and the module magne_worker that it uses.
 //
 //go:embed python/magne_worker.py python/magne_actors/*.py python/magne_actors/py.typed
-//go:embed python/magne_actors/django/*.py python/magne_actors/django/migrations/*.py
+//go:embed python/magne_actors/*/*.py python/magne_actors/django/migrations/*.py
 var Python embed.FS

@@ -7,7 +7,6 @@ import (
 	"embed"
 	"errors"
 	"io/fs"
-	"strings"
 )
 
 //go:embed node/*.js node/index.d.ts node/package.json node/README.md node/LICENSE
@@ -23,9 +22,7 @@ func NodePackage() ([]byte, error) {
 	compressed := gzip.NewWriter(&archive)
 	files := tar.NewWriter(compressed)
 	for _, entry := range entries {
-		if !strings.HasPrefix(entry.Name(), "test-") {
-			err = errors.Join(err, addNodeFile(files, entry.Name()))
-		}
+		err = errors.Join(err, addNodeFile(files, entry.Name()))
 	}
 	err = errors.Join(err, files.Close(), compressed.Close())
 	return archive.Bytes(), err

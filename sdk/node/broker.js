@@ -140,7 +140,8 @@ class Broker {
       )
     }
     if (e instanceof NoQueue) {
-      return new Unroutable(`no queue "${options.queue}" at ${where}: job ${id} was not sent`, id)
+      const advice = 'Start a worker for that queue; if you have a magne.yaml, it needs a pool for the queue'
+      return new Unroutable(`no queue "${options.queue}" at ${where}: job ${id} was not sent. ${advice}`, id)
     }
     return new Unsent(`job ${id} was not sent to ${where}: ${e.message}`, id)
   }

@@ -1,6 +1,6 @@
 'use strict'
 // Chains: jobs that run in sequence. A chain is sent as one message.
-const { check } = require('./job')
+const { check, sharedClass } = require('./job')
 const { StepError, internal } = require('./magne-worker')
 const { statusOf } = require('./status')
 
@@ -10,29 +10,34 @@ const { statusOf } = require('./status')
 const STEPS = 64
 
 /** Placeholder argument that is replaced by the previous step's result. */
-const RESULT = Symbol('RESULT')
+const RESULT = Symbol.for('magne-actors.RESULT')
 
-class Step {
-  /** @param {Definition} definition @param {{args: unknown[], into?: string}} fields @param {Options} given */
-  constructor(definition, fields, given) {
-    this.definition = definition
-    this.fields = fields
-    this.given = given
-  }
+/** @typedef {InstanceType<typeof Step>} StepInstance */
 
-  /** @param {Options} options */
-  options(options) {
-    return new Step(this.definition, this.fields, internal.merge(this.given, internal.known(options)))
-  }
+const Step = sharedClass(
+  'Step',
+  class Step {
+    /** @param {Definition} definition @param {{args: unknown[], into?: string}} fields @param {Options} given */
+    constructor(definition, fields, given) {
+      this.definition = definition
+      this.fields = fields
+      this.given = given
+    }
 
-  /** Returns the job for Context.gather, and the function that converts its record. */
-  [internal.MEMBER]() {
-    const { definition, fields, given } = this
-    if (fields.into) throw new StepError('a member of a gather cannot take RESULT')
-    const job = written(new Step(definition, fields, internal.merge(definition.options, given)))
-    return { job, status: (/** @type {import('./status').JobRecord} */ record) => statusOf(record, definition) }
-  }
-}
+    /** @param {Options} options */
+    options(options) {
+      return new Step(this.definition, this.fields, internal.merge(this.given, internal.known(options)))
+    }
+
+    /** Returns the job for Context.gather, and the function that converts its record. */
+    [internal.MEMBER]() {
+      const { definition, fields, given } = this
+      if (fields.into) throw new StepError('a member of a gather cannot take RESULT')
+      const job = written(new Step(definition, fields, internal.merge(definition.options, given)))
+      return { job, status: (/** @type {import('./status').JobRecord} */ record) => statusOf(record, definition) }
+    }
+  },
+)
 
 /**
  * Creates a job for Jobs.chain, Jobs.sendMany or Context.gather. The arguments are copied now; one of them may be
@@ -54,7 +59,7 @@ function job(task, ...args) {
 
 /**
  * Validates the steps of a chain and resolves their options.
- * @param {Step[]} steps
+ * @param {StepInstance[]} steps
  * @param {string | undefined} defaultQueue that of the constructor of Jobs
  * @param {Options} options those of Jobs.options
  * @param {number} priorities
@@ -81,7 +86,7 @@ function resolve(steps, defaultQueue, options, priorities) {
   })
 }
 
-/** Converts a resolved step to the form that magne-actors reads. @param {Step} step */
+/** Converts a resolved step to the form that magne-actors reads. @param {StepInstance} step */
 function written({ definition, fields, given }) {
   return { task: definition.name, ...fields, ...internal.written(given) }
 }

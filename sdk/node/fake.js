@@ -1,7 +1,7 @@
 'use strict'
 // The broker of Jobs.fake: it records jobs, and can run them in the tasks of a Worker. It also takes
 // the place of the job store and the outbox.
-const { DurableJob, Timeline } = require('./fake-durable')
+const { DurableJob, Timeline, isRetryable } = require('./fake-durable')
 const { Records } = require('./fake-records')
 const { TimeoutError } = require('./job')
 const { within } = require('./link')
@@ -257,11 +257,7 @@ class FakeBroker {
 
   /** Returns an empty string if the job is not unique. @param {Sent} job */
   #uniqueKey({ task, args, headers }) {
-    const [where, name = ''] =
-      this.#workers
-        .find((w) => w.definition(task))
-        ?.policy(task)
-        ?.unique?.split(/:(.*)/) ?? []
+    const [where, name = ''] = this.#policyOf(task)?.unique?.split(/:(.*)/) ?? []
     /** @type {Record<string, any>} */
     const sources = { task: { '': '' }, header: headers, kwarg: args.length === 1 ? args[0] : undefined, arg: args }
     const value = sources[where]?.[name] ?? null
@@ -318,7 +314,7 @@ class FakeBroker {
         job = next
       }
     } catch (e) {
-      return { id: job.id, state: 'failed', error: errorOf(e) }
+      return { id: job.id, state: 'failed', error: this.#errorOf(job, e) }
     }
   }
 
@@ -359,12 +355,15 @@ class FakeBroker {
       record.result =
         value === undefined || value instanceof Uint8Array ? value : JSON.parse(String(internal.encode(value)))
     } catch (e) {
-      Object.assign(record, e instanceof Retry ? { state: 'waiting' } : { state: 'failed', error: errorOf(e) })
+      Object.assign(
+        record,
+        e instanceof Retry ? { state: 'waiting' } : { state: 'failed', error: this.#errorOf(job, e) },
+      )
       if (durable && e instanceof Suspended) {
         this.#suspended.set(job.id, job)
         record.waits_for = durable.waitsFor()
       }
-      if (!(e instanceof Retry)) await this.#runFailureHook(job, errorOf(e))
+      if (!(e instanceof Retry)) await this.#runFailureHook(job, this.#errorOf(job, e))
       throw e
     }
     record.state = 'done'
@@ -378,9 +377,21 @@ class FakeBroker {
     return { result: record.result, next }
   }
 
+  /** Describes what a task has thrown, as an instance would. @param {Sent} job @param {unknown} e */
+  #errorOf(job, e) {
+    const error = internal.describeError(e)
+    const retryable = e instanceof Retry || isRetryable(this.#policyOf(job.task)?.retry ?? {}, error)
+    return { kind: error.kind, message: error.msg, reason: retryable ? 'max_attempts' : 'discarded' }
+  }
+
+  /** @param {string} task */
+  #policyOf(task) {
+    return this.#workers.find((w) => w.definition(task))?.policy(task)
+  }
+
   /** Returns the state of a job if its task is durable. @param {Sent} job @param {boolean} resumed */
   #durableJob(job, resumed) {
-    const policy = this.#workers.find((w) => w.definition(job.task))?.policy(job.task)
+    const policy = this.#policyOf(job.task)
     if (!policy?.durable) return undefined
     const sendMember = async (/** @type {any} */ fields) => {
       const member = recorded(fields, job.queue)
@@ -396,7 +407,7 @@ class FakeBroker {
 
   /**
    * Runs the failure hook of a job's task, if it has one. The fake does not retry, so every failure is final.
-   * @param {Sent} job @param {ReturnType<typeof errorOf>} error
+   * @param {Sent} job @param {{kind: string, message: string, reason: string}} error
    */
   async #runFailureHook(job, error) {
     const name = job.task + internal.HOOK
@@ -560,15 +571,6 @@ function countRun(job, runs) {
     )
   }
   return runs + 1
-}
-
-/** Describes what a task has thrown, as an instance would. @param {any} e */
-function errorOf(e) {
-  return {
-    kind: e?.constructor?.name,
-    message: e?.message,
-    reason: e?.name === 'Discard' || e?.isRecorded ? 'discarded' : 'max_attempts',
-  }
 }
 
 /**

@@ -625,12 +625,12 @@ export function current(): Context
 
 /** Throw it to run the task again after some seconds; 0 uses the pool's backoff. */
 export class Retry extends Error {
-  constructor(message?: string, options?: { after?: number })
+  constructor(message?: string, options?: { after?: number; cause?: unknown })
   readonly after: number
 }
 /** The task failed and trying again would not help. */
 export class Discard extends Error {
-  constructor(message?: string)
+  constructor(message?: string, options?: { cause?: unknown })
 }
 /** Ends a task whose job has to wait. Let it pass: the task runs again, from its first line, when the wait is over. */
 export class Suspended extends Retry {}

@@ -7,72 +7,94 @@ const { warnIfExceeded } = require('./limits')
 const DEFAULT_MAX_BODY = 1 << 20 // bytes; the default of a pool's max_body
 const LARGEST = 16 << 20 // bytes
 
-/** Base class of errors for a job that the broker has not confirmed. id is the job's id. */
-class SendError extends Error {
-  /** @param {string} message @param {string} id */
-  constructor(message, id) {
-    super(message)
-    this.name = new.target.name
-    this.id = id
-  }
-
-  get [internal.UNCONFIRMED]() {
-    return !(this instanceof Unroutable)
-  }
+/**
+ * Returns the one class that all copies of the package use, because Next.js loads several. It also sets the class's
+ * name, which a minifier would change, and by which retry policies match errors.
+ * @template {Function} C @param {string} name @param {C} cls
+ */
+function sharedClass(name, cls) {
+  return internal.shared(name, Object.defineProperty(cls, 'name', { value: name }))
 }
 
+/** Base class of errors for a job that the broker has not confirmed. id is the job's id. */
+const SendError = sharedClass(
+  'SendError',
+  class extends Error {
+    /** @param {string} message @param {string} id */
+    constructor(message, id) {
+      super(message)
+      this.name = new.target.name
+      this.id = id
+    }
+
+    /** @returns {boolean} */
+    get [internal.UNCONFIRMED]() {
+      return !(this instanceof Unroutable)
+    }
+  },
+)
+
 /** The job was not sent. */
-class Unsent extends SendError {}
+const Unsent = sharedClass('Unsent', class extends SendError {})
 
 /** The job was not sent: there is no such queue. */
-class Unroutable extends Unsent {}
+const Unroutable = sharedClass('Unroutable', class extends Unsent {})
 
 /**
  * The job may have arrived. You can send it again with the same id, task and arguments. The
  * two run once only if the same instance still holds the first: a job that has ended runs again,
  * unless its pool has a job store.
  */
-class Unknown extends SendError {}
+const Unknown = sharedClass('Unknown', class extends SendError {})
 
 /**
  * Thrown by sendMany if the broker has not confirmed every job. results has one entry for each job, in
  * order: its id if it was sent, and otherwise its error.
  */
-class PartlySent extends SendError {
-  /** @param {(string | SendError)[]} results */
-  constructor(results) {
-    const errors = results.filter((result) => result instanceof SendError)
-    super(
-      `${errors.length} of ${results.length} jobs were not confirmed; the first error: ${errors[0].message}`,
-      errors[0].id,
-    )
-    // Not enumerable, or logging this error would print a hundred others with their stacks.
-    Object.defineProperty(this, 'results', { value: results })
-  }
-}
+const PartlySent = sharedClass(
+  'PartlySent',
+  class extends SendError {
+    /** @param {(string | InstanceType<typeof SendError>)[]} results */
+    constructor(results) {
+      const errors = results.filter((result) => result instanceof SendError)
+      super(
+        `${errors.length} of ${results.length} jobs were not confirmed; the first error: ${errors[0].message}`,
+        errors[0].id,
+      )
+      // Not enumerable, or logging this error would print a hundred others with their stacks.
+      Object.defineProperty(this, 'results', { value: results })
+    }
+  },
+)
 
 /**
  * Thrown by call and wait if the job ended without a result. state is failed or cancelled (dead-lettered;
  * see reason), expired, dropped, or done (but the result could not be sent). kind is the error's kind.
  */
-class JobFailed extends Error {
-  /** @param {string} id @param {string} state @param {{kind?: string, message?: string, reason?: string}} error */
-  constructor(id, state, { kind = '', message = '', reason = '' } = {}) {
-    super(`job ${id}: ${[state, kind.toLowerCase() === state ? '' : kind, message].filter(Boolean).join(': ')}`)
-    this.name = 'JobFailed'
-    Object.assign(this, { id, state, kind, reason })
-  }
-}
+const JobFailed = sharedClass(
+  'JobFailed',
+  class extends Error {
+    /** @param {string} id @param {string} state @param {{kind?: string, message?: string, reason?: string}} error */
+    constructor(id, state, { kind = '', message = '', reason = '' } = {}) {
+      super(`job ${id}: ${[state, kind.toLowerCase() === state ? '' : kind, message].filter(Boolean).join(': ')}`)
+      this.name = 'JobFailed'
+      Object.assign(this, { id, state, kind, reason })
+    }
+  },
+)
 
 /** Thrown by call and wait if the job has not ended in time. It may still run. */
-class TimeoutError extends Error {
-  /** @param {string} id @param {number} wait @param {string} [cause] */
-  constructor(id, wait, cause = 'it is still queued or running') {
-    super(`job ${id} has not ended within ${wait} s: ${cause}`)
-    this.name = 'TimeoutError'
-    this.id = id
-  }
-}
+const TimeoutError = sharedClass(
+  'TimeoutError',
+  class extends Error {
+    /** @param {string} id @param {number} wait @param {string} [cause] */
+    constructor(id, wait, cause = 'it is still queued or running') {
+      super(`job ${id} has not ended within ${wait} s: ${cause}`)
+      this.name = 'TimeoutError'
+      this.id = id
+    }
+  },
+)
 
 /**
  * Returns the task's result from a reply, or throws JobFailed.
@@ -221,4 +243,5 @@ module.exports = {
   parseResult,
   resultOf,
   withHeaders,
+  sharedClass,
 }

@@ -187,7 +187,7 @@ class Jobs {
     return this.#call(this.#build(internal.definitionOf(task), args))
   }
 
-  /** @param {...import('./chain').Step} steps */
+  /** @param {...import('./chain').StepInstance} steps */
   chain(...steps) {
     this.#refuseRevision('a chain')
     const resolved = this.#resolve(steps)
@@ -292,12 +292,12 @@ class Jobs {
     return encode(definition, args, { queue, ...definition.options, ...options }, limits, then)
   }
 
-  /** @param {import('./chain').Step[]} steps */
+  /** @param {import('./chain').StepInstance[]} steps */
   #resolve(steps) {
     return chains.resolve(steps, this.#shared.queue, this.#options, this.#shared.limits.priorities)
   }
 
-  /** @param {import('./chain').Step[]} steps resolved */
+  /** @param {import('./chain').StepInstance[]} steps resolved */
   #buildChain([first, ...later]) {
     const job = this.#build(first.definition, first.fields.args, first.given, later.map(chains.written))
     return { ...job, last: (later.at(-1) ?? first).definition }
@@ -389,7 +389,7 @@ class Jobs {
     if (this.#outbox) return this.#outbox.add(jobs).then(() => jobs.map(({ id }) => id))
     const { recorder } = this.#shared
     const versions = recorder && (await recorder.versions(jobs))
-    /** @type {(string | SendError)[]} */
+    /** @type {(string | InstanceType<typeof SendError>)[]} */
     const results = jobs.map(({ id }) => id)
     let next = 0
     let failed = false

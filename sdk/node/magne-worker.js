@@ -129,8 +129,13 @@ function missing(original, v, inArray) {
       return `a ${typeof v}`
     case 'object': {
       if (v === null || Array.isArray(v)) return util.types.isDate(original) ? 'an invalid Date' : ''
-      const plain = [Object.prototype, null].includes(Object.getPrototypeOf(v))
-      return ArrayBuffer.isView(original) || (!plain && !Object.keys(v).length) ? `a ${original.constructor?.name}` : ''
+      if (ArrayBuffer.isView(original)) return `a ${original.constructor.name}`
+      // Object.prototype cannot be compared, because Jest runs tests in a realm that has its own.
+      const prototype = Object.getPrototypeOf(v)
+      if (!prototype || !Object.getPrototypeOf(prototype) || Object.keys(v).length) return ''
+      const what = `a ${original.constructor?.name}`
+      const isBuiltIn = Object.prototype.toString.call(v) !== '[object Object]' // such as a Map
+      return isBuiltIn ? what : `${what} without public fields; if it is meant to be empty, pass { ...value }`
     }
   }
   return ''
@@ -726,6 +731,7 @@ class Channel {
    * @param {string} [path] of the fallback socket, to use instead of both
    */
   constructor(fdIn, fdOut, path) {
+    exitIfUnsupported(fdIn, path)
     if (path) {
       // Connecting to a Unix socket is synchronous, so frames can be written immediately.
       this.#socket = net.connect({ path, allowHalfOpen: true, onread: this.#onread }).unref()
@@ -875,6 +881,22 @@ function connect() {
 }
 
 /**
+ * Bun and Deno lack features of Node's sockets, so a worker would fail there without saying why. Each does work with
+ * one transport, which is not refused: Bun with the fallback socket, and Deno with stdio.
+ * @param {number} fdIn @param {string} [path] of the fallback socket
+ */
+function exitIfUnsupported(fdIn, path) {
+  const { bun, deno } = process.versions
+  const fails = (bun && !path) || (deno && fdIn !== 0)
+  if (!fails) return
+  const runtime = bun ? 'Bun' : 'Deno'
+  process.stderr.write(
+    `A worker needs Node.js, but this one runs on ${runtime}: set the pool's process.command to [node, FILE].\n`,
+  )
+  process.exit(1)
+}
+
+/**
  * Uses the pipes if this process has inherited them. Launchers such as npm and tsx do not pass them
  * on, and the same numbers then belong to Node itself.
  * @param {NodeJS.ProcessEnv} env
@@ -913,11 +935,11 @@ function stat(fd) {
 const Retry = shared(
   'Retry',
   class Retry extends Error {
-    /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
+    /** @param {string} [message] @param {{after?: number, cause?: unknown}} [options] after: seconds */
     constructor(message = '', options = {}) {
-      super(message)
+      super(message, options)
       this.name = 'Retry'
-      const { after = 0 } = only(options, ['after'])
+      const { after = 0 } = only(options, ['after', 'cause'])
       this.after = after
     }
   },
@@ -927,9 +949,9 @@ const Retry = shared(
 const Discard = shared(
   'Discard',
   class Discard extends Error {
-    /** @param {string} [message] */
-    constructor(message = '') {
-      super(message)
+    /** @param {string} [message] @param {{cause?: unknown}} [options] */
+    constructor(message = '', options) {
+      super(message, options)
       this.name = 'Discard'
     }
   },
@@ -1300,21 +1322,18 @@ function succeed(channel, ctx, result) {
 function fail(channel, ctx, e) {
   ctx.flushProgress()
   if (ctx.signal.aborted && e?.name === 'AbortError') e = ctx.signal.reason // report why the task was cancelled
-  const message = clip(messageOf(e))
   if (e instanceof Retry) {
-    channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
+    channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: clip(messageOf(e)) })
     return
   }
-  const head = {
-    t: 'error',
-    id: ctx.id,
-    kind: clip(kindOf(e)).slice(0, 256),
-    bases: basesOf(e),
-    msg: message,
-    permanent: isPermanent(e),
-  }
+  const head = { t: 'error', id: ctx.id, ...describeError(e) }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
+}
+
+/** Returns the fields of an error frame that describe what a task has thrown. @param {any} e */
+function describeError(e) {
+  return { kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), msg: clip(messageOf(e)), permanent: isPermanent(e) }
 }
 
 /** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
@@ -3528,6 +3547,7 @@ const internal = {
   checkTime,
   definitionOf,
   delayOf,
+  describeError,
   encode,
   isPlain,
   known,
@@ -3536,6 +3556,7 @@ const internal = {
   openTelemetry,
   parse,
   sentID,
+  shared,
   storage,
   written,
 }

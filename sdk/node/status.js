@@ -1,7 +1,8 @@
 'use strict'
 // Job records, and the requests that read them from the job store (docs/reference/store.md).
 const { setTimeout: sleep } = require('node:timers/promises')
-const { JobFailed, SendError, TimeoutError, Unknown, Unroutable, encode, parseResult } = require('./job')
+const util = require('node:util')
+const { JobFailed, SendError, TimeoutError, Unknown, Unroutable, encode, parseResult, sharedClass } = require('./job')
 const { internal } = require('./magne-worker')
 
 /** @typedef {import('./job').Definition} Definition */
@@ -15,9 +16,12 @@ const REPLY_TIME = 2 // seconds that wait allows for a reply to arrive
 const CLOCK_SKEW = 60 // seconds by which the instance's clock may be ahead before it drops requests as expired
 
 /** The job store cannot be reached: no instance has one, its database is down, or the broker is unreachable. */
-class StoreUnavailable extends Error {
-  name = 'StoreUnavailable'
-}
+const StoreUnavailable = sharedClass(
+  'StoreUnavailable',
+  class extends Error {
+    name = 'StoreUnavailable'
+  },
+)
 
 /** A failure after which wait repeats its request. */
 class Interrupted extends StoreUnavailable {}
@@ -117,7 +121,7 @@ function newRequest(task, args, wait, kwargs) {
   return job
 }
 
-/** @param {SendError} cause */
+/** @param {InstanceType<typeof SendError>} cause */
 function unavailable(cause) {
   if (cause instanceof Unroutable) {
     return new StoreUnavailable(
@@ -160,7 +164,7 @@ function filtersOf(given) {
   if (!Number.isInteger(limit) || limit < 1 || limit > LARGEST_PAGE) {
     throw new RangeError(`limit ${limit}: want 1 to ${LARGEST_PAGE}`)
   }
-  const isDate = since instanceof Date && !Number.isNaN(since.getTime())
+  const isDate = util.types.isDate(since) && !Number.isNaN(since.getTime())
   if (since !== undefined && !isDate) throw new TypeError('since: want a valid Date')
   for (const [name, text] of Object.entries({ ...texts, idPrefix })) {
     if (typeof (text ?? '') !== 'string') throw new TypeError(`${name}: want a string, got ${typeof text}`)

@@ -1523,7 +1523,12 @@ def _traceback(error: BaseException) -> str:
     except Exception:  # it reads attributes of the errors, which may raise; the task must still get its reply
         return "".join(traceback.format_tb(error.__traceback__)) + f"{type(error).__name__}: {_text(error)}\n"
     ours = (__file__, os.path.join(os.path.dirname(__file__), "magne_actors", ""))
-    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(ours)] or report.stack
+    parts = [report]
+    while parts:
+        part = parts.pop()
+        part.stack[:] = [frame for frame in part.stack if not frame.filename.startswith(ours)] or part.stack
+        members = getattr(part, "exceptions", None) or []  # of an ExceptionGroup
+        parts += filter(None, [part.__cause__, part.__context__, *members])
     return "".join(report.format())
 
 
@@ -3319,12 +3324,14 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
     It is the same in every run, so that the task takes the same path.
     """
     original = _find_class(Exception, failure.get("class", ""))
+    # A traceback prints the class with its module.
+    attributes: dict[str, Any] = {"__module__": failure.get("class", "").rpartition(".")[0] or "builtins"}
     error = None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
-            both: Any = type(failure["kind"], (StepFailed, original), {"__getattr__": _missing_attribute})
+            both: Any = type(failure["kind"], (StepFailed, original), {**attributes, "__getattr__": _missing_attribute})
             error = both.__new__(both)
-    failed: StepFailed = type(failure["kind"], (StepFailed,), {})() if error is None else error
+    failed: StepFailed = type(failure["kind"], (StepFailed,), attributes)() if error is None else error
     failed.args = (failure["message"],)
     vars(failed).update(step=step, kind=failure["kind"], message=failure["message"])
     return failed

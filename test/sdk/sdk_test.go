@@ -28,15 +28,15 @@ var needsFramework = regexp.MustCompile(`\b(python_with|test_celery|test_dramati
 func TestPython(t *testing.T) {
 	t.Parallel()
 	python := testenv.Program(t, "python3")
-	files, _ := filepath.Glob(testenv.File(t, "sdk/python/test_*.py")) // the pattern is valid
-	args := []string{"-B", "-m", "unittest", "discover"}               // only discovery lets a module skip itself
+	files, _ := filepath.Glob(testenv.File(t, "sdk/python/tests/test_*.py")) // the pattern is valid
+	args := []string{"-B", "-m", "unittest", "discover"}                     // only discovery lets a module skip itself
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !needsFramework.Match(text) {
-			args = append(args, "-k", strings.TrimSuffix(filepath.Base(file), "py")+"*")
+			args = append(args, "-k", "tests."+strings.TrimSuffix(filepath.Base(file), "py")+"*")
 		}
 	}
 	run(t, "sdk/python", python, args...)
@@ -58,9 +58,13 @@ func TestPythonVersions(t *testing.T) {
 	}
 }
 
+// noTests matches the summary of a run that has found no tests. Node.js, and Python before 3.12, then exit with 0.
+var noTests = regexp.MustCompile(`(?m)^(Ran 0 tests|. tests 0$)`)
+
 func run(t *testing.T, dir, program string, args ...string) {
 	t.Helper()
-	if out, err := instance.Prepare(testenv.File(t, dir), program, args...).CombinedOutput(); err != nil {
+	out, err := instance.Prepare(testenv.File(t, dir), program, args...).CombinedOutput()
+	if err != nil || noTests.Match(out) {
 		t.Errorf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
 	}
 }

@@ -6,7 +6,7 @@ from typing import Optional, Sequence, Union
 
 from magne_worker import Worker
 
-from ._fake import BaseFake
+from ._fake.jobs import BaseFake
 from ._jobs import BaseJobs
 
 

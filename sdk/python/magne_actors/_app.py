@@ -49,10 +49,10 @@ def limit_exit() -> None:
 
     magne-actors waits for those hooks, but a thread that the application never ends must not hold up the shutdown.
     """
-    from magne_actors import _native
+    from magne_actors._frameworks import native
 
-    started = _native.Lock()
-    never = _native.Lock()
+    started = native.Lock()
+    never = native.Lock()
 
     def wait() -> None:
         started.release()
@@ -61,7 +61,7 @@ def limit_exit() -> None:
 
     started.acquire()
     never.acquire()
-    _native.start_thread(wait, ())
+    native.start_thread(wait, ())
     started.acquire()  # Python before 3.12 can crash if a thread starts while the interpreter is being finalized
 
 

@@ -41,7 +41,7 @@ from ._status import Record, Status, check_id, result_of, signal_json, signal_op
 if TYPE_CHECKING:
     from magne_worker import P
 
-    from ._amqp import Publisher
+    from ._amqp.publisher import Publisher
 
 J = TypeVar("J", bound="BaseJobs")
 T = TypeVar("T")
@@ -621,7 +621,7 @@ class BaseJobs:
             return [None] * len(batch)
         if not self._publisher:
             try:
-                from ._amqp import Publisher
+                from ._amqp.publisher import Publisher
             except ModuleNotFoundError as e:
                 raise ModuleNotFoundError(f"{e}: sending jobs requires pika (pip install pika)", name=e.name) from None
             self._publisher.setdefault("", Publisher(*self._broker))

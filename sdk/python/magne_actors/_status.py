@@ -8,7 +8,7 @@ import json
 import math
 import time
 import uuid
-from typing import Any, Callable, Dict, Generic, List, Optional, Protocol, Sequence, Tuple, TypeVar, Union
+from typing import Any, Callable, Dict, Generic, List, Literal, Optional, Protocol, Sequence, Tuple, TypeVar, Union
 
 from magne_worker import Seconds, _copy, _seconds, _short
 
@@ -86,7 +86,7 @@ class Status(Generic[T]):
     """
 
     id: str
-    state: str
+    state: Literal["unknown", "running", "waiting", "done", "failed", "cancelled", "expired", "dropped"]
     progress: Optional[Progress] = None
     result: Optional[T] = None
     error: Optional[Failure] = None

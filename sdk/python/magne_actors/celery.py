@@ -17,11 +17,11 @@ import sys
 import traceback
 from typing import Any, Dict, List, Optional
 
-from magne_actors import _celery_delays, _declarations
 from magne_actors._app import Inspection, Unusable, enter, importing, limit_exit, pose_as
-from magne_actors._link import Link
-from magne_actors._pool import patch_gevent
-from magne_actors._template import decline, expected, share
+from magne_actors._frameworks import celery_delays, declarations
+from magne_actors._frameworks.link import Link
+from magne_actors._frameworks.pool import patch_gevent
+from magne_actors._frameworks.template import decline, expected, share
 
 
 def load(args: argparse.Namespace) -> Any:
@@ -62,9 +62,11 @@ def load(args: argparse.Namespace) -> Any:
             app = None  # module:attribute, and the module has no such attribute
         if not hasattr(app, "amqp"):
             raise Unusable(f"there is no Celery application in {args.app}", option)
-        from magne_actors import _user_options  # imported late, because it needs Celery
+        if args.loader:
+            importing(args.loader, "--loader names a class, as module:Class", lambda: app.loader)
+        from magne_actors._frameworks import user_options  # imported late, because it needs Celery
 
-        args.user_options, args.user_refusals = _user_options.parse(app, args.user_arg)
+        args.user_options, args.user_refusals = user_options.parse(app, args.user_arg)
         for module in args.include.replace(",", " ").split():
             app.loader.import_task_module(module)
         if args.run is work:
@@ -101,21 +103,21 @@ def inspect(args: argparse.Namespace) -> None:
     known: Dict[str, Any] = {"framework": "celery"}  # also after a failure, so that all refusals are reported together
     try:
         app = load(args)
-        from magne_actors import _celery_process as process  # imported late, because it needs Celery
-        from magne_actors import _refusals
-        from magne_actors._remote import describe as remote
+        from magne_actors._frameworks import celery_process as process  # imported late, because it needs Celery
+        from magne_actors._frameworks import refusals
+        from magne_actors._frameworks.remote import describe as remote
 
         try:
             instance = process.configure(app, args)
             process.after_setup(instance)  # its handlers may add queues
         finally:
-            refusals = [{"what": what, "do": do} for what, do in _refusals.refusals(app, args)]
-            known.update(broker_url=_broker_url(app), changed=_refusals.changed_settings(app), refusals=refusals)
+            refused = [{"what": what, "do": do} for what, do in refusals.refusals(app, args)]
+            known.update(broker_url=_broker_url(app), changed=refusals.changed_settings(app), refusals=refused)
         found = describe(app, args.app)
         found["pool"] = instance.pool_cls
         found["remote"] = remote(instance, args)
         found["queues"] = _queues(app)  # last, because it may add queues
-        found["delays"] = _celery_delays.record(app)
+        found["delays"] = celery_delays.record(app)
     except Unusable as e:
         out.fail(e.error, e.do, **known)
     except Exception as e:  # for example, Celery imports the client library of broker_url just to mask the password
@@ -178,13 +180,13 @@ def _tls(ssl: Any) -> Optional[Dict[str, str]]:
 def _queues(app: Any) -> List[Dict[str, Any]]:
     """Let kombu declare each queue on a recording channel, as it does for Celery's consumer."""
     queues = dict(app.amqp.queues.consume_from)
-    for name in _declarations.requested():
+    for name in declarations.requested():
         with contextlib.suppress(KeyError):  # task_create_missing_queues is off
             queues[name] = app.amqp.queues[name]
     found = []
     for queue in queues.values():
         if not (queue.auto_delete or queue.exclusive):
-            channel = _declarations.Recorder()
+            channel = declarations.Recorder()
             queue(channel).declare()
             found.append(channel.describe(queue.name))
     return found
@@ -199,13 +201,13 @@ def work(args: argparse.Namespace) -> None:
     try:
         app = load(args)
         step("preparing the worker")
-        from magne_actors import _celery_process as process  # imported late, because it needs Celery
+        from magne_actors._frameworks import celery_process as process  # imported late, because it needs Celery
 
         instance = process.start(app, args)
-        _celery_delays.ensure(app)
+        celery_delays.ensure(app)
     except Unusable as e:
         sys.exit(str(e))
-    from magne_actors._celery import Worker
+    from magne_actors._frameworks.celery import Worker
 
     if instance.pool_cls != "prefork":  # applications choose the other pools because they cannot be forked
         decline()
@@ -214,7 +216,7 @@ def work(args: argparse.Namespace) -> None:
         process.after_fork()
     process.log_to(link, instance)
     if os.environ.get("MAGNE_SLOT", "").startswith("companion:"):
-        from magne_actors._companion import accompany
+        from magne_actors._frameworks.companion import accompany
 
         return accompany(instance, link)
     with process.in_pool(instance, link):

@@ -22,11 +22,11 @@ import traceback
 from typing import Any, Dict, List
 from urllib.parse import quote
 
-from magne_actors import _declarations, _django_dramatiq, _forks
 from magne_actors._app import Inspection, Unusable, importing, limit_exit, pose_as
-from magne_actors._link import Link, Log, on_term
-from magne_actors._pool import patch_gevent
-from magne_actors._template import settle, share
+from magne_actors._frameworks import declarations, django_dramatiq, forks
+from magne_actors._frameworks.link import Link, Log, on_term
+from magne_actors._frameworks.pool import patch_gevent
+from magne_actors._frameworks.template import settle, share
 
 
 def find_dramatiq(args: argparse.Namespace) -> None:
@@ -76,12 +76,12 @@ def load(args: argparse.Namespace) -> Any:
         broker.emit_after("process_boot")  # also for inspect, because its hooks may add actors and queues
         return broker
 
-    discover = args.modules == [_django_dramatiq.SETUP]
+    discover = args.modules == [django_dramatiq.SETUP]
     if discover:
-        importing("manage.py", option, _django_dramatiq.prepare)
+        importing("manage.py", option, django_dramatiq.prepare)
     broker = importing(first, option, find)
     if discover:
-        more = importing(first, option, _django_dramatiq.task_modules)
+        more = importing(first, option, django_dramatiq.task_modules)
     for module in more:
         importing(module, option, functools.partial(importlib.import_module, module))
     return broker
@@ -98,7 +98,7 @@ def inspect(args: argparse.Namespace) -> None:
                 f"no actor of the application has the queue {queue}: it is declared as their queues are (warning)",
                 file=sys.stderr,
             )
-        for queue in {*args.queue, *_declarations.requested()}:
+        for queue in {*args.queue, *declarations.requested()}:
             broker.declare_queue(queue)
         found = describe(broker, args.modules)
     except Unusable as e:
@@ -141,7 +141,7 @@ def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
         "queues": _queues(broker),
         "default_queue": "default",
         "custom_encoder": _has_custom_encoder(),
-        "forks": _forks.of_middleware(broker),
+        "forks": forks.of_middleware(broker),
         "tasks": sorted(broker.get_declared_actors()),
     }
 
@@ -158,7 +158,7 @@ def _queues(broker: Any) -> List[Dict[str, Any]]:
     """Let the broker declare each queue on a recording channel, as it does before it consumes."""
     found = []
     for queue in sorted(broker.get_declared_queues()):
-        broker.state.channel = broker.state.connection = channel = _declarations.Recorder()
+        broker.state.channel = broker.state.connection = channel = declarations.Recorder()
         try:
             broker.queues_pending.add(queue)  # the application may have sent a message already
             broker.declare_queue(queue, ensure=True)
@@ -193,14 +193,14 @@ def work(args: argparse.Namespace) -> None:
     sys.stdout = sys.stderr  # Dramatiq's worker writes both to its log
     try:
         find_dramatiq(args)
-        from magne_actors._dramatiq import Worker, current_task  # imported late, because it needs Dramatiq
+        from magne_actors._frameworks.dramatiq import Worker, current_task  # imported late, because it needs Dramatiq
 
         if share():  # fork before importing the application, which may open connections; Dramatiq does the same
             link = Link()
         if os.environ.get("MAGNE_SLOT", "").startswith("companion:"):
             if not args.skip_logging:
                 logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO)
-            return _forks.accompany(link, list(dict.fromkeys(args.fork_function)))
+            return forks.accompany(link, list(dict.fromkeys(args.fork_function)))
         if not args.skip_logging:  # before the import, as Dramatiq does it
             logging.basicConfig(
                 level=logging.DEBUG if args.verbose else logging.INFO,
@@ -212,7 +212,7 @@ def work(args: argparse.Namespace) -> None:
         broker = load(args)
     except Unusable as e:
         sys.exit(str(e))
-    for fork in sorted(set(_forks.of_middleware(broker)) - set(args.fork_function)):
+    for fork in sorted(set(forks.of_middleware(broker)) - set(args.fork_function)):
         logging.getLogger("dramatiq").warning(
             "the fork function %s of a middleware is not started: add --fork-function=%s to process.command", fork, fork
         )

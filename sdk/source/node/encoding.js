@@ -46,8 +46,13 @@ function missing(original, v, inArray) {
       return `a ${typeof v}`
     case 'object': {
       if (v === null || Array.isArray(v)) return util.types.isDate(original) ? 'an invalid Date' : ''
-      const plain = [Object.prototype, null].includes(Object.getPrototypeOf(v))
-      return ArrayBuffer.isView(original) || (!plain && !Object.keys(v).length) ? `a ${original.constructor?.name}` : ''
+      if (ArrayBuffer.isView(original)) return `a ${original.constructor.name}`
+      // Object.prototype cannot be compared, because Jest runs tests in a realm that has its own.
+      const prototype = Object.getPrototypeOf(v)
+      if (!prototype || !Object.getPrototypeOf(prototype) || Object.keys(v).length) return ''
+      const what = `a ${original.constructor?.name}`
+      const isBuiltIn = Object.prototype.toString.call(v) !== '[object Object]' // such as a Map
+      return isBuiltIn ? what : `${what} without public fields; if it is meant to be empty, pass { ...value }`
     }
   }
   return ''

@@ -10,11 +10,11 @@ const { only } = require('./options')
 const Retry = shared(
   'Retry',
   class Retry extends Error {
-    /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
+    /** @param {string} [message] @param {{after?: number, cause?: unknown}} [options] after: seconds */
     constructor(message = '', options = {}) {
-      super(message)
+      super(message, options)
       this.name = 'Retry'
-      const { after = 0 } = only(options, ['after'])
+      const { after = 0 } = only(options, ['after', 'cause'])
       this.after = after
     }
   },
@@ -24,9 +24,9 @@ const Retry = shared(
 const Discard = shared(
   'Discard',
   class Discard extends Error {
-    /** @param {string} [message] */
-    constructor(message = '') {
-      super(message)
+    /** @param {string} [message] @param {{cause?: unknown}} [options] */
+    constructor(message = '', options) {
+      super(message, options)
       this.name = 'Discard'
     }
   },

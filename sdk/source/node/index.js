@@ -42,7 +42,7 @@ try {
     .getBuiltinModule?.('node:module')
     .createRequire(process.argv[1] ?? process.execPath)
 }
-const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION } = require('./constants')
+const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION, shared } = require('./constants')
 const { Context, current, storage } = require('./context')
 const { AFTER } = require('./durable')
 const { argument, encode } = require('./encoding')
@@ -59,6 +59,7 @@ const {
   sentID,
   written,
 } = require('./options')
+const { describeError } = require('./replies')
 const { STOPPED_STEP } = require('./stopped')
 const { checkInput, define, definitionOf, parse } = require('./tasks')
 const { openTelemetry } = require('./tracing')
@@ -83,6 +84,7 @@ const internal = {
   checkTime,
   definitionOf,
   delayOf,
+  describeError,
   encode,
   isPlain,
   known,
@@ -91,6 +93,7 @@ const internal = {
   openTelemetry,
   parse,
   sentID,
+  shared,
   storage,
   written,
 }

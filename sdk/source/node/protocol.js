@@ -40,6 +40,7 @@ class Channel {
    * @param {string} [path] of the fallback socket, to use instead of both
    */
   constructor(fdIn, fdOut, path) {
+    exitIfUnsupported(fdIn, path)
     if (path) {
       // Connecting to a Unix socket is synchronous, so frames can be written immediately.
       this.#socket = net.connect({ path, allowHalfOpen: true, onread: this.#onread }).unref()
@@ -186,6 +187,22 @@ function connect() {
   if (process.env.MAGNE_PROTO) connection.channel = openChannel(process.env)
   delete process.env.MAGNE_PROTO
   return connection.channel
+}
+
+/**
+ * Bun and Deno lack features of Node's sockets, so a worker would fail there without saying why. Each does work with
+ * one transport, which is not refused: Bun with the fallback socket, and Deno with stdio.
+ * @param {number} fdIn @param {string} [path] of the fallback socket
+ */
+function exitIfUnsupported(fdIn, path) {
+  const { bun, deno } = process.versions
+  const fails = (bun && !path) || (deno && fdIn !== 0)
+  if (!fails) return
+  const runtime = bun ? 'Bun' : 'Deno'
+  process.stderr.write(
+    `A worker needs Node.js, but this one runs on ${runtime}: set the pool's process.command to [node, FILE].\n`,
+  )
+  process.exit(1)
 }
 
 /**

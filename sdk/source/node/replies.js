@@ -29,21 +29,18 @@ function succeed(channel, ctx, result) {
 function fail(channel, ctx, e) {
   ctx.flushProgress()
   if (ctx.signal.aborted && e?.name === 'AbortError') e = ctx.signal.reason // report why the task was cancelled
-  const message = clip(messageOf(e))
   if (e instanceof Retry) {
-    channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
+    channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: clip(messageOf(e)) })
     return
   }
-  const head = {
-    t: 'error',
-    id: ctx.id,
-    kind: clip(kindOf(e)).slice(0, 256),
-    bases: basesOf(e),
-    msg: message,
-    permanent: isPermanent(e),
-  }
+  const head = { t: 'error', id: ctx.id, ...describeError(e) }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
+}
+
+/** Returns the fields of an error frame that describe what a task has thrown. @param {any} e */
+function describeError(e) {
+  return { kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), msg: clip(messageOf(e)), permanent: isPermanent(e) }
 }
 
 /** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
@@ -55,4 +52,4 @@ function failedToSend(e) {
   return false
 }
 
-module.exports = { fail, succeed }
+module.exports = { describeError, fail, succeed }

@@ -256,12 +256,14 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
     It is the same in every run, so that the task takes the same path.
     """
     original = _find_class(Exception, failure.get("class", ""))
+    # A traceback prints the class with its module.
+    attributes: dict[str, Any] = {"__module__": failure.get("class", "").rpartition(".")[0] or "builtins"}
     error = None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__
-            both: Any = type(failure["kind"], (StepFailed, original), {"__getattr__": _missing_attribute})
+            both: Any = type(failure["kind"], (StepFailed, original), {**attributes, "__getattr__": _missing_attribute})
             error = both.__new__(both)
-    failed: StepFailed = type(failure["kind"], (StepFailed,), {})() if error is None else error
+    failed: StepFailed = type(failure["kind"], (StepFailed,), attributes)() if error is None else error
     failed.args = (failure["message"],)
     vars(failed).update(step=step, kind=failure["kind"], message=failure["message"])
     return failed

@@ -64,5 +64,10 @@ def _traceback(error: BaseException) -> str:
     except Exception:  # it reads attributes of the errors, which may raise; the task must still get its reply
         return "".join(traceback.format_tb(error.__traceback__)) + f"{type(error).__name__}: {_text(error)}\n"
     ours = (__file__, os.path.join(os.path.dirname(__file__), "magne_actors", ""))
-    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(ours)] or report.stack
+    parts = [report]
+    while parts:
+        part = parts.pop()
+        part.stack[:] = [frame for frame in part.stack if not frame.filename.startswith(ours)] or part.stack
+        members = getattr(part, "exceptions", None) or []  # of an ExceptionGroup
+        parts += filter(None, [part.__cause__, part.__context__, *members])
     return "".join(report.format())

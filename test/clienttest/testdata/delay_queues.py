@@ -3,7 +3,7 @@
 import json
 import sys
 
-from magne_actors import _delay_queues
+from magne_actors._amqp import delay_queues
 
 lines = []
 
@@ -22,6 +22,6 @@ class Channel:
         lines.append(["binding", source, routing_key, destination])
 
 
-_delay_queues.declare(_delay_queues.levels(float(sys.argv[1])), Channel(), print)
-routes = [_delay_queues.route(seconds, "a.queue") for seconds in json.loads(sys.argv[2])]
-print(json.dumps({"topology": lines, "routes": routes, "exit": _delay_queues.exit("a.queue")["routing_key"]}))
+delay_queues.declare(delay_queues.levels(float(sys.argv[1])), Channel(), print)
+routes = [delay_queues.route(seconds, "a.queue") for seconds in json.loads(sys.argv[2])]
+print(json.dumps({"topology": lines, "routes": routes, "exit": delay_queues.exit("a.queue")["routing_key"]}))

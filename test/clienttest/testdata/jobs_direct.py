@@ -6,7 +6,7 @@ import sys
 import pika
 
 from magne_actors import Jobs
-from magne_actors._direct_socket import DirectSocket
+from magne_actors._amqp.direct_socket import DirectSocket
 
 url, queue = sys.argv[1:]
 

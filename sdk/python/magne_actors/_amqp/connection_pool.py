@@ -1,0 +1,166 @@
+"""Opens and reuses connections: one for each thread that is sending, and one for each event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import os
+import sys
+import time
+import urllib.parse
+from typing import Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Callable, Deque, Optional, Tuple
+
+import pika
+
+from .._url import Address, ssl_context
+from .connection import AsyncConnection, BlockingConnection, Connection, Refused
+
+WINDOW = 500  # the most unconfirmed messages of one batch, and the most concurrent sends of one event loop
+_IDLE = 30.0  # seconds; a firewall or proxy may have dropped a connection that was silent for longer
+
+
+def _parameters(address: Address, timeout: float, heartbeats: bool) -> Any:
+    """Return pika's parameters. Certificate files are read for each connection, so that renewed ones are used."""
+    options = address.options
+    try:
+        p = pika.URLParameters("amqp://localhost/?" + urllib.parse.urlencode(address.pika_options))
+        p.ssl_options = (
+            None
+            if address.tls is None
+            else pika.SSLOptions(ssl_context(address.tls), address.tls.get("server_name") or address.host)
+        )
+    except OSError as e:
+        raise Refused(str(e)) from None
+    p.host = address.host
+    p.port = address.port
+    p.virtual_host = address.vhost
+    external = options.get("auth_mechanism", [""])[0].lower() == "external"
+    p.credentials = (
+        pika.credentials.ExternalCredentials() if external else pika.PlainCredentials(address.user, address.password)
+    )
+    p.heartbeat = options.get("heartbeat", 60) if heartbeats else 0
+    p.channel_max = options.get("channel_max") or p.channel_max
+    if "stack_timeout" not in address.pika_options:
+        p.stack_timeout = options.get("connection_timeout", 0) / 1000 or timeout
+    p.client_properties = {"connection_name": f"{os.path.basename(sys.argv[0])}[{os.getpid()}]"}
+    return p
+
+
+class Pool:
+    """What a sender needs from the blocking and the asyncio pool."""
+
+    confirmed_at = 0.0  # when the broker last confirmed a job
+
+    def slot(self) -> AsyncContextManager[Any]:
+        """Return a context that limits the number of concurrent sends."""
+        raise NotImplementedError
+
+    def take(self, wait: float) -> Connection:
+        """Return a connection, which may still be opening. wait is how long its user will wait for a reply."""
+        raise NotImplementedError
+
+    def release(self, connection: Connection) -> None:
+        raise NotImplementedError
+
+    async def sleep(self, seconds: float) -> None:
+        raise NotImplementedError
+
+
+class BlockingPool(Pool):
+    """The connections of blocking sends. They have no heartbeats, because no thread runs the I/O of an idle one."""
+
+    def __init__(self, address: Address, timeout: float) -> None:
+        self._address = address
+        self._timeout = timeout
+        self._idle: Deque[Tuple[float, BlockingConnection]] = collections.deque()
+
+    @contextlib.asynccontextmanager
+    async def slot(self) -> AsyncIterator[None]:
+        yield
+
+    def take(self, wait: float) -> Connection:
+        long_call = wait > _IDLE  # it needs heartbeats to keep its connection open, so that connection is not reused
+        while not long_call:
+            try:
+                since, idle = self._idle.pop()
+            except IndexError:
+                break
+            if time.monotonic() - since < _IDLE and idle.alive():
+                return idle
+            idle.close()
+        connection = BlockingConnection(_parameters(self._address, self._timeout, heartbeats=long_call))
+        connection.retired = long_call
+        return connection
+
+    def release(self, connection: Connection) -> None:
+        assert isinstance(connection, BlockingConnection)
+        if connection.retired:
+            connection.close()
+        else:
+            self._idle.append((time.monotonic(), connection))
+
+    async def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def close(self) -> None:
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop()[1].close()
+
+
+class AsyncPool(Pool):
+    """The connection of one event loop. Only that loop's thread may use it."""
+
+    def __init__(self, address: Address, timeout: float) -> None:
+        self._address = address
+        self._timeout = timeout
+        self._slots = asyncio.Semaphore(WINDOW)
+        self._connection: Optional[AsyncConnection] = None
+
+    async def close_with_loop(self, closed: Callable[[], object]) -> None:
+        """Close the connection when the loop shuts down. asyncio.run finalizes unfinished async generators at that
+        point.
+        """
+
+        async def until_shutdown() -> AsyncGenerator[None, None]:
+            try:
+                yield
+            finally:
+                closed()
+                await self.aclose()
+
+        self._generator = until_shutdown()
+        await self._generator.__anext__()
+
+    def slot(self) -> AsyncContextManager[Any]:
+        return self._slots
+
+    def take(self, wait: float) -> Connection:
+        if self._connection is None or self._connection.retired:
+            self.close()
+            self._connection = AsyncConnection(_parameters(self._address, self._timeout, heartbeats=True))
+        self._connection.users += 1
+        return self._connection
+
+    def release(self, connection: Connection) -> None:
+        connection.users -= 1
+        if connection.retired and not connection.users:
+            connection.close()
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    def close(self) -> None:
+        """Close the connection once the sends and calls that use it have finished."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.retired = True
+            if not connection.users:
+                connection.close()
+
+    async def aclose(self) -> None:
+        connection = self._connection
+        self.close()
+        if connection is not None:
+            await connection.wait_closed()

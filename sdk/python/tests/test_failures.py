@@ -1,0 +1,42 @@
+"""How the fake and a traceback describe a failure."""
+
+import unittest
+
+from magne_actors import Discard, Failure, JobFailed, Jobs, RetryPolicy, StepFailed, Worker, current
+from magne_worker import _traceback
+
+
+class Failures(unittest.TestCase):
+    def test_the_fake_gives_the_same_reason_as_an_instance(self) -> None:
+        self.check_reason(Discard("no"), RetryPolicy(), "discarded")
+        self.check_reason(IndexError("no"), RetryPolicy(discard_on=[LookupError]), "discarded")
+        self.check_reason(ValueError("no"), RetryPolicy(retry_on=["Index*"]), "discarded")
+        self.check_reason(ValueError("no"), RetryPolicy(discard_on=[LookupError]), "max_attempts")
+
+    def check_reason(self, error: Exception, policy: RetryPolicy, reason: str) -> None:
+        worker = Worker()
+
+        @worker.task(retry=policy)
+        def fail() -> None:
+            raise error
+
+        jobs = Jobs.fake("work", worker=worker)
+        with self.assertRaises(JobFailed) as raised:
+            jobs.call(fail)
+        self.assertEqual(raised.exception.reason, reason)
+        self.assertEqual(jobs.status(raised.exception.id).error, Failure(type(error).__name__, "no", reason))
+
+    def test_the_traceback_of_a_failed_step_does_not_name_the_sdk(self) -> None:
+        worker = Worker()
+
+        @worker.task(durable=True, retry=1)
+        def divide() -> str:
+            try:
+                return str(current().step("divide", lambda: 1 / 0))
+            except StepFailed as e:
+                return _traceback(e)
+
+        text = Jobs.fake("work", worker=worker).call(divide)
+        self.assertIn("in <lambda>", text)
+        self.assertNotIn("magne_worker", text)
+        self.assertEqual(text.splitlines()[-1], "ZeroDivisionError: division by zero")
