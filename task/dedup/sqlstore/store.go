@@ -61,9 +61,13 @@ func (s *Store) Schema() string {
 		" (id VARCHAR(512) PRIMARY KEY, token BIGINT NOT NULL, until BIGINT NOT NULL, done SMALLINT NOT NULL)"
 }
 
-// Create runs Schema.
+// Create runs Schema. Several processes may call it at once.
 func (s *Store) Create(ctx context.Context) error {
-	if _, err := s.db.ExecContext(ctx, s.Schema()); err != nil {
+	_, err := s.db.ExecContext(ctx, s.Schema())
+	if err != nil { // despite IF NOT EXISTS, PostgreSQL fails if another process has created the table meanwhile
+		_, err = s.db.ExecContext(ctx, s.Schema())
+	}
+	if err != nil {
 		return fmt.Errorf("sqlstore: create the table %s: %w", s.o.Table, err)
 	}
 	return nil
@@ -114,18 +118,18 @@ func (s *Store) Mark(ctx context.Context, tx *sql.Tx, key string) (bool, error) 
 	if key == "" {
 		return false, task.Discard(errors.New("sqlstore: the key is empty: send the job with an id, or derive the key from its arguments"))
 	}
-	r, err := tx.ExecContext(ctx, s.q("UPDATE @ SET done = 1, until = NOW WHERE id = ? AND done = 0"), idOf(key))
-	if n, failed := affected(r, err); failed != nil || n > 0 {
-		return n > 0, wrap("mark", key, failed)
-	}
-	n, err := s.insert(ctx, tx, key, 1, 0, 1)
+	// With separate statements, a lease that begins between them would look like a key that is done.
+	const query = "INSERT INTO @ AS d (id, token, until, done) VALUES (?, 1, NOW, 1) " +
+		"ON CONFLICT (id) DO UPDATE SET done = 1, until = excluded.until WHERE d.done = 0"
+	n, err := affected(tx.ExecContext(ctx, s.q(query), idOf(key)))
 	return n > 0, wrap("mark", key, err)
 }
 
 // Begin implements dedup.Store.
 func (s *Store) Begin(ctx context.Context, key string, lease time.Duration) (dedup.State, dedup.Token, error) {
 	token := time.Now().UnixNano()
-	n, err := s.insert(ctx, s.db, key, token, lease, 0)
+	const insert = "INSERT INTO @ (id, token, until, done) VALUES (?, ?, NOW + ?, 0) ON CONFLICT (id) DO NOTHING"
+	n, err := affected(s.db.ExecContext(ctx, s.q(insert), idOf(key), token, lease.Milliseconds()))
 	if err != nil {
 		return 0, 0, wrap("begin", key, err)
 	}
@@ -195,18 +199,6 @@ func idOf(key string) string {
 	}
 	sum := sha256.Sum256([]byte(key))
 	return "sha256:" + hex.EncodeToString(sum[:])
-}
-
-// execer is a database or a transaction.
-type execer interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-}
-
-// insert adds the key unless it exists. It avoids a duplicate-key error, which would abort a
-// PostgreSQL transaction.
-func (s *Store) insert(ctx context.Context, to execer, key string, token int64, lease time.Duration, done int) (int64, error) {
-	query := "INSERT INTO @ (id, token, until, done) VALUES (?, ?, NOW + ?, ?) ON CONFLICT (id) DO NOTHING"
-	return affected(to.ExecContext(ctx, s.q(query), idOf(key), token, lease.Milliseconds(), done))
 }
 
 func affected(r sql.Result, err error) (int64, error) {

@@ -167,3 +167,46 @@ func TestLeasesLastByTheClockOfTheDatabase(t *testing.T) {
 		t.Errorf("swept %d, %v, want nothing", n, err)
 	}
 }
+
+// duringTransaction runs a statement in a transaction, calls f, and commits once f waits for that transaction.
+func duringTransaction(t *testing.T, db *sql.DB, statement string, f func()) {
+	t.Helper()
+	var other sync.WaitGroup
+	defer other.Wait()
+	tx, err := db.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = tx.Rollback() }()
+	if _, err := tx.Exec(statement); err != nil {
+		t.Fatal(err)
+	}
+	other.Go(f)
+	testenv.Eventually(t, "the call waits for the transaction", func() (bool, any) {
+		var waits bool
+		err := tx.QueryRow("SELECT count(*) > 0 FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))").Scan(&waits)
+		return waits, err
+	})
+	if err := tx.Commit(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestConcurrentCreateAndLease(t *testing.T) {
+	t.Parallel()
+	db, s, _ := openPostgres(t, testenv.Postgres(t), "")
+	table := strings.Fields(s.Schema())[5] // CREATE TABLE IF NOT EXISTS table
+	if _, err := db.Exec("DROP TABLE " + table); err != nil {
+		t.Fatal(err)
+	}
+	duringTransaction(t, db, s.Schema(), func() {
+		if err := s.Create(t.Context()); err != nil {
+			t.Errorf("while another process creates the table: %v", err)
+		}
+	})
+	duringTransaction(t, db, "INSERT INTO "+table+" (id, token, until, done) VALUES ('key', 1, 0, 0)", func() {
+		if ran, err := s.Once(t.Context(), "key", func(context.Context, *sql.Tx) error { return nil }); !ran || err != nil {
+			t.Errorf("while another process takes a lease: got %v, %v, want the effect to run", ran, err)
+		}
+	})
+}
