@@ -67,7 +67,7 @@ type SignalOptions struct {
 	// Key makes sending safe to repeat: signals of one name with the same key count once.
 	Key string
 	// Expires is how long the signal is kept if no wait takes it. By default it is kept until the job has
-	// ended, and for 366 days if no job with that id starts.
+	// ended, and for 366 days if no job with that id starts. It applies only to durable tasks.
 	Expires time.Duration
 }
 

@@ -19,7 +19,7 @@ type poolBacklog interface {
 	takeInterrupted(x *run) bool
 	takeMessage(x *run) bool
 	takeFailure(x *run, err error) bool
-	finished(x *run)
+	onFinished(x *run)
 
 	receive(m limiterMessage)
 	storeAllCurrent()
@@ -45,7 +45,7 @@ func (noBacklog) noteEnd(*run)                 {}
 func (noBacklog) takeInterrupted(*run) bool    { return false }
 func (noBacklog) takeMessage(*run) bool        { return false }
 func (noBacklog) takeFailure(*run, error) bool { return false }
-func (noBacklog) finished(*run)                {}
+func (noBacklog) onFinished(*run)              {}
 func (noBacklog) receive(limiterMessage)       {}
 func (noBacklog) storeAllCurrent()             {}
 func (noBacklog) flush() bool                  { return true }

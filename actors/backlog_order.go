@@ -40,16 +40,16 @@ func (b *storedBacklog) isBehindCurrent(x *run) bool {
 	switch {
 	case current == nil || current == x || !b.pool.limits.runsInOrder(x):
 		return false
-	case current.stage == assigned:
+	case current.location == assigned:
 		return true
 	}
 	// Suspects have an order of their own, so two of them could wait for each other.
-	return current.stage == waiting && current.precedes(x) && !b.router.workers.waitsApart(x)
+	return current.location == waiting && current.precedes(x) && !b.router.workers.waitsApart(x)
 }
 
 // storeCurrent moves the current job of a partition to the store, if there is one.
 func (b *storedBacklog) storeCurrent(name durable.Partition) {
-	if x := b.current[name]; x != nil && (x.stage == assigned || x.stage == waiting) {
+	if x := b.current[name]; x != nil && (x.location == assigned || x.location == waiting) {
 		b.storeLeased(x)
 	}
 }
@@ -65,7 +65,7 @@ func (b *storedBacklog) storeAllCurrent() {
 // deliveries and stores the message like that of any waiting job, but already leased. x continues with that lease.
 // If the write fails, the broker redelivers the message, and the job's record shows that it is a duplicate.
 func (b *storedBacklog) storeLeased(x *run) {
-	if x.lease != nil || !b.mayStoreCurrent(x) {
+	if x.lease != nil || !b.checkStorable(x) {
 		return
 	}
 	r := b.router
@@ -73,13 +73,13 @@ func (b *storedBacklog) storeLeased(x *run) {
 	l.Lease = durable.Lease{Key: durable.NewBacklogKey(l.partition, l.arrived), Number: 1}
 
 	writer := &run{message: x.message, generation: x.generation}
-	writer.verdict = noVerdict
+	writer.disposition = noDisposition
 	writer.arrived = x.arrived
 	writer.leasedAs = l.Key
 	writer.deliveries = append(writer.first[:0], x.deliveries...)
 	r.ledger.add(writer)
 	b.moveTo(x.partition, writer)
-	l.message = &broker.Delivery{Properties: writer.end.outgoing.Properties, Body: x.message.Body}
+	l.message = &broker.Delivery{Properties: writer.completion.outgoing.Properties, Body: x.message.Body}
 
 	delete(r.ledger.keys, x.key) // a stored job relies on its record
 	from := b.leases.from
@@ -89,29 +89,29 @@ func (b *storedBacklog) storeLeased(x *run) {
 	b.index.Leased(l.partition)
 	b.pool.backlog.leased.Add(1)
 	b.pool.counters.delivered.Add(1)
-	if x.stage != waiting {
-		b.started(l)
+	if x.location != waiting {
+		b.markStarted(l)
 	}
 }
 
-func (b *storedBacklog) mayStoreCurrent(x *run) bool {
+func (b *storedBacklog) checkStorable(x *run) bool {
 	storeWorks := b.accepts() && b.pool.records.Outage() == nil && !b.router.republisher.isStopping()
-	if !storeWorks || x.ackedEarly || b.router.hasNoDelivery(x) {
+	if !storeWorks || x.ackedEarly || b.router.dropLostDeliveries(x) {
 		return false
 	}
 	_, err := dlq.Encode(&broker.Delivery{Properties: x.message.Properties})
 	return err == nil
 }
 
-// takeInterrupted makes a job of an ordered key wait at its place in the store if its verdict is an interruption,
+// takeInterrupted makes a job of an ordered key wait at its place in the store if its disposition is an interruption,
 // and reports whether it did.
 func (b *storedBacklog) takeInterrupted(x *run) bool {
-	if !x.verdict.isInterruption() || !b.pool.limits.runsInOrder(x) {
+	if !x.disposition.isInterruption() || !b.pool.limits.runsInOrder(x) {
 		return false
 	}
-	v := *x.verdict
+	v := *x.disposition
 	leavesAnyway := v.action == requeueIt && !b.router.mayStartTasks() // and is stored already if a later job has left
-	if leavesAnyway || b.pool.limits.partitionOf(x) == nil || !b.mayStoreCurrent(x) {
+	if leavesAnyway || b.pool.limits.partitionOf(x) == nil || !b.checkStorable(x) {
 		return false
 	}
 	v.after = min(v.after, longestAwait)
@@ -121,7 +121,7 @@ func (b *storedBacklog) takeInterrupted(x *run) bool {
 	} else {
 		b.logInterruption(x, &v)
 		v.partition = x.partition
-		x.verdict = &v
+		x.disposition = &v
 		b.router.perform(x, b.router.plan(x, true))
 	}
 	now := time.Now()
@@ -130,12 +130,12 @@ func (b *storedBacklog) takeInterrupted(x *run) bool {
 }
 
 // isInterruption reports whether the job has to run again without using up an attempt, and has not asked for that.
-func (v *verdict) isInterruption() bool {
+func (v *disposition) isInterruption() bool {
 	afterCrash := v.crashReport != "" || v.reason == reasonSuspect
 	return v.action == requeueIt || v.action == retryIt && v.uncounted && (afterCrash || v.interruptions > 0)
 }
 
-func (b *storedBacklog) logInterruption(x *run, v *verdict) {
+func (b *storedBacklog) logInterruption(x *run, v *disposition) {
 	if v.err != nil {
 		b.pool.log.Info("the job was interrupted, and runs again before the later jobs of its key",
 			v.attrs(b.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after)...)...)

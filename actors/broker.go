@@ -129,7 +129,7 @@ func (b *brokerActor) onConnected(m *connected) {
 func (b *brokerActor) tellOffline(err error) {
 	for _, in := range b.intakes {
 		if in.consumer == nil { // a pool with a consumer is notified when that consumer ends
-			b.offlineIntake(in, err)
+			b.reportOffline(in, err)
 		}
 	}
 }

@@ -48,8 +48,8 @@ func (c *connection) own(f func()) {
 	goSafe(f, func(err error) { c.tell(&crashed{err}) })
 }
 
-// after sends the message to the actor after the next backoff delay of s, and returns that delay.
-func (c *connection) after(s *restart.Series, message any) time.Duration {
+// sendAfterBackoff sends the message to the actor after the next backoff delay of s, and returns that delay.
+func (c *connection) sendAfterBackoff(s *restart.Series, message any) time.Duration {
 	wait := s.Next(time.Now(), rand.Float64())
 	time.AfterFunc(wait, func() { c.tell(message) })
 	return wait
@@ -199,7 +199,7 @@ func (c *connection) onSessionLost(m *sessionLost) {
 // redial schedules the next connection attempt, and returns the delay. err is why there is no
 // session.
 func (c *connection) redial(err error) time.Duration {
-	wait := c.after(&c.dials, &dial{c.epoch})
+	wait := c.sendAfterBackoff(&c.dials, &dial{c.epoch})
 	c.cause = ""
 	if err != nil {
 		c.cause = err.Error()

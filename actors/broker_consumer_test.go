@@ -92,7 +92,7 @@ func TestChangesWhileSubscribing(t *testing.T) {
 		change func(r *rig) error
 		want   int64
 	}{
-		"nothing changes":     {func(r *rig) error { return r.system.intakeChanged(r.t.Context(), r.system.pools.all()[0]) }, 1},
+		"nothing changes":     {func(r *rig) error { return r.system.applyIntake(r.t.Context(), r.system.pools.all()[0]) }, 1},
 		"the prefetch count":  {func(r *rig) error { return r.system.Limit(r.t.Context(), "p", 4, 2) }, 2},
 		"the session is lost": {func(r *rig) error { r.broker.CutSessions(); return nil }, 2},
 		"a pause and a resume": {func(r *rig) error {

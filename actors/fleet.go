@@ -39,14 +39,14 @@ const fleetID = "control:fleet"
 // Fleet is a System's membership in its fleet. It has no connection and no node in the tree until the
 // System joins. Its methods do not block, and are safe for concurrent use.
 type Fleet struct {
-	system    *System
-	member    *fleet.Member
-	schedules schedules
-	overrides fleetOverrides
-	joined    atomic.Bool
-	resets    atomic.Int64  // how often a throttle has been reset
-	wanted    chan struct{} // closed by join
-	scheduled chan struct{} // capacity 1: from onScheduled
+	system      *System
+	member      *fleet.Member
+	schedules   schedules
+	overrides   fleetOverrides
+	joined      atomic.Bool
+	resets      atomic.Int64  // how often a throttle has been reset
+	wanted      chan struct{} // closed by join
+	etaJobAdded chan struct{} // capacity 1: from onETAJob
 
 	uncountedUntil atomic.Int64 // in Unix seconds; see storeSupport
 
@@ -57,7 +57,7 @@ type Fleet struct {
 func (s *System) Fleet() *Fleet { return s.fleet }
 
 func newFleet(s *System) *Fleet {
-	f := &Fleet{system: s, wanted: make(chan struct{}), scheduled: make(chan struct{}, 1), taskThrottles: new(configuredThrottles)}
+	f := &Fleet{system: s, wanted: make(chan struct{}), etaJobAdded: make(chan struct{}, 1), taskThrottles: new(configuredThrottles)}
 	o := s.opts.Fleet
 	f.member = fleet.New(fleet.Options{
 		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version, Roles: strings.Join(o.Roles, " ")},
@@ -201,7 +201,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		if in.overrides.pauseOf(p) == nil {
 			return nil, errors.New("this instance has not received the pause yet; it will with the leader's next message")
 		}
-		return nil, s.intakeChanged(ctx, p)
+		return nil, s.applyIntake(ctx, p)
 	case fleet.OpResetThrottle:
 		return in.resetThrottle(ctx, c.On)
 	case fleet.OpCancel:

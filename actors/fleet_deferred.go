@@ -34,11 +34,11 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	case r.Recount && j != nil:
 		err = j.counter.CountNow(ctx)
 	case r.List == nil && len(r.Delete) == 0:
-		out.Scheduled = s.countScheduled()
+		out.Scheduled = s.countETAJobs()
 	case r.Scheduled && r.List != nil:
-		out.Listing, err = s.listScheduled(ctx, r.List)
+		out.Listing, err = s.listETAJobs(ctx, r.List)
 	case r.Scheduled:
-		out.Deleted, err = s.deleteScheduled(ctx, r.Delete)
+		out.Deleted, err = s.deleteETAJobs(ctx, r.Delete)
 	case !out.HasStore:
 		err = errors.New("this instance does not have the fleet's job store")
 	case r.List != nil:
@@ -104,7 +104,7 @@ func (s *System) pauseForPurge(ctx context.Context, queue, client string) (out f
 			continue
 		}
 		p.log.Info("paused while its queue is purged")
-		err = errors.Join(err, s.intakeChanged(ctx, p))
+		err = errors.Join(err, s.applyIntake(ctx, p))
 	}
 	return out, err
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// listenAgainEvery is how soon commands reach the scheduled jobs again after a reconnect.
+// listenAgainEvery is how soon commands reach the ETA jobs again after a reconnect.
 const listenAgainEvery = 2 * time.Second
 
-// onScheduled tells listen that a job waits in a router. It does not block.
-func (f *Fleet) onScheduled() {
+// onETAJob tells listen that a job waits in a router. It does not block.
+func (f *Fleet) onETAJob() {
 	select {
-	case f.scheduled <- struct{}{}:
+	case f.etaJobAdded <- struct{}{}:
 	default:
 	}
 }
 
-// listen lets commands reach the scheduled jobs, from the first such job until the System joins the fleet or ctx
+// listen lets commands reach the ETA jobs, from the first such job until the System joins the fleet or ctx
 // ends. It uses the pools' session. No job depends on it, so a failure is not a warning.
 func (f *Fleet) listen(ctx context.Context) {
 	select {
-	case <-f.scheduled:
+	case <-f.etaJobAdded:
 	case <-ctx.Done():
 	}
 	var refused *broker.Session // not tried again, because the broker logs each refusal

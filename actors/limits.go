@@ -63,8 +63,8 @@ func (pl *poolLimits) ordersJobs() bool {
 	return false
 }
 
-// ended is called on the task's goroutine when x has the verdict v.
-func (pl *poolLimits) ended(x *run, v *verdict, started bool) {
+// onEnded is called on the task's goroutine when x has the disposition v.
+func (pl *poolLimits) onEnded(x *run, v *disposition, started bool) {
 	pl.release(x, started)
 	if started && v.wasUnreadable() { // a forged message must not use up the limit
 		pl.pool.RateLimits.refund(x.message)

@@ -121,10 +121,10 @@ func (o *deferrer) done(x *run) {
 	for priority := range int(id.priority) + 1 {
 		id.priority = uint8(priority)
 		if s := o.keys[id]; s != nil {
-			s.Ended(x.ended.Sub(x.began))
+			s.Ended(x.endedAt.Sub(x.beganAt))
 		}
 		if s := o.keys[id.wholeKey()]; s != nil && x.limit != nil {
-			s.Ended(x.ended.Sub(x.began))
+			s.Ended(x.endedAt.Sub(x.beganAt))
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (o *deferrer) refresh(old time.Duration) {
 		return
 	}
 	o.limiter.ledger.each(func(x *run) {
-		if x.stage == waiting && x.lease == nil && x.deliveries[0].age() >= old {
+		if x.location == waiting && x.lease == nil && x.deliveries[0].age() >= old {
 			o.limiter.refreshing = true
 			o.deferRun(x, 0)
 		}
@@ -197,7 +197,7 @@ func (o *deferrer) deferHeld() {
 
 func (o *deferrer) deferRun(x *run, wait time.Duration) {
 	x.leave()
-	x.verdict = new(turnVerdict(x, wait))
+	x.disposition = new(turnDisposition(x, wait))
 	o.limiter.router.conclude(x)
 	o.limiter.workers.count()
 }

@@ -85,7 +85,7 @@ func (r *RateLimits) refund(d *broker.Delivery) {
 
 // wasUnreadable reports whether the worker of an application could not decode the message, for example
 // because its signature is wrong. An error of a task has a traceback.
-func (v *verdict) wasUnreadable() bool { return v.kind == "DecodeError" && v.traceback == "" }
+func (v *disposition) wasUnreadable() bool { return v.kind == "DecodeError" && v.traceback == "" }
 
 // rateLimitName is the name under which a pool reports its RateLimits in place of a throttle.
 const rateLimitName = "rate_limit"

@@ -18,7 +18,7 @@ type poolFeatures struct {
 	scaling   poolScaling
 	processes poolProcesses
 	delays    poolDelays
-	scheduled scheduledJobs
+	eta       etaStatus
 	ages      deliveryAges
 	abandoned abandonedTasks
 	purges    purgePauses
@@ -46,7 +46,7 @@ func (p *pool) initFeatures() {
 
 	p.delays.routes = delayqueue.Routable(nextQueue(p)) == nil
 	p.delays.declarer = new(delayqueue.Declarer)
-	p.scheduled.onAdded = func() {}
+	p.eta.onAdded = func() {}
 
 	p.health.consumer.Store(&consumerState{state: LiveConnecting, since: time.Now()})
 	p.outcomes.durations.setBounds(bounds())

@@ -245,7 +245,7 @@ func TestADelayedCopy(t *testing.T) {
 	d := &broker.Delivery{Properties: broker.Properties{Expiration: "5000", Headers: map[string]any{
 		"x-death": []any{}, "x-first-death-queue": "magne.v1.delay.1.5", delayqueue.HeaderETA: "2026-11-23T07:00:00.000Z", delayqueue.HeaderQueue: "work",
 	}}}
-	c := nextAttempt(d, p, &verdict{attempt: 1, err: errors.New("x")}, now)
+	c := nextAttempt(d, p, &disposition{attempt: 1, err: errors.New("x")}, now)
 	for name := range c.Headers {
 		if strings.HasPrefix(name, "x-death") || strings.HasPrefix(name, "x-first-death") || name == delayqueue.HeaderETA {
 			t.Errorf("the copy has the header %s", name)

@@ -96,8 +96,8 @@ func parseCause(t *testing.T, d *datadriven.TestData) error {
 	return map[string]error{"timeout": ErrTimeout, "shutdown": ErrShutdown, "cancelled": ErrCancelled}[word]
 }
 
-// describe formats all of a verdict except its error.
-func describe(v verdict) string {
+// describe formats all of a disposition except its error.
+func describe(v disposition) string {
 	s := words(v)
 	if v.action == retryIt {
 		s += fmt.Sprintf(" in %v", v.after)

@@ -27,10 +27,10 @@ func TestAbandonedTasksKeepSlots(t *testing.T) {
 	}
 	check(1)
 	row.abandoned.Add(-1)
-	d.over(new(run))
+	d.onAbandonedEnded(new(run))
 	check(0)
 	row.abandoned.Add(-1)
-	d.over(new(run))
+	d.onAbandonedEnded(new(run))
 	check(0)
 }
 

@@ -17,17 +17,17 @@ import (
 // redeliveryCache keeps the outcomes of a pool's runs in memory, so that a redelivered message need not run again.
 // Only the router uses it, and a restarted router inherits it.
 type redeliveryCache struct {
-	memory      *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
-	timeouts    map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
-	cancelledAt map[uint64]time.Duration                   // the age of a message when the broker last cancelled its consumer, by the same hash
-	marks       map[uint64]trial.Mark                      // the last mark that this process has given to a job, by its crashKey
-	latest      *subscription                              // the subscription that delivered most recently
-	seed        maphash.Seed                               // seed for hashing message contents
+	memory      *redelivery.Memory[*jobCompletion, *subscription] // a nil completion needs only an ack
+	timeouts    map[uint64]int                                    // how often a message has outlasted the consumer timeout, by the hash of its content
+	cancelledAt map[uint64]time.Duration                          // the age of a message when the broker last cancelled its consumer, by the same hash
+	marks       map[uint64]trial.Mark                             // the last mark that this process has given to a job, by its crashKey
+	latest      *subscription                                     // the subscription that delivered most recently
+	seed        maphash.Seed                                      // seed for hashing message contents
 }
 
 func newRedeliveryCache(high int) *redeliveryCache {
 	return &redeliveryCache{
-		memory:   redelivery.NewMemory[*ending, *subscription](redelivery.RecentFor(high), nil),
+		memory:   redelivery.NewMemory[*jobCompletion, *subscription](redelivery.RecentFor(high), nil),
 		timeouts: map[uint64]int{}, cancelledAt: map[uint64]time.Duration{},
 		marks: map[uint64]trial.Mark{},
 		seed:  maphash.MakeSeed(),
@@ -64,8 +64,8 @@ func keyOf(d *broker.Delivery) redelivery.Key {
 	}
 }
 
-// arrived records that s is delivering messages.
-func (r *redeliveryCache) arrived(s *subscription) {
+// noteArrival records that s is delivering messages.
+func (r *redeliveryCache) noteArrival(s *subscription) {
 	if r.latest != s {
 		r.latest = s
 		r.memory.Arrived(s, time.Now())
@@ -101,14 +101,14 @@ func (r *redeliveryCache) sum(x *run) uint64 {
 	if x.summed {
 		return x.sum
 	}
-	if x.key.ID != "" && x.state.Load() == stateDone {
+	if x.key.ID != "" && x.state.Load() == stateHandedOver {
 		return x.sum
 	}
 	return redelivery.Sum(r.seed, x.message)
 }
 
 // recall returns what remains to be done for x, if its message has already run.
-func (r *redeliveryCache) recall(x *run) (*ending, bool) {
+func (r *redeliveryCache) recall(x *run) (*jobCompletion, bool) {
 	returned := mayHaveReturned(x.message)
 	if returned {
 		r.findLost()
@@ -139,30 +139,30 @@ func (r *redeliveryCache) lost(s *subscription) {
 	}
 }
 
-// acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
-func (r *redeliveryCache) acked(x *run, s *subscription) {
+// rememberAck remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
+func (r *redeliveryCache) rememberAck(x *run, s *subscription) {
 	if x.key.ID == "" {
 		return
 	}
-	mustRunIfRedelivered := !x.ackedEarly && x.verdict.unconfirmed && x.verdict.acksAtOnce()
+	mustRunIfRedelivered := !x.ackedEarly && x.disposition.unconfirmed && x.disposition.acksAtOnce()
 	if mustRunIfRedelivered {
 		return
 	}
 	var at time.Time
-	if x.state.Load() == stateDone && x.verdict.acksAtOnce() && x.end == nil {
-		at = x.ended
+	if x.state.Load() == stateHandedOver && x.disposition.acksAtOnce() && x.completion == nil {
+		at = x.endedAt
 	} else { // it was abandoned, or a message had to be published first
 		at = time.Now()
 	}
 	r.memory.Acked(x.key, r.sum(x), s, at)
 }
 
-// unsettled remembers the result of a run whose settlement was never sent.
-func (r *redeliveryCache) unsettled(x *run) {
-	if x.key.ID == "" || !x.verdict.isResult() {
+// rememberUnsettled remembers the result of a run whose settlement was never sent.
+func (r *redeliveryCache) rememberUnsettled(x *run) {
+	if x.key.ID == "" || !x.disposition.isResult() {
 		return
 	}
-	r.memory.Unsent(x.key, r.sum(x), x.end, time.Now())
+	r.memory.Unsent(x.key, r.sum(x), x.completion, time.Now())
 	if x.timedOut {
 		r.memory.Extend(x.key)
 	}

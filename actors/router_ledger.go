@@ -17,7 +17,7 @@ type ledger struct {
 	chunks atomic.Pointer[[]*chunk]
 	used   int                 // number of indexes that have ever been used
 	free   []int               // used indexes that are free again
-	count  [publishing + 1]int // number of runs in each stage
+	count  [publishing + 1]int // number of runs in each location
 	keys   map[redelivery.Key]*run
 }
 
@@ -56,7 +56,7 @@ func (l *ledger) add(x *run) {
 
 // has reports whether x is unsettled, and in this ledger.
 func (l *ledger) has(x *run) bool {
-	return x.stage != unknown && x.index < l.used && l.at(x.index).Load() == x
+	return x.location != unknown && x.index < l.used && l.at(x.index).Load() == x
 }
 
 // remove takes x out of the ledger and reports whether it was there. An abandoned task stays visible
@@ -88,11 +88,11 @@ func (l *ledger) replace(old, fresh *run) {
 	l.at(old.index).Store(fresh)
 }
 
-// move changes the stage of x, which must be in the ledger.
-func (l *ledger) move(x *run, to stage) {
-	l.count[x.stage]--
+// move changes the location of x, which must be in the ledger.
+func (l *ledger) move(x *run, to location) {
+	l.count[x.location]--
 	l.count[to]++
-	x.stage = to
+	x.location = to
 }
 
 func (l *ledger) len() int { return l.used - len(l.free) }
@@ -100,7 +100,7 @@ func (l *ledger) len() int { return l.used - len(l.free) }
 // each calls visit for every run in the ledger. visit may remove or replace that run.
 func (l *ledger) each(visit func(*run)) {
 	l.inspect(func(x *run) {
-		if x.stage != unknown {
+		if x.location != unknown {
 			visit(x)
 		}
 	})

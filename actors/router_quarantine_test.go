@@ -228,7 +228,7 @@ func TestSharedCrashesDoNotUseUpMaxLost(t *testing.T) {
 		{0, 8, true, 0, retryIt},
 		{0, 0, true, 1, retryIt},
 	} {
-		if v := p.judgeCrash(verdict{lostAmong: tt.among}, &Retry{}, tt.earlier, tt.reportsCrashes); v.deaths != tt.want || v.action != tt.action {
+		if v := p.judgeCrash(disposition{lostAmong: tt.among}, &Retry{}, tt.earlier, tt.reportsCrashes); v.deaths != tt.want || v.action != tt.action {
 			t.Errorf("%+v: got %d crashes and action %d", tt, v.deaths, v.action)
 		}
 	}

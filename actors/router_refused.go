@@ -18,7 +18,7 @@ const undeliveredFor = 5 * time.Minute
 // onRefused handles a failed publication of a job that is still being completed.
 func (r *router) onRefused(m *published) {
 	x := m.run
-	e := m.run.end
+	e := m.run.completion
 	undelivered := !x.ackedEarly && len(x.deliveries) == 0
 	outOfTime := r.draining || time.Since(e.began) > undeliveredFor
 	stopsTrying := undelivered && outOfTime
@@ -28,37 +28,37 @@ func (r *router) onRefused(m *published) {
 		m.resolveSpool(x.ackedEarly)
 		r.giveUp(x)
 		return
-	case x.verdict.reason == reasonSuspect && !delayRefused:
+	case x.disposition.reason == reasonSuspect && !delayRefused:
 		r.onMarkRefused(x, m.err)
 		return
 	case r.limiter.takeFailure(x, m.err):
 		return
-	case x.verdict.excess:
+	case x.disposition.excess:
 		r.onExcessRefused(x, m.err)
 		return
 	case e.outgoing == nil:
 		m.resolveSpool(true) // keep the jobs that are in the spool, which are not published again
-		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil && x.verdict.action == deadLetterIt {
+		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil && x.disposition.action == deadLetterIt {
 			r.pool.log.Error(hookNotSent, r.pool.logAttrs(x, "err", invalid)...)
-			r.tellEnding(x, completion.Confirmed)
+			r.tellCompletion(x, completion.Confirmed)
 			return
 		} else if invalid != nil {
-			x.verdict = new(unsent(x.verdict.attempt, invalid))
+			x.disposition = new(unsent(x.disposition.attempt, invalid))
 			r.perform(x, r.plan(x, !undelivered))
 			return
 		}
 	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.ackedEarly && x.isOnBroker():
-		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
-		rejected := *x.verdict
+		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.disposition.attempt, "err", m.err)...)
+		rejected := *x.disposition
 		rejected.deadLetter(rejected.reason)
 		rejected.rejection = rejectOnly
-		x.verdict = &rejected
+		x.disposition = &rejected
 		r.perform(x, r.plan(x, true))
 		return
 	default:
-		r.republisher.refused(x, m.err)
+		r.republisher.onRefused(x, m.err)
 	}
-	r.tellEnding(x, completion.Refused)
+	r.tellCompletion(x, completion.Refused)
 }
 
 // deadLettersRejected reports whether the broker is certain to dead-letter a rejected message of q.

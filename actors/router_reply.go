@@ -54,8 +54,8 @@ func (x *run) wantsReply() bool {
 }
 
 // outcome returns the reply for the caller, or nil if a later step of the chain will send it.
-func (e *ending) outcome() *job.Reply {
-	v := e.verdict
+func (e *jobCompletion) outcome() *job.Reply {
+	v := e.disposition
 	r := e.result
 	if e.followUps.continues {
 		return e.followUps.broken
@@ -77,7 +77,7 @@ func (e *ending) outcome() *job.Reply {
 	return a
 }
 
-func failureOf(v *verdict) *job.Failure {
+func failureOf(v *disposition) *job.Failure {
 	return &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(errorText(v.err), v.kind+": "), Reason: v.reason}
 }
 
@@ -85,7 +85,7 @@ func failureOf(v *verdict) *job.Failure {
 // encoded.
 func replyFor(x *run) *broker.Publication {
 	d := x.message
-	a := x.end.outcome()
+	a := x.completion.outcome()
 	if a == nil {
 		return nil
 	}
@@ -94,7 +94,7 @@ func replyFor(x *run) *broker.Publication {
 		return nil
 	}
 	p := &broker.Publication{RoutingKey: d.ReplyTo, Body: body}
-	p.CorrelationID = cmp.Or(d.CorrelationID, x.end.id)
+	p.CorrelationID = cmp.Or(d.CorrelationID, x.completion.id)
 	p.ContentType = "application/json"
 	p.AppID = job.AppID
 	p.Timestamp = time.Now().Truncate(time.Second)
@@ -102,7 +102,7 @@ func replyFor(x *run) *broker.Publication {
 }
 
 // stateOf returns the state to report for a task that did not succeed.
-func stateOf(v *verdict) string {
+func stateOf(v *disposition) string {
 	switch v.reason {
 	case reasonCancelled:
 		return job.Cancelled
@@ -146,11 +146,11 @@ type replyCheckDue struct{}
 
 // reply publishes the reply to x, if it has one.
 func (r *router) reply(x *run) {
-	if x.end.reply = replyFor(x); x.end.reply != nil && r.replies.blocked && r.replies.late >= maxLateReplies {
+	if x.completion.reply = replyFor(x); x.completion.reply != nil && r.replies.blocked && r.replies.late >= maxLateReplies {
 		x.dropReply(errTooManyReplies)
 	}
-	if x.end.reply == nil {
-		r.tellEnding(x, completion.Confirmed)
+	if x.completion.reply == nil {
+		r.tellCompletion(x, completion.Confirmed)
 		return
 	}
 	r.republisher.publish(x)
@@ -186,16 +186,16 @@ func (r *router) checkReplies() {
 }
 
 func (r *router) ackBeforeReply(x *run) {
-	if x.end != nil && x.end.Doing == completion.Reply && !r.endLost(x) {
+	if x.completion != nil && x.completion.Doing == completion.Reply && !r.endLost(x) {
 		r.replies.late++
-		r.tellEnding(x, completion.Blocked)
+		r.tellCompletion(x, completion.Blocked)
 	}
 }
 
 // onReplied takes the result of publishing the reply to x.
 func (r *router) onReplied(m *published) {
 	x := m.run
-	e := m.run.end
+	e := m.run.completion
 	err := m.err
 	if e.reply == nil { // it was dropped at the end of the shutdown time
 		return
@@ -220,7 +220,7 @@ func (r *router) onReplied(m *published) {
 	default:
 		e.tries++
 		e.after = replyBackoff.Delay(e.tries, 0.5)
-		r.tellEnding(x, completion.Refused)
+		r.tellCompletion(x, completion.Refused)
 		return
 	}
 	r.pool.unconfirmed.touch()
@@ -247,9 +247,9 @@ func (r *router) refusedFor(queue string, now time.Time) time.Duration {
 // dropReply gives up on the reply to x, although the caller may still be waiting for it.
 func (x *run) dropReply(err error) {
 	p := x.generation.pool
-	reply := x.end.reply
+	reply := x.completion.reply
 	p.log.Warn("dropping the reply to a call: check that the caller reads its reply queue, and that this user may publish to it",
 		p.logAttrs(x, "reply_to", reply.RoutingKey, "correlation_id", reply.CorrelationID, "err", err)...)
 	p.counters.unanswered.Add(1)
-	x.end.reply = nil
+	x.completion.reply = nil
 }

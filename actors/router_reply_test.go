@@ -75,7 +75,7 @@ func TestAnswers(t *testing.T) {
 		for _, name := range []string{"nothing", "text", "large", "third", "fails", "useless", "nobody", "waits"} {
 			r.call(name, `{"task":"`+name+`"}`)
 		}
-		r.call("body", `{`)
+		r.call("body", `{"task"`)
 		late := broker.Publication{Body: []byte(`{"task":"nothing"}`)}
 		late.MessageID, late.ReplyTo, late.Headers = "late", "replies", map[string]any{job.HeaderExpires: "1999-01-01T00:00:00Z"}
 		r.broker.Put("work", late)
@@ -93,7 +93,7 @@ func TestAnswers(t *testing.T) {
 			"c-fails":   `{"id":"fails","state":"failed","error":{"kind":"bad","message":"no good","reason":"max_attempts"}}`,
 			"c-useless": `{"id":"useless","state":"failed","error":{"kind":"error","message":"no use","reason":"discarded"}}`,
 			"c-nobody":  `{"id":"nobody","state":"failed","error":{"kind":"error","message":"unknown task \"nobody\"","reason":"unknown_task"}}`,
-			"c-body":    `{"id":"body","state":"failed","error":{"kind":"decode","message":"json: body: not JSON: unexpected end of JSON input at byte 1","reason":"decode"}}`,
+			"c-body":    `{"id":"body","state":"failed","error":{"kind":"decode","message":"json: body: not JSON: unexpected end of JSON input at byte 7","reason":"decode"}}`,
 			"c-waits":   `{"id":"waits","state":"cancelled","error":{"kind":"error","message":"the job was cancelled","reason":"cancelled"}}`,
 			"late":      `{"id":"late","state":"expired","error":{"kind":"expired","message":"it was to begin before 1999-01-01T00:00:00Z (x-magne-expires)","reason":"expired"}}`,
 		}, r.answers()); diff != "" {

@@ -46,7 +46,7 @@ func returnsOf(d *broker.Delivery) int {
 }
 
 // keepEvidence copies to c, the deferred message of d, what shows that it may be a poison message.
-func keepEvidence(c *broker.Publication, d *broker.Delivery, v *verdict) {
+func keepEvidence(c *broker.Publication, d *broker.Delivery, v *disposition) {
 	c.Headers[broker.HeaderReturns] = int64(returnsOf(d))
 	switch {
 	case v.mark != 0:
@@ -72,12 +72,12 @@ func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) trial.Delive
 	justReturned := p.crashes.returned.Load() && x.deliveries[0].arrived < ownReturnsWithin
 	return trial.Delivery{
 		Mark: markOf(x.message), Returns: returnsOf(x.message), Limit: p.deliveryLimit(), Crashes: int(h.Crashes),
-		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[scheduled],
+		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[awaitingETA],
 		ReturnedHere: justReturned, MarkedHere: p.redeliveries.marks[key], HasCrashLog: p.crashes.log.Lasting(),
 	}
 }
 
-// judgeReturn gives x a verdict if its redelivery may be due to a crash, and reports whether it did.
+// judgeReturn gives x a disposition if its redelivery may be due to a crash, and reports whether it did.
 func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
 	p := r.pool
 	if !x.message.Redelivered || !p.mayMark(x.message) {
@@ -116,7 +116,7 @@ func (r *redeliveryCache) noteMark(key uint64, mark trial.Mark) {
 }
 
 // admit adds x to the instance's group of suspects, and reports whether it did. Otherwise it gives x
-// the verdict that defers it.
+// the disposition that defers it.
 func (r *router) admit(x *run, mark trial.Mark) bool {
 	p := r.pool
 	mayBePoison := markOf(x.message) != 0 || x.message.Redelivered
@@ -128,23 +128,23 @@ func (r *router) admit(x *run, mark trial.Mark) bool {
 		r.republishWith(x, mark, wait+rand.N(wait/2))
 		return false
 	}
-	x.member = member
+	x.suspectEntry = member
 	return true
 }
 
-// republishWith gives x the verdict that replaces its message with a marked copy. The copy has the same
+// republishWith gives x the disposition that replaces its message with a marked copy. The copy has the same
 // key, so x gives up its own. Otherwise the copy could be acked as a duplicate of x, which never ran.
 func (r *router) republishWith(x *run, mark trial.Mark, wait time.Duration) {
 	delete(r.ledger.keys, x.key)
 	x.key = redelivery.Key{}
-	x.member = r.pool.crashes.group.Move()
-	x.verdict = &verdict{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait}
-	x.verdict.mark = mark
+	x.suspectEntry = r.pool.crashes.group.Move()
+	x.disposition = &disposition{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait}
+	x.disposition.mark = mark
 }
 
-// markedCopy builds the message for a verdict with reasonSuspect. Unlike a retry, it keeps the key and the
+// markedCopy builds the message for a disposition with reasonSuspect. Unlike a retry, it keeps the key and the
 // hash of d, so that an instance that is running the job or has finished it does not run it again.
-func markedCopy(d *broker.Delivery, p *pool, v *verdict) *broker.Publication {
+func markedCopy(d *broker.Delivery, p *pool, v *disposition) *broker.Publication {
 	c := copyOf(d)
 	keepEvidence(c, d, v)
 	routeDirect(c, p.Queue.Name, c.Expiration)
@@ -154,7 +154,7 @@ func markedCopy(d *broker.Delivery, p *pool, v *verdict) *broker.Publication {
 // onMarkRefused requeues a suspect whose copy the broker has refused. It then runs in its place. If it
 // waited for the broker instead, it could keep a full queue from ever getting room.
 func (r *router) onMarkRefused(x *run, err error) {
-	r.pool.crashes.republishFailed()
+	r.pool.crashes.pauseRepublishing()
 	r.pool.log.Warn("cannot republish a suspect, so it runs in its place", r.pool.logAttrs(x, "err", err)...)
 	r.giveUp(x)
 }

@@ -280,7 +280,7 @@ func TestAMarkedCopyRemainsTheSameJob(t *testing.T) {
 		delayqueue.HeaderCopies: int64(2), delayqueue.HeaderDeferred: int64(2), delayqueue.HeaderLead: int64(500), job.HeaderAttempt: int32(2),
 	}} {
 		d := &broker.Delivery{Properties: broker.Properties{MessageID: "id", Headers: headers}, Redelivered: true}
-		c := markedCopy(d, p, &verdict{verdictDetails: verdictDetails{mark: 3}})
+		c := markedCopy(d, p, &disposition{dispositionDetails: dispositionDetails{mark: 3}})
 		routeDelayed(c, time.Second, "work", time.Now())
 		got := &broker.Delivery{Properties: c.Properties}
 		if keyOf(got) != keyOf(d) || redelivery.Sum(seed, got) != redelivery.Sum(seed, d) {
@@ -294,11 +294,11 @@ func TestADeferredJobKeepsItsCountOfReturns(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: quorumQueue(100)}}}
 	d := &broker.Delivery{Redelivered: true}
 	d.Headers = map[string]any{broker.HeaderReturns: int64(2), "x-delivery-count": int64(1), broker.HeaderSuspect: int64(3)}
-	c := nextAttempt(d, p, &verdict{reason: reasonBusy, uncounted: true}, time.Now())
+	c := nextAttempt(d, p, &disposition{reason: reasonBusy, uncounted: true}, time.Now())
 	if c.Headers[broker.HeaderReturns] != int64(3) || c.Headers[broker.HeaderSuspect] != int64(3) {
 		t.Errorf("a deferred job has the headers %v, want 3 returns and the same mark", c.Headers)
 	}
-	c = nextAttempt(d, p, &verdict{err: errors.New("failed")}, time.Now())
+	c = nextAttempt(d, p, &disposition{err: errors.New("failed")}, time.Now())
 	if c.Headers[broker.HeaderReturns] != nil || c.Headers[broker.HeaderSuspect] != nil {
 		t.Errorf("a retry has the headers %v, want neither returns nor a mark", c.Headers)
 	}

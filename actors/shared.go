@@ -27,11 +27,11 @@ type sharedProcesses struct {
 	allBusy chan struct{} // wakes the autoscaler; its capacity is 1
 	added   lastAddition
 
-	mu        sync.Mutex // Mutex: held only to choose a process and to send messages
-	slots     []*sharedSlot
-	size      int // how many of the slots may be lent
-	borrowers map[*workerRow]*borrower
-	newest    *declarations // nil until a process has started
+	mu      sync.Mutex // Mutex: held only to choose a process and to send messages
+	slots   []*sharedSlot
+	size    int // how many of the slots may be lent
+	workers map[*workerRow]*sharingWorker
+	newest  *declarations // nil until a process has started
 }
 
 // sharedSlot is one process of the group.
@@ -51,15 +51,15 @@ type declarations struct {
 	mwp.Declarations
 }
 
-// borrower is the actor of a worker that has no process of its own.
-type borrower struct {
+// sharingWorker is the actor of a worker that has no process of its own.
+type sharingWorker struct {
 	*worker
 	reported process.Capacity // guarded by sharedProcesses.mu
 	worked   atomic.Bool      // a job has ended normally since the last crash
 }
 
 // Receive never blocks.
-func (b *borrower) Receive(ctx actor.Context) {
+func (b *sharingWorker) Receive(ctx actor.Context) {
 	b.worker.Receive(ctx)
 	switch m := ctx.Message().(type) {
 	case *keepsCrashing:
@@ -75,7 +75,7 @@ func (b *borrower) Receive(ctx actor.Context) {
 }
 
 // submit is like that of a worker with its own process.
-func (b *borrower) submit(ctx context.Context, m *task.Message) error {
+func (b *sharingWorker) submit(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
 	slot := b.pool.processes.shared.acquire(b.row)
 	if slot == nil { // another worker was faster, and the router has been told
@@ -92,7 +92,7 @@ func (b *borrower) submit(ctx context.Context, m *task.Message) error {
 
 // countCrash fails the worker if its jobs keep crashing their processes. The pool's supervisor then applies its
 // backoff and its restart limit, and the processes stay available for the other pools.
-func (b *borrower) countCrash(err error) {
+func (b *sharingWorker) countCrash(err error) {
 	lost, crashed := errors.AsType[*process.LostError](err)
 	switch {
 	case errors.Is(err, process.ErrNotStarted):
@@ -104,10 +104,10 @@ func (b *borrower) countCrash(err error) {
 	}
 }
 
-// keepsCrashing ends a borrower. The group has already counted the crash.
+// keepsCrashing ends a sharingWorker. The group has already counted the crash.
 type keepsCrashing struct{ err error }
 
-func (g *sharedProcesses) join(b *borrower) error {
+func (g *sharedProcesses) join(b *sharingWorker) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.newest != nil {
@@ -117,16 +117,16 @@ func (g *sharedProcesses) join(b *borrower) error {
 		}
 		adopt()
 	}
-	g.borrowers[b.row] = b
+	g.workers[b.row] = b
 	g.report()
 	return nil
 }
 
-func (g *sharedProcesses) leave(b *borrower) {
+func (g *sharedProcesses) leave(b *sharingWorker) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.borrowers[b.row] == b {
-		delete(g.borrowers, b.row)
+	if g.workers[b.row] == b {
+		delete(g.workers, b.row)
 	}
 }
 
@@ -155,7 +155,7 @@ func (g *sharedProcesses) acquire(w *workerRow) *sharedSlot {
 	s.jobs++
 	if s.jobs == 1 {
 		s.row = w
-		s.user.Store(w.borrows)
+		s.user.Store(w.sharingPool)
 		g.report()
 	}
 	return s
@@ -172,7 +172,7 @@ func (g *sharedProcesses) release(s *sharedSlot) {
 
 // report tells the routers whose capacity has changed. The caller holds mu.
 func (g *sharedProcesses) report() {
-	for w, b := range g.borrowers {
+	for w, b := range g.workers {
 		var c process.Capacity
 		if s := g.slotFor(w); s != nil {
 			c = s.capacity()
@@ -191,7 +191,7 @@ func (g *sharedProcesses) report() {
 func (g *sharedProcesses) capacityFor(w *workerRow) process.Capacity {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if b := g.borrowers[w]; b != nil {
+	if b := g.workers[w]; b != nil {
 		return b.reported
 	}
 	return process.Capacity{}

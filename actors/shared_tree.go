@@ -38,13 +38,13 @@ func (s *System) share(p *pool, others []*pool) (isNew bool) {
 	} else {
 		s.sharedGroups++
 		p.processes.shared = &sharedProcesses{
-			id: fmt.Sprint("shared:", s.sharedGroups), system: s, first: p, allBusy: make(chan struct{}, 1), borrowers: map[*workerRow]*borrower{},
+			id: fmt.Sprint("shared:", s.sharedGroups), system: s, first: p, allBusy: make(chan struct{}, 1), workers: map[*workerRow]*sharingWorker{},
 		}
 		p.processes.shared.grow(p.processes.shared.least())
 	}
 	for _, w := range p.workers.all()[1:] {
 		w.slot = nil
-		w.borrows = p
+		w.sharingPool = p
 	}
 	return i < 0
 }
@@ -191,14 +191,14 @@ func (g *sharedProcesses) load() (l load, most int) {
 	}
 	l = load{workers: g.size, idle: max(free-1, 0), added: g.added.get()}
 	if free == 0 {
-		for _, b := range g.borrowers {
+		for _, b := range g.workers {
 			if b.reported.Running == 0 && b.pool.waiting.Load() > 0 {
 				l.waiting++
 			}
 		}
 		l.waiting = max(l.waiting, 1)
 	}
-	return l, max(len(g.borrowers), g.size)
+	return l, max(len(g.workers), g.size)
 }
 
 // autoscale runs until ctx ends.

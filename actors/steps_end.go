@@ -22,7 +22,7 @@ import (
 // This file ends a run that has used steps. If the job has to wait, it is suspended. A suspension is completed
 // like a success: publish the members, write the record, ack. The record then holds the job's message.
 
-// reasonSuspended is the reason of the verdict that acks a job which the store keeps from now on.
+// reasonSuspended is the reason of the disposition that acks a job which the store keeps from now on.
 const reasonSuspended = "suspended"
 
 // suspension is what the store gets when a run is suspended.
@@ -30,11 +30,13 @@ type suspension struct {
 	store.Suspension
 	rows    []durable.Row  // recorded first
 	failure *store.Failure // of a step that is tried again; may be nil
+
+	stepAttempt int // the attempt of that step that has failed
 }
 
 // endSteps ends the steps of a run whose handler has returned err. ok is true if the run is suspended,
 // whatever the handler has made of that. Only a crash still counts as one.
-func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
+func (t *taskContext) endSteps(err error) (v disposition, ok bool) {
 	s := t.steps.Load()
 	if s == nil {
 		return v, false
@@ -54,7 +56,7 @@ func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
 	if err != nil {
 		return deadLetter(attempt, reasonDiscarded, fmt.Errorf("the job's message cannot be stored while it waits: %w", err)), true
 	}
-	v = verdict{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true}
+	v = disposition{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true}
 	v.suspension = &suspension{Suspension: store.Suspension{Waits: waits, Message: message}, rows: s.RowsOfSuspension(children)}
 	if jobs := slices.Concat(children, members); len(jobs) > 0 {
 		v.followUps = &followUps{jobs: jobs}
@@ -73,7 +75,7 @@ func (x *run) history() history {
 }
 
 // explainFailure gives a dead letter the reason of the step's failure that its task has not caught.
-func (t *taskContext) explainFailure(v *verdict) {
+func (t *taskContext) explainFailure(v *disposition) {
 	if s := t.steps.Load(); s != nil && v.reason == reasonDiscarded {
 		var reason string
 		reason, v.err = s.Explain(v.kind, v.err)
@@ -88,7 +90,8 @@ func (t *taskContext) reportRetry(s *steps.Run, u *suspension) {
 	if retry == nil {
 		return
 	}
-	u.failure = (*store.Failure)(failureOf(&verdict{action: retryIt, attempt: retry.Attempt, kind: retry.Kind, reason: retry.Reason, err: retry.Err}))
+	u.failure = (*store.Failure)(failureOf(&disposition{action: retryIt, attempt: retry.Attempt, kind: retry.Kind, reason: retry.Reason, err: retry.Err}))
+	u.stepAttempt = retry.Attempt
 	err := retry.Err
 	if retry.Snooze {
 		err = task.WithKind(err, kindSnooze)
@@ -150,8 +153,8 @@ type notSuspended run
 
 // writeSuspension is like write.
 func (cr *claimRecorder) writeSuspension(x *run) {
-	r := x.end.record
-	u := x.verdict.suspension
+	r := x.completion.record
+	u := x.disposition.suspension
 	cr.store.steps.SuspendWith(r.claim, u.Suspension, u.rows, u.failure, func(written bool) {
 		r.leased.Store(false)
 		if written {
@@ -178,9 +181,9 @@ func membershipOf(headers map[string]any) (m store.Membership) {
 	return m
 }
 
-// reportUnclaimedMember tells a member's parent about the verdict v, which writes no outcome: the member's
+// reportUnclaimedMember tells a member's parent about the disposition v, which writes no outcome: the member's
 // id is done already, or belongs to another job. It blocks until the store has answered.
-func (cr *claimRecorder) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
+func (cr *claimRecorder) reportUnclaimedMember(x *run, j *store.Job, v *disposition) {
 	writesNoOutcome := v.reason == reasonDuplicate || v.reason == reasonIDReused || v.reason == reasonReplaced
 	if j.Member.Parent == "" || !writesNoOutcome {
 		return

@@ -104,8 +104,8 @@ func shownArguments(args, kwargs []byte) string {
 	return job.ArgumentsText(&task.Message{Args: args[:min(len(args), maxShownArgs)], Kwargs: kwargs[:min(len(kwargs), maxShownArgs)]})
 }
 
-// ended notes how a run has ended. It does not block.
-func (or *observingRecorder) ended(x *run, v verdict, started bool) {
+// onEnded notes how a run has ended. It does not block.
+func (or *observingRecorder) onEnded(x *run, v disposition, started bool) {
 	returned := v.action == reassignIt || v.action == requeueIt
 	if !started && returned {
 		return
@@ -117,7 +117,7 @@ func (or *observingRecorder) ended(x *run, v verdict, started bool) {
 	o.At = time.Now()
 	onlyPostponed := v.action == retryIt && v.err == nil // the worker has only said that the job is not due
 	if started && !onlyPostponed {
-		o.Started = x.began
+		o.Started = x.beganAt
 	}
 	setOutcome(&o, &v, x.context.retried.Load(), cmp.Or(x.context.result.Load(), new(result)).raw)
 	if o.State == string(store.Waiting) && o.Started.IsZero() {
@@ -152,9 +152,9 @@ func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []dura
 	return all
 }
 
-// setOutcome adds to o the state that follows from a verdict. own is the retry that the framework has
+// setOutcome adds to o the state that follows from a disposition. own is the retry that the framework has
 // published, or nil, and body is that of the worker's ok frame.
-func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) {
+func setOutcome(o *durable.Observation, v *disposition, own *ownRetry, body []byte) {
 	o.State = string(store.Waiting)
 	ackedWithError := v.action == ackIt && v.err != nil
 	switch {
@@ -169,7 +169,7 @@ func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) 
 		}
 	case own != nil:
 		o.After = own.after
-		setError(o, &verdict{err: own.err, kind: task.ErrorKind(own.err), traceback: tail(job.JSONText(body), maxTracebackHeader)})
+		setError(o, &disposition{err: own.err, kind: task.ErrorKind(own.err), traceback: tail(job.JSONText(body), maxTracebackHeader)})
 		o.Failed = o.Kind != kindSnooze
 	case string(body) == revokedMarker:
 		setRevoked(o)
@@ -178,7 +178,7 @@ func setOutcome(o *durable.Observation, v *verdict, own *ownRetry, body []byte) 
 	case string(body) == expiredMarker:
 		o.State = string(store.Expired)
 		o.Started = time.Time{}
-		setError(o, &verdict{reason: reasonExpired, err: errors.New("the job has expired")})
+		setError(o, &disposition{reason: reasonExpired, err: errors.New("the job has expired")})
 	default:
 		o.State = string(store.Done)
 		o.Result = body
@@ -190,7 +190,7 @@ func setRevoked(o *durable.Observation) {
 	setError(o, new(deadLetter(o.Attempt, reasonCancelled, errors.New("the job was revoked"))))
 }
 
-func setError(o *durable.Observation, v *verdict) {
+func setError(o *durable.Observation, v *disposition) {
 	f := failureOf(v)
 	o.Kind = cmp.Or(f.Kind, "error")
 	o.Message = f.Message

@@ -132,8 +132,8 @@ func (b *observer) addRunning(seen map[*run]bool) map[*run]bool {
 		for _, x := range started {
 			o := p.describe(x)
 			o.State = string(store.Running)
-			o.Started = x.began
-			o.At = x.began
+			o.Started = x.beganAt
+			o.At = x.beganAt
 			b.add(o)
 		}
 	}

@@ -13,13 +13,13 @@ import (
 
 // This file skips the jobs that a later one has replaced.
 
-// reasonReplaced is the reason of the verdict that acks a job which a later one has replaced.
+// reasonReplaced is the reason of the disposition that acks a job which a later one has replaced.
 const reasonReplaced = "replaced"
 
 var errJobReplaced = errors.New("a later job with the same id has replaced this one")
 
-func replaced(attempt int) verdict {
-	return verdict{action: ackIt, attempt: attempt, reason: reasonReplaced, err: errJobReplaced}
+func replaced(attempt int) disposition {
+	return disposition{action: ackIt, attempt: attempt, reason: reasonReplaced, err: errJobReplaced}
 }
 
 // showRevision moves a job's revision to another header, so that a task that passes its headers on to other

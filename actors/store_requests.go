@@ -113,12 +113,12 @@ func (rr *requestRecorder) holds() string {
 	return h.reason()
 }
 
-// refused replaces the verdict on a request that cannot be read, for example because a signal is too
+// reviseRefusal replaces the disposition of a request that cannot be read, for example because a signal is too
 // large. Its caller gets the reason, and does not take the store for unavailable.
-func (*requestRecorder) refused(x *run, v verdict) verdict {
+func (*requestRecorder) reviseRefusal(x *run, v disposition) disposition {
 	if v.action != deadLetterIt || !x.wantsReply() {
 		return v
 	}
 	x.context.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: "the request is refused: " + errorText(v.err)}})
-	return verdict{action: ackIt, attempt: v.attempt}
+	return disposition{action: ackIt, attempt: v.attempt}
 }

@@ -124,17 +124,17 @@ func (r *revoker) cancels(x *run, m *task.Message) bool {
 
 // admit prepares a decoded job for its worker. A cancelled Celery job goes there too, because the worker has to
 // tell the application.
-func (or *observingRecorder) admit(x *run, m *task.Message) verdict {
+func (or *observingRecorder) admit(x *run, m *task.Message) disposition {
 	if m.Headers == nil {
 		m.Headers = map[string]string{}
 	}
 	m.Headers[headerRecord] = "true"
 	if !or.observer.revoker.cancels(x, m) {
-		return verdict{}
+		return disposition{}
 	}
 	m.Headers[headerRevoked] = "true"
 	if or.pool.Codec.Name() == "celery" {
-		return verdict{}
+		return disposition{}
 	}
 	return deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
 }

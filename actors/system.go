@@ -130,7 +130,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	}
 	p := newPool(o, s.log)
 	p.overrides = &s.fleet.overrides
-	p.scheduled.onAdded = s.fleet.onScheduled
+	p.eta.onAdded = s.fleet.onETAJob
 	p.pools = &s.pools
 	p.node = s.node
 	p.system = s.system

@@ -15,7 +15,7 @@ const aliveUnit = 100 * time.Millisecond
 
 // aliveFor records that the task counts as alive from now until d has passed.
 func (x *run) aliveFor(d time.Duration) {
-	units := uint32(min(time.Since(x.began)/aliveUnit+d/aliveUnit+1, math.MaxUint32))
+	units := uint32(min(time.Since(x.beganAt)/aliveUnit+d/aliveUnit+1, math.MaxUint32))
 	for old := x.alive.Load(); old < units && !x.alive.CompareAndSwap(old, units); {
 		old = x.alive.Load()
 	}
@@ -32,7 +32,7 @@ func (p *pool) aliveUntil(x *run, m *task.Message) (until time.Time) {
 		d = max(d, o.Timeout.Soft, o.Timeout.Hard)
 	}
 	if d > 0 {
-		until = x.began.Add(d)
+		until = x.beganAt.Add(d)
 	}
 	return later(until, m.Deadline)
 }
@@ -47,11 +47,11 @@ func (s *System) Overdue(pool string, limit time.Duration) (count int, oldest Ta
 	}
 	before := time.Now().Add(-limit)
 	p.running(func(x *run, m *task.Message) {
-		if x.waits.Load() || !x.began.Before(before) || !p.aliveUntil(x, m).Before(before) {
+		if x.waits.Load() || !x.beganAt.Before(before) || !p.aliveUntil(x, m).Before(before) {
 			return
 		}
 		count++
-		if count == 1 || x.began.Before(oldest.Since) {
+		if count == 1 || x.beganAt.Before(oldest.Since) {
 			oldest = *x.shown(m)
 		}
 	})

@@ -75,7 +75,7 @@ func (x *run) shown(m *task.Message) *Task {
 	p := x.generation.pool
 	return &Task{
 		ID: p.id(x), Name: m.Name, Pool: p.Name, Worker: p.workerID(x.worker),
-		Attempt: m.Attempt, Since: x.began.Round(0), Abandoned: x.state.Load() == stateAbandoned,
+		Attempt: m.Attempt, Since: x.beganAt.Round(0), Abandoned: x.state.Load() == stateAbandoned,
 		Lost: x.deaths, Alone: x.quarantined && x.groupSize == 1,
 	}
 }
@@ -341,7 +341,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 			s.slot.Inspect(n)
 		case s.oneshot != nil:
 			s.oneshot.Inspect(n)
-		case s.borrows != nil:
+		case s.sharingPool != nil:
 			n.Shares = p.processes.shared.id
 			n.Detail = "uses " + n.Shares
 		}

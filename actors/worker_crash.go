@@ -58,7 +58,7 @@ func (p *pool) processCrashes(l *localRestarts, id, kind string) func(process.Cr
 
 // reportPanic records the panic of a task, if there was one. With CrashWorker it makes the worker fail, unless
 // another task has already done that.
-func (w *worker) reportPanic(v *verdict) {
+func (w *worker) reportPanic(v *disposition) {
 	if v.stack == nil {
 		return
 	}
@@ -71,7 +71,7 @@ func (w *worker) reportPanic(v *verdict) {
 	w.pool.restartedLocally(&w.row.restarts, supervisor.Event{ID: w.pool.workerID(w.index), Kind: treenode.Worker, Error: errorText(err), Err: err})
 }
 
-// panicOf rebuilds the error of a task's panic from a verdict that has been flattened.
-func panicOf(v *verdict) error {
+// panicOf rebuilds the error of a task's panic from a disposition that has been flattened.
+func panicOf(v *disposition) error {
 	return &supervisor.PanicError{Value: strings.TrimPrefix(v.err.Error(), "panic: "), Stack: v.stack}
 }

@@ -18,7 +18,7 @@ import (
 
 // taskOf decodes the task of a run. If the task must not run now, it returns nil and sets v. Workers
 // decode because a large body would block the router for milliseconds.
-func taskOf(p *pool, x *run, v *verdict) *task.Message {
+func taskOf(p *pool, x *run, v *disposition) *task.Message {
 	d := x.message
 	n := attemptOf(x.message)
 	*v = unread(p, d, n)
@@ -62,9 +62,9 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	return m
 }
 
-// unread returns the verdict for attempt n of a message that is rejected without decoding its body,
-// or the zero verdict.
-func unread(p *pool, d *broker.Delivery, n int) verdict {
+// unread returns the disposition for attempt n of a message that is rejected without decoding its body,
+// or the zero disposition.
+func unread(p *pool, d *broker.Delivery, n int) disposition {
 	if len(d.Body) > p.MaxBody {
 		err := fmt.Errorf("the body has %d bytes, and the pool's limit is %d (max_body)", len(d.Body), p.MaxBody)
 		return deadLetter(n, reasonOversize, err)
@@ -73,12 +73,12 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 		return deadLetter(n, reasonDecode, fmt.Errorf("the headers could not be read: %v", why))
 	}
 	if len(d.Headers) == 0 { // nothing to check, so avoid the cost of reading the clock
-		return verdict{}
+		return disposition{}
 	}
 	now := time.Now()
 	if wait := delayqueue.Early(d, now); wait > 0 {
 		p.outcomes.early.Add(1)
-		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+		return disposition{action: retryIt, attempt: n, after: wait, uncounted: true}
 	}
 	if !p.Store && job.NeedsSteps(d.Headers) {
 		return deadLetter(n, reasonUnsupported, errStepsNeedRecords)
@@ -86,13 +86,13 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 	return refuse(&p.Retry, d, now)
 }
 
-// unreadable returns the verdict for attempt n of a message that the codec could not decode.
-func unreadable(p *pool, err error, n int) verdict {
+// unreadable returns the disposition for attempt n of a message that the codec could not decode.
+func unreadable(p *pool, err error, n int) disposition {
 	switch {
 	case errors.Is(err, task.ErrOversize):
 		return deadLetter(n, reasonOversize, err)
 	case errors.Is(err, task.ErrForeign) && !p.decoded.Load():
-		return verdict{action: reassignIt, attempt: n, err: err, crash: true}
+		return disposition{action: reassignIt, attempt: n, err: err, crash: true}
 	}
 	return deadLetter(n, reasonDecode, err)
 }
@@ -110,7 +110,7 @@ func rawOf(p *pool, d *broker.Delivery) *task.Raw {
 	return raw
 }
 
-// refuse returns the verdict for a message whose headers forbid running it, or the zero verdict.
+// refuse returns the disposition for a message whose headers forbid running it, or the zero disposition.
 //
 // A message that needs a feature that this release lacks is deferred, so that a newer instance can
 // receive it. After too many deferrals it becomes a dead letter, which can be replayed after the
@@ -118,7 +118,7 @@ func rawOf(p *pool, d *broker.Delivery) *task.Raw {
 //
 // An expired message is dropped, as its publisher asked. If an earlier attempt has failed, it becomes
 // a dead letter instead, so that the failure stays visible.
-func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
+func refuse(p *Retry, d *broker.Delivery, now time.Time) disposition {
 	before := historyOf(d)
 	needs, err := job.Needs(d.Headers)
 	if err != nil {
@@ -126,7 +126,7 @@ func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
 	}
 	if len(needs) > 0 {
 		err = fmt.Errorf("the message needs %q (%s), which this release does not know: upgrade it", strings.Join(needs, " "), job.HeaderNeeds)
-		v := verdict{attempt: before.attempt, err: err}.snooze(p, before, 0, rand.Float64())
+		v := disposition{attempt: before.attempt, err: err}.snooze(p, before, 0, rand.Float64())
 		if v.action == deadLetterIt {
 			v.deadLetter(reasonUnsupported)
 		}
@@ -139,25 +139,25 @@ func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
 	return expired(d, expires, job.HeaderExpires, now)
 }
 
-// expired returns the verdict for a message whose expiry time has passed, or the zero verdict. by
+// expired returns the disposition for a message whose expiry time has passed, or the zero disposition. by
 // names the header or format that set the time.
-func expired(d *broker.Delivery, expires time.Time, by string, now time.Time) verdict {
+func expired(d *broker.Delivery, expires time.Time, by string, now time.Time) disposition {
 	if expires.IsZero() || now.Before(expires) {
-		return verdict{}
+		return disposition{}
 	}
 	err := fmt.Errorf("it was to begin before %s (%s)", expires.Format(time.RFC3339), by)
 	if last, ok := d.Headers[job.HeaderError].(string); ok {
 		return deadLetter(attemptOf(d), reasonExpired, fmt.Errorf("%w; its last run: %s", err, last))
 	}
-	return verdict{action: ackIt, attempt: attemptOf(d), reason: reasonExpired, err: err}
+	return disposition{action: ackIt, attempt: attemptOf(d), reason: reasonExpired, err: err}
 }
 
 // kindNotDue is the kind of a worker's retry reply for a message that names a later time.
 const kindNotDue = "NotDue"
 
-// notDue returns the verdict for attempt n of a job that is to start after wait.
-func notDue(m *task.Message, n int, wait time.Duration) verdict {
-	v := verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
-	v.schedulable = m.Published != nil
+// notDue returns the disposition for attempt n of a job that is to start after wait.
+func notDue(m *task.Message, n int, wait time.Duration) disposition {
+	v := disposition{action: retryIt, attempt: n, after: wait, uncounted: true}
+	v.hasETA = m.Published != nil
 	return v
 }

@@ -31,7 +31,7 @@ type interruptions struct {
 
 // note is called when the task of x has ended.
 func (i *interruptions) note(p *pool, x *run) {
-	v := x.verdict
+	v := x.disposition
 	switch latest := i.latest.Load(); {
 	case v.interruptions >= warnAfterInterruptions && v.action == retryIt:
 		j := &interruptedJob{p.id(x), x.task.Load().Name, errorText(v.err), v.interruptions, time.Now()}

@@ -11,7 +11,7 @@ const TaskDone = "task done"
 
 // logDone logs a finished task. It runs on the task's goroutine after the router has been notified,
 // so that a blocked terminal delays neither the router nor the ack.
-func (w *worker) logDone(x *run, v *verdict) {
+func (w *worker) logDone(x *run, v *disposition) {
 	switch log := w.pool.log; {
 	case v.action != ackIt:
 	case v.reason == reasonExpired:
@@ -23,6 +23,6 @@ func (w *worker) logDone(x *run, v *verdict) {
 	case v.reason == reasonDuplicate, v.reason == reasonDropped:
 		log.Info("skipping a job, because another one does or has done its work", w.pool.logAttrs(x, "reason", v.reason)...)
 	case log.Enabled(context.Background(), slog.LevelDebug):
-		log.Debug(TaskDone, w.pool.logAttrs(x, "took", x.ended.Sub(x.began).Round(time.Microsecond))...)
+		log.Debug(TaskDone, w.pool.logAttrs(x, "took", x.endedAt.Sub(x.beganAt).Round(time.Microsecond))...)
 	}
 }

@@ -77,7 +77,7 @@ func (w *worker) submit(ctx context.Context, m *task.Message) error {
 
 // onBegin notes that the worker process has started the task of x.
 func (x *run) onBegin(now time.Time) {
-	x.began = now
+	x.beganAt = now
 	x.waits.Store(false)
 }
 
@@ -111,8 +111,8 @@ func newWorker(p *pool, i int) actor.Actor {
 		w.handle = w.submitToOwner
 		return w
 	}
-	if w.row.borrows != nil {
-		b := &borrower{worker: w}
+	if w.row.sharingPool != nil {
+		b := &sharingWorker{worker: w}
 		w.handle = b.submit
 		return b
 	}
@@ -123,26 +123,26 @@ func newWorker(p *pool, i int) actor.Actor {
 	case Oneshot:
 		w.handle = w.row.oneshot.Run
 		if p.retrying.Load() {
-			return &oneshotTrial{w}
+			return &oneshotProbe{w}
 		}
 	case Coroutine, Thread: // the pool's Mux runs the tasks
 	}
 	return w
 }
 
-// oneshotTrial is the worker with which a parked pool in mode Oneshot retries. It has no process to
+// oneshotProbe is the worker with which a parked pool in mode Oneshot retries. It has no process to
 // start, so it is up once it has found the program. Otherwise the pool would resume and take jobs that
 // it cannot run.
-type oneshotTrial struct{ *worker }
+type oneshotProbe struct{ *worker }
 
-// programChecked is the result of looking for the program of a oneshotTrial.
+// programChecked is the result of looking for the program of a oneshotProbe.
 type programChecked struct{ err error }
 
 // Starts implements supervisor.Starter.
-func (w *oneshotTrial) Starts() {}
+func (w *oneshotProbe) Starts() {}
 
 // Receive never blocks.
-func (w *oneshotTrial) Receive(ctx actor.Context) {
+func (w *oneshotProbe) Receive(ctx actor.Context) {
 	w.worker.Receive(ctx)
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
@@ -270,7 +270,7 @@ func (unawaited) Drains() {}
 
 // process returns the worker's own process or the shared one that has its jobs, or nil.
 func (w *workerRow) process() *process.Slot {
-	if p := w.borrows; p != nil {
+	if p := w.sharingPool; p != nil {
 		return p.processes.shared.usedBy(w)
 	}
 	return w.slot
@@ -278,7 +278,7 @@ func (w *workerRow) process() *process.Slot {
 
 // capacity is for a worker that uses a process.
 func (w *workerRow) capacity() process.Capacity {
-	if p := w.borrows; p != nil {
+	if p := w.sharingPool; p != nil {
 		return p.processes.shared.capacityFor(w)
 	}
 	return w.slot.Capacity()

@@ -141,6 +141,9 @@ func TestPythonWorkersRunTasks(t *testing.T) {
 		}
 	}
 	t.Log(reasons)
+	if got := r.stats().Convicted; got != 1 {
+		t.Errorf("got %d poison messages, want only the job that has crashed its worker", got)
+	}
 	for id, want := range map[string]string{"bad": reasonMaxAttempts, "killer": reasonLost, "unknown": reasonUnknownTask} {
 		found := false
 		for k, v := range reasons {

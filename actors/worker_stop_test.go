@@ -68,7 +68,7 @@ func TestTaskThatAlwaysStopsItsWorkerBecomesADeadLetter(t *testing.T) {
 }
 
 func TestJobThatItsWorkerHasStoppedKeepsItsPlaceInTheOrder(t *testing.T) {
-	if v := (verdict{action: retryIt, uncounted: true, interruptions: 1}); !v.isInterruption() {
+	if v := (disposition{action: retryIt, uncounted: true, interruptions: 1}); !v.isInterruption() {
 		t.Error("got an ordinary retry, which the later jobs of its key would overtake")
 	}
 }

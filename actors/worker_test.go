@@ -158,16 +158,16 @@ func TestTheTimeoutOfATaskEndsWithIt(t *testing.T) {
 	})
 }
 
-func TestOnlyAPlainFirstSuccessSharesItsVerdict(t *testing.T) {
-	for name, v := range map[string]verdict{
+func TestOnlyAPlainFirstSuccessSharesItsDisposition(t *testing.T) {
+	for name, v := range map[string]disposition{
 		"plain":          *firstSuccess,
 		"second attempt": {action: ackIt, attempt: 2},
 		"expired":        {action: ackIt, attempt: 1, reason: reasonExpired},
 		"child jobs":     {action: ackIt, attempt: 1, followUps: new(followUps)},
 	} {
 		x := new(run)
-		x.setVerdict(&v)
-		if shared := x.verdict == firstSuccess; shared != (name == "plain") {
+		x.setDisposition(&v)
+		if shared := x.disposition == firstSuccess; shared != (name == "plain") {
 			t.Errorf("%s: shared is %t", name, shared)
 		}
 	}

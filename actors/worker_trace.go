@@ -41,7 +41,7 @@ func startsNewTrace(d *broker.Delivery) bool {
 
 // endSpan ends the span of an attempt. The span of a task that never started is dropped, because the
 // worker that takes the task over starts another.
-func (p *pool) endSpan(x *run, v *verdict) {
+func (p *pool) endSpan(x *run, v *disposition) {
 	if p.tracer == nil || x.task.Load() == nil || v.action == reassignIt {
 		return
 	}
@@ -59,7 +59,7 @@ func (p *pool) endSpan(x *run, v *verdict) {
 	span.End()
 }
 
-func spanOutcome(v *verdict) string {
+func spanOutcome(v *disposition) string {
 	switch {
 	case v.reason == reasonSuspended:
 		return reasonSuspended

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -165,6 +166,9 @@ func (l *linter) control() {
 	c := &l.file.Control
 	if c.Listen != "" && c.TLS == (Certificate{}) && isRemote(c.Listen) {
 		l.read.warn("control.listen", "%s can be reached from other machines, and without control.tls the token crosses the network in the clear", c.Listen)
+	}
+	if c.Web != nil && slices.ContainsFunc(c.Web.Hosts, func(host string) bool { return strings.ContainsAny(host, "/*, ") }) {
+		l.read.warn("control.web.hosts", "an entry matches no request: write one host name in each, like queues.example.com, without a scheme, path or wildcard")
 	}
 	for _, at := range []string{"control.token", "control.read_token", "control.tls"} {
 		if c.Listen == "" && c.WebAddress() == "" && l.read.given(at) {

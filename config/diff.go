@@ -60,7 +60,8 @@ func Diff(old, next *File) []Change {
 		if was.Mode != p.Mode {
 			d = d.common()
 		}
-		all = append(all, Change{Pool: p.Name, Action: d.action(next.read.root.child("pools").each, was, p), Keys: d.keys(), Text: cmp.Or(d.text(), "unchanged")})
+		text := cmp.Or(d.text(), "unchanged") + bindingNotes(was, p)
+		all = append(all, Change{Pool: p.Name, Action: d.action(next.read.root.child("pools").each, was, p), Keys: d.keys(), Text: text})
 	}
 	for i := range old.Pools {
 		if p := &old.Pools[i]; before[p.Name] != nil {
@@ -76,11 +77,44 @@ func (f *File) leftBy(p *Pool) string {
 	if slices.ContainsFunc(f.Pools, func(other Pool) bool { return other.Queue == p.Queue }) {
 		return ""
 	}
+	const stay = ". Its queues and their messages stay on the broker, and publishers can still fill them"
+	if p.Declare == "passive" { // the queue may belong to another application
+		return stay
+	}
 	names := p.Queue
 	if dead := p.BrokerQueue().Dead; dead != nil {
 		names += " " + dead.Name
 	}
-	return fmt.Sprintf(". Its queues and their messages stay on the broker, and publishers can still fill them: `magne-actors queue delete %s` removes them", names)
+	return fmt.Sprintf("%s: `magne-actors queue delete %s` removes them", stay, names)
+}
+
+// bindingNotes describes the changes to a queue's bindings that a reload does not make.
+func bindingNotes(old, next *Pool) (text string) {
+	if old.Queue != next.Queue {
+		return ""
+	}
+	if removed := old.bindingsNotIn(next); removed != "" {
+		text += ". The queue stays bound to " + removed + ": to stop those messages, unbind it in RabbitMQ's management UI or with an AMQP client"
+	}
+	if added := next.bindingsNotIn(old); added != "" && next.Declare != "create" {
+		text += ". Run `magne-actors topology apply` to bind the queue to " + added
+	}
+	return text
+}
+
+// bindingsNotIn describes the bindings that p configures and other does not, or returns "".
+func (p *Pool) bindingsNotIn(other *Pool) string {
+	q := p.BrokerQueue()
+	keys := append([]string{q.BindingKey()}, q.MoreKeys...)
+	if o := other.BrokerQueue(); o.Exchange == q.Exchange {
+		keys = slices.DeleteFunc(keys, func(key string) bool {
+			return o.ExchangeKind == "fanout" || key == o.BindingKey() || slices.Contains(o.MoreKeys, key)
+		})
+	}
+	if p.Exchange == nil || len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("exchange %s with %q", q.Exchange, keys)
 }
 
 // difference is a key whose value has changed.

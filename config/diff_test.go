@@ -75,6 +75,7 @@ pools:
 		case below == "throttles", below == "outboxes": // see DiffThrottles and DiffOutbox
 		case strings.HasPrefix(below, "store"), below == "unique": // see TestStore
 		case below == "shared", below == "unknown_task_wait": // see diff.txt
+		case strings.HasPrefix(below, "events"), below == "exchange.keys": // see TestEventsAreReloaded
 		case below == "app": // its pool has another codec in everything.yaml
 		case slices.Contains([]string{"mode", "broker.auth.mechanism", "supervision.pools.shutdown", "size.mode", "reload.surge"}, below): // the same in both
 		case !seen[below]:

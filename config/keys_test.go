@@ -100,6 +100,7 @@ func TestExampleShowsTheRealDefaults(t *testing.T) {
 	full.Schedules, full.Fleet, full.Outboxes = nil, Fleet{}, nil
 	full.Store.URL, full.Pools[0].Unique = "", nil
 	full.Store.Readers = nil
+	full.Pools[0].Events = nil
 	delete(full.Pools[0].Tasks, "notify")
 	if full.Pools[0].Retry.Tasks["hello"].MaxAttempts != 5 {
 		t.Errorf("the policy of a task: %+v", full.Pools[0].Retry)

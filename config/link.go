@@ -31,6 +31,33 @@ type Spool struct {
 
 const external = "external"
 
+// logsInWithCertificate reports whether broker.auth or the URL's query selects SASL EXTERNAL. The query
+// counts here only if there is no password.
+func (b *Broker) logsInWithCertificate() bool {
+	_, inURL := b.urlLogin().Password()
+	hasPassword := inURL || b.Auth.Password != "" || b.Auth.PasswordFile != ""
+	inQuery := b.secure() && strings.EqualFold(b.queryValue("auth_mechanism"), external)
+	return b.Auth.Mechanism == external || inQuery && !hasPassword
+}
+
+// certificateUser returns the user in the client certificate, or "" if the configuration does not name it.
+// With broker.auth.mechanism, the URL's user may be a placeholder, which the broker would refuse in messages.
+func (b *Broker) certificateUser() string {
+	if b.Auth.Mechanism == external || !b.logsInWithCertificate() {
+		return b.Auth.User
+	}
+	return cmp.Or(b.Auth.User, b.urlLogin().Username())
+}
+
+// urlLogin returns the user and password in the broker's first URL, or nil.
+func (b *Broker) urlLogin() *url.Userinfo {
+	u, err := url.Parse(b.first())
+	if err != nil {
+		return nil
+	}
+	return u.User
+}
+
 // link validates the broker authentication settings and broker.require_tls.
 func (c *checker) link() {
 	a := &c.file.Broker.Auth
@@ -72,6 +99,10 @@ func (l *linter) spool() {
 
 // link warns if the password and messages would be sent to a remote broker without TLS.
 func (l *linter) link() {
+	api, err := url.Parse(l.file.Broker.Management.Reveal())
+	if l.file.Broker.RequireTLS && err == nil && api.Scheme == "http" && isRemote(net.JoinHostPort(api.Hostname(), "0")) {
+		l.read.warn("broker.management", "http:// to another machine: the password crosses the network in the clear despite broker.require_tls; use https://")
+	}
 	open := func(text Secret) bool {
 		u, err := url.Parse(text.Reveal())
 		return err == nil && u.Scheme == "amqp" && isRemote(net.JoinHostPort(u.Hostname(), "0"))
@@ -94,7 +125,7 @@ func (f *File) login() func(context.Context) (user, password string, err error) 
 	a := f.Broker.Auth
 	urlFile := f.read.files["broker.url"]
 	file := cmp.Or(a.PasswordFile, f.read.files["broker.auth.password"])
-	if f.Broker.IsEmbedded() || a.Mechanism == external || a.User == "" && a.Password == "" && file == "" && urlFile == "" {
+	if f.Broker.IsEmbedded() || f.Broker.logsInWithCertificate() || a.User == "" && a.Password == "" && file == "" && urlFile == "" {
 		return nil
 	}
 	address := f.Broker.first()

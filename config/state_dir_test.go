@@ -3,6 +3,7 @@ package config_test
 import (
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -75,6 +76,10 @@ func TestStateDirWarnsAboutMessagesLeftBehind(t *testing.T) {
 
 func TestWorkerEnvironment(t *testing.T) {
 	state, home := t.TempDir(), t.TempDir()
+	root, err := user.LookupId("0")
+	if err != nil {
+		t.Fatal(err)
+	}
 	common := []string{"PATH=/bin", "USER=app", "SSL_CERT_FILE=/ca.pem", "DATABASE_URL=secret", "HTTPS_PROXY=http://a:secret@proxy"}
 	writable, missing := []string{"HOME=" + home, "TMPDIR=" + home}, []string{"HOME=/nonexistent", "TMPDIR=/nonexistent", "MAGNE_STATE_DIR=" + state}
 	for name, c := range map[string]struct {
@@ -83,6 +88,8 @@ func TestWorkerEnvironment(t *testing.T) {
 	}{
 		"default":       {"", writable, []string{"HOME=" + home, "PATH=/bin", "SSL_CERT_FILE=/ca.pem", "TMPDIR=" + home, "USER=app"}},
 		"a list":        {"env_inherit: [DATABASE_URL]", writable, []string{"DATABASE_URL=secret", "HOME=" + home, "SSL_CERT_FILE=/ca.pem", "TMPDIR=" + home, "USER=app"}},
+		"another user":  {"user: root", writable, []string{"HOME=" + root.HomeDir, "LOGNAME=root", "PATH=/bin", "SSL_CERT_FILE=/ca.pem", "USER=root"}},
+		"a user's id":   {`user: "0", env_inherit: [HOME]`, writable, []string{"HOME=" + home, "LOGNAME=root", "SSL_CERT_FILE=/ca.pem", "USER=root"}},
 		"an empty list": {"env_inherit: []", writable, []string{}},
 		"state_dir": {
 			"", missing,

@@ -1,11 +1,45 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net/url"
 	"strings"
 )
+
+// tlsWithQuery returns broker.tls, with each missing key taken from the query of the broker's URL. A dialer
+// reads that query itself only if it has no TLS configuration.
+func (b *Broker) tlsWithQuery() TLS {
+	t := b.TLS
+	if t == (TLS{}) {
+		return t
+	}
+	t.CAFile = cmp.Or(t.CAFile, b.queryValue("cacertfile"))
+	t.ServerName = cmp.Or(t.ServerName, b.queryValue("server_name_indication"))
+	if t.CertFile == "" && b.queryValue("keyfile") != "" {
+		t.CertFile = b.queryValue("certfile")
+		t.KeyFile = b.queryValue("keyfile")
+	}
+	return t
+}
+
+// queryValue returns the value that a parameter has in all of the broker's URLs, or "" if there are several.
+func (b *Broker) queryValue(name string) (value string) {
+	for i, address := range b.All() {
+		u, err := url.Parse(address.Reveal())
+		if err != nil {
+			return ""
+		}
+		values := u.Query()[name]
+		if len(values) != 1 || i > 0 && values[0] != value {
+			return ""
+		}
+		value = values[0]
+	}
+	return value
+}
 
 // config returns the client's TLS configuration, or nil if nothing is set. The client certificate is
 // read again for each connection, so a renewed one is used after the next reconnect.

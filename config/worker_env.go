@@ -74,6 +74,8 @@ func (o *Process) inherited(ours environment) map[string]string {
 	names := strings.Fields(systemVariables)
 	if o.User == "" {
 		names = append(names, strings.Fields(userVariables)...)
+	} else {
+		maps.Copy(set, loginVariables(o.User))
 	}
 	for _, name := range append(names, o.EnvInherit...) {
 		if value, found := ours[name]; found {
@@ -84,6 +86,19 @@ func (o *Process) inherited(ours environment) map[string]string {
 		}
 	}
 	return set
+}
+
+// loginVariables returns the variables that a login sets for the user with that name or id. It returns nil for
+// an unknown user, whom the start of the process reports.
+func loginVariables(name string) map[string]string {
+	u, err := user.Lookup(name)
+	if err != nil {
+		u, err = user.LookupId(name)
+	}
+	if err != nil {
+		return nil
+	}
+	return map[string]string{"HOME": u.HomeDir, "USER": u.Username, "LOGNAME": u.Username}
 }
 
 // onlyForTheInstance reports whether a variable configures magne-actors itself and means nothing to a
@@ -107,5 +122,25 @@ func (f *File) Notes() (notes []string) {
 				`set process.env_inherit to ["*"] to pass it on`, p.Name))
 		}
 	}
+	if slices.ContainsFunc(f.Pools, f.withholdsBroker) {
+		notes = append(notes, "workers do not get broker.url, broker.auth or broker.tls; "+
+			"if tasks call jobs.send, give their workers a MAGNE_BROKER_URL that has the login and the TLS files")
+	}
 	return notes
+}
+
+// withholdsBroker reports whether the instance connects with settings that an SDK in the pool's workers does not see.
+func (f *File) withholdsBroker(p Pool) bool {
+	const variable = "MAGNE_BROKER_URL"
+	if f.Broker.IsEmbedded() || p.Process == nil || p.App != "" {
+		return false
+	}
+	if _, isSecret := p.Process.Secrets[variable]; isSecret || p.Process.Env[variable] != "" {
+		return false
+	}
+	t := f.Broker.TLS
+	a := f.Broker.Auth
+	hasLogin := a.Password != "" || a.PasswordFile != "" || a.Mechanism == external
+	needsMore := hasLogin || t.CAFile != "" || t.CertFile != "" || t.ServerName != ""
+	return needsMore || p.Process.inherited(f.read.env)[variable] == ""
 }

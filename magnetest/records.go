@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -163,8 +164,9 @@ func matches(f *job.Filter, r *store.Record) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
 	text := r.Args + string(r.Result)
 	if r.Error != nil {
-		text += r.Error.Kind + r.Error.Message
+		text += r.Error.Kind + ": " + r.Error.Message
 	}
+	contains := func(part string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(part)) }
 	return r.State != "" && is(f.State, string(r.State)) && is(f.Queue, r.Queue) && is(f.Task, r.Task) && strings.HasPrefix(r.ID, f.IDPrefix) &&
-		!r.Updated.Before(f.Since) && strings.Contains(strings.ToLower(text), strings.ToLower(f.Grep))
+		!r.Updated.Before(f.Since) && slices.ContainsFunc(append(durable.StoredArguments(f.Grep), f.Grep), contains)
 }

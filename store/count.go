@@ -35,25 +35,32 @@ func (s runtime) CountQueue(ctx context.Context, queue string) (Counts, error) {
 	return Counts{Running: n[Running], Waiting: n[Waiting], Failed: n[Failed]}, err
 }
 
-func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State]int, error) {
+// countConditions returns the conditions for counting the records of one state. The caller replaces {state}.
+func countConditions(f Filter) (conditions, error) {
 	f.State = ""
 	f.Limit = 1
 	f.After = ""
-	if err := f.check(); err != nil {
+	c := f.conditions()
+	if f.IDPrefix != "" {
+		c.where += " AND CAST(state AS TEXT) = '{state}'"
+	} else {
+		c.where += " ORDER BY updated DESC" // the order keeps PostgreSQL on the index
+	}
+	return c, f.check()
+}
+
+func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State]int, error) {
+	c, err := countConditions(f)
+	if err != nil {
 		return nil, err
 	}
-	c := f.conditions()
-	where := c.where + " ORDER BY updated DESC" // the order keeps PostgreSQL on the index
-	if f.IDPrefix != "" {
-		where = c.where + " AND CAST(state AS TEXT) = '{state}'"
-	}
-	one := fmt.Sprintf("SELECT '{state}', COUNT(*) FROM (SELECT 1 FROM magne_job WHERE %s LIMIT %d) AS matches", where, MaxCount)
+	one := fmt.Sprintf("SELECT '{state}', COUNT(*) FROM (SELECT 1 FROM magne_job WHERE %s LIMIT %d) AS matches", c.where, MaxCount)
 	var all []string
 	for _, state := range states {
 		all = append(all, strings.ReplaceAll(one, "{state}", string(state)))
 	}
 	counts := map[State]int{}
-	err := s.read(ctx, statement{sql: strings.Join(all, " UNION ALL "), args: c.args, row: func(rows *sql.Rows) error {
+	err = s.read(ctx, statement{sql: strings.Join(all, " UNION ALL "), args: c.args, row: func(rows *sql.Rows) error {
 		var state State
 		var n int
 		err := rows.Scan(&state, &n)
@@ -66,17 +73,12 @@ func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State
 	return counts, nil
 }
 
-// splitWaiting counts the waiting records that are due, and those that are not. A record without a task has no
-// message yet, and the message of a suspended job is in no queue until the job is resumed.
-const splitWaiting = `SELECT COALESCE(queue, ''), COUNT(*), COUNT(CASE WHEN place = 'queued' THEN 1 END), COUNT(CASE WHEN place = 'delayed' THEN 1 END)
-FROM (SELECT queue, CASE WHEN task IS NULL THEN '' WHEN %s THEN 'delayed'
-    WHEN until - updated >= %d THEN CASE WHEN %s THEN 'queued' END
-    WHEN until > {now} THEN 'delayed' ELSE 'queued' END AS place
-  FROM magne_job j WHERE %s ORDER BY updated DESC LIMIT %d) AS jobs GROUP BY 1`
-
-// SplitWaiting counts up to MaxCount waiting records by queue, and by where their jobs wait. An empty name stands
-// for all queues.
-func (s runtime) SplitWaiting(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error) {
+// waitingKind returns the SQL expression that says why the job of the waiting record j waits: 'throttled',
+// 'suspended', 'retrying', 'scheduled' or 'queued'.
+//
+// A durable job that has been resumed is queued, although its record has not changed. A record without a queue and
+// a task has no due time, because only a signal has arrived.
+func (s *Store) waitingKind() string {
 	inBacklog := "false"
 	if s.has(jobschema.Backlogs) {
 		inBacklog = "(SELECT 1 FROM magne_backlog b WHERE b.id = j.id LIMIT 1) IS NOT NULL"
@@ -85,14 +87,55 @@ func (s runtime) SplitWaiting(ctx context.Context, queue string) (map[string]dur
 	if s.has(jobschema.Steps) {
 		resumed = "(SELECT 1 FROM magne_suspended s WHERE s.job = j.id) IS NULL"
 	}
-	c := (&Filter{Queue: queue}).conditions()
+	return fmt.Sprintf(`CASE WHEN %s THEN 'throttled'
+  WHEN j.until - j.updated >= %d THEN CASE WHEN %s THEN 'queued' ELSE 'suspended' END
+  WHEN j.until > {now} AND j.error IS NOT NULL THEN 'retrying'
+  WHEN j.until > {now} AND COALESCE(j.queue, j.task) IS NOT NULL THEN 'scheduled'
+  ELSE 'queued' END`, inBacklog, suspendedFor.Milliseconds(), resumed)
+}
+
+// WaitingKind returns the kind of the record that [Store.Get] returns. It is empty unless that is a stored record in
+// the state Waiting. For example, the next step of a chain has no record until it starts.
+func (s runtime) WaitingKind(ctx context.Context, id string) (kind durable.WaitingKind, err error) {
+	current, err := s.current(ctx, id, "")
+	if err != nil || len(current) == 0 {
+		return "", err
+	}
+	err = s.read(ctx, statement{
+		sql:  "SELECT " + s.kindIfWaiting() + " FROM magne_job j WHERE id = $1",
+		args: []any{representative(current).key},
+		row:  func(r *sql.Rows) error { return r.Scan(&kind) },
+	})
+	if err != nil {
+		return "", fmt.Errorf("store: read why job %q waits: %w", id, err)
+	}
+	return kind, nil
+}
+
+func (s *Store) kindIfWaiting() string {
+	return "CASE WHEN j.state = 'waiting' THEN " + s.waitingKind() + " ELSE '' END"
+}
+
+const splitWaiting = `SELECT COALESCE(queue, ''), kind, COUNT(*)
+FROM (SELECT queue, %s AS kind FROM magne_job j WHERE %s LIMIT %d) AS jobs GROUP BY 1, 2`
+
+// SplitWaiting counts up to MaxCount waiting records that match f, by queue and kind. It ignores State, Limit and After.
+func (s runtime) SplitWaiting(ctx context.Context, f Filter) (map[string]durable.WaitingRecords, error) {
+	c, err := countConditions(f)
+	if err != nil {
+		return nil, err
+	}
 	where := strings.ReplaceAll(c.where, "{state}", string(Waiting))
 	counts := map[string]durable.WaitingRecords{}
-	err := s.read(ctx, statement{fmt.Sprintf(splitWaiting, inBacklog, suspendedFor.Milliseconds(), resumed, where, MaxCount), c.args, func(r *sql.Rows) error {
-		var name string
-		var w durable.WaitingRecords
-		err := r.Scan(&name, &w.All, &w.Queued, &w.Delayed)
-		counts[name] = w
+	err = s.read(ctx, statement{fmt.Sprintf(splitWaiting, s.waitingKind(), where, MaxCount), c.args, func(r *sql.Rows) error {
+		var queue string
+		var kind durable.WaitingKind
+		var n int64
+		err := r.Scan(&queue, &kind, &n)
+		if counts[queue] == nil {
+			counts[queue] = durable.WaitingRecords{}
+		}
+		counts[queue][kind] = n
 		return err
 	}})
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 // maxFailures is how many failed attempts a record keeps. Older ones are dropped.
 const maxFailures = 10
 
+// kindPanic is task.KindPanic.
+const kindPanic = "panic"
+
 // FailedAttempt is one attempt of a job that has failed.
 type FailedAttempt struct {
 	Attempt int       `json:"attempt"` // counted from 1, and again from 1 after a replay
@@ -21,7 +24,9 @@ type FailedAttempt struct {
 	Kind    string    `json:"kind"`              // the error's kind, or instance_lost
 	Message string    `json:"message"`
 
-	Traceback string `json:"traceback,omitempty"` // only for a panic in Go, and for a job of Celery or Dramatiq
+	// Traceback is kept for the latest attempt that has one, for each panic in Go, and for each attempt of a
+	// Celery or Dramatiq job.
+	Traceback string `json:"traceback,omitempty"`
 }
 
 // history is what a Claim knows about the failed attempts of its job.
@@ -74,7 +79,15 @@ func (runtime) NoteFailure(c *Claim, f *Failure, started time.Time) {
 	}
 }
 
-// NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It does not block.
+// NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It removes the earlier
+// ones, except those of panics, so that the record stays small. It does not block.
 func (runtime) NoteTraceback(c *Claim, traceback string) {
 	c.history.own.Traceback = clean(traceback, maxTraceback)
+	earlier := slices.Clone(c.history.earlier)
+	for i := range earlier {
+		if earlier[i].Kind != kindPanic {
+			earlier[i].Traceback = ""
+		}
+	}
+	c.history.earlier = earlier
 }

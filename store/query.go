@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
 // Get returns the record of a job. If there is none, the state is Unknown and the error is nil.
@@ -84,30 +86,50 @@ type Page struct {
 // with IDPrefix they are sorted by id. Each step of a chain has its own record, and so has each queue
 // that has run an id.
 func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
+	page, _, err := s.list(ctx, f, f.conditions(), "''")
+	return page, err
+}
+
+// ListWithKinds is like [Store.List], and also returns the kind of each record, which is empty unless it is waiting.
+// If only is set, it lists the waiting records of that kind.
+func (s runtime) ListWithKinds(ctx context.Context, f Filter, only durable.WaitingKind) (Page, []durable.WaitingKind, error) {
+	c := f.conditions()
+	if only != "" {
+		f.State = Waiting
+		// With a plain comparison, PostgreSQL expects few matches, and a page of 1,000 takes ten times as long.
+		c.add(true, "CASE WHEN "+s.waitingKind()+" = ? THEN true ELSE false END", string(only))
+	}
+	return s.list(ctx, f, c, s.kindIfWaiting())
+}
+
+func (s *Store) list(ctx context.Context, f Filter, c conditions, kindColumn string) (Page, []durable.WaitingKind, error) {
 	f.Limit = cmp.Or(f.Limit, 50)
-	st, err := f.statement(s.statements().listed)
+	st, err := f.statement(s.statements().listed+", "+kindColumn+" AS kind", c)
 	if err != nil {
-		return Page{}, err
+		return Page{}, nil, err
 	}
 	page := Page{Jobs: []Record{}}
 	var keys []string
+	var kinds []durable.WaitingKind
 	st.row = func(rows *sql.Rows) error {
 		var r row
-		err := s.scan(rows, &r)
+		var kind durable.WaitingKind
+		err := s.scan(rows, &r, &kind)
 		page.Jobs = append(page.Jobs, r.Record)
 		keys = append(keys, r.key)
+		kinds = append(kinds, kind)
 		return err
 	}
 	if err := s.read(ctx, st); errors.Is(err, context.DeadlineExceeded) && f.Grep != "" {
-		return Page{}, fmt.Errorf("store: the text search takes too long: narrow it down by state, task, queue or time: %w", err)
+		return Page{}, nil, fmt.Errorf("store: the text search takes too long: narrow it down by state, task, queue or time: %w", err)
 	} else if err != nil {
-		return Page{}, fmt.Errorf("store: list jobs: %w", err)
+		return Page{}, nil, fmt.Errorf("store: list jobs: %w", err)
 	}
 	if len(page.Jobs) > f.Limit {
 		page.Jobs = page.Jobs[:f.Limit]
 		page.Next = fmt.Sprintf("%d:%s", page.Jobs[f.Limit-1].Updated.UnixMilli(), keys[f.Limit-1])
 	}
-	return page, nil
+	return page, kinds[:len(page.Jobs)], nil
 }
 
 func (f *Filter) check() error {
@@ -160,22 +182,14 @@ func (f *Filter) conditions() conditions {
 	c.add(f.IDPrefix != "", "id >= ?", f.IDPrefix)
 	c.add(f.IDPrefix != "", "id < ?", f.IDPrefix+"\U0010FFFF")
 	if f.Grep != "" {
-		c.where += " AND (false"
-		for _, pattern := range grepPatterns(f.Grep) {
-			c.args = append(c.args, pattern)
-			for _, column := range []string{"args", "result", "error"} {
-				c.where += fmt.Sprintf(" OR lower(%s) LIKE lower($%d) ESCAPE '!'", column, len(c.args))
-			}
-		}
-		c.where += ")"
+		c.addGrep(f.Grep)
 	}
 	return c
 }
 
 // statement returns the query for one page. It reads one more record, to find out if there is a next
 // page.
-func (f *Filter) statement(columns string) (st statement, err error) {
-	c := f.conditions()
+func (f *Filter) statement(columns string, c conditions) (st statement, err error) {
 	text, id, _ := strings.Cut(f.After, ":")
 	updated, err := strconv.ParseInt(text, 10, 64)
 	switch {
@@ -184,7 +198,7 @@ func (f *Filter) statement(columns string) (st statement, err error) {
 	case f.IDPrefix != "":
 		c.add(f.After != "", "id > ?", id)
 		c.add(f.State != "", "CAST(state AS TEXT) = ?", string(f.State)) // CAST keeps SQLite on the primary key, and PostgreSQL ignores it
-		st.sql = fmt.Sprintf("SELECT %s FROM magne_job WHERE %s ORDER BY id LIMIT %d", columns, c.where, f.Limit+1)
+		st.sql = fmt.Sprintf("SELECT %s FROM magne_job j WHERE %s ORDER BY id LIMIT %d", columns, c.where, f.Limit+1)
 	default:
 		c.add(f.After != "", "updated <= ?", updated)
 		c.add(f.After != "", fmt.Sprintf("(updated < %d OR id < ?)", updated), id)
@@ -201,7 +215,7 @@ func (f *Filter) byState(columns, where string) string {
 	var pages []string
 	for _, state := range States() {
 		if f.State == "" || f.State == state {
-			pages = append(pages, "SELECT * FROM (SELECT "+columns+" FROM magne_job WHERE "+strings.ReplaceAll(where, "{state}", string(state))+page+") AS page")
+			pages = append(pages, "SELECT * FROM (SELECT "+columns+" FROM magne_job j WHERE "+strings.ReplaceAll(where, "{state}", string(state))+page+") AS page")
 		}
 	}
 	return "SELECT * FROM (" + strings.Join(pages, " UNION ALL ") + ") AS pages" + page

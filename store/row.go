@@ -36,15 +36,15 @@ func (r *row) isOnlyQueued() bool {
 
 func (r *row) isDeadLetter() bool { return r.State == Failed || r.State == Cancelled }
 
-// scan reads the columns of statements.whole or statements.listed.
-func (s *Store) scan(rows *sql.Rows, r *row) error {
+// scan reads the columns of statements.whole or statements.listed, and any further ones into extra.
+func (s *Store) scan(rows *sql.Rows, r *row, extra ...any) error {
 	into := []any{&r.now}
 	for i := range jobColumns {
 		if read := jobColumns[i].read; read != nil {
 			into = append(into, read(r))
 		}
 	}
-	if err := rows.Scan(into...); err != nil {
+	if err := rows.Scan(append(into, extra...)...); err != nil {
 		return err
 	}
 	r.ID = strings.TrimRight(r.key, copyMark)

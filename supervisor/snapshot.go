@@ -60,6 +60,7 @@ type Node struct {
 	MailboxSize *int64 `json:"mailbox_size,omitempty"` // the most jobs that the router assigns to the worker at a time
 
 	Shares  string `json:"shares,omitempty"`  // for a worker without its own process, the supervisor of the shared ones
+	Oneshot bool   `json:"oneshot,omitempty"` // the worker starts a new process for each job
 	Scaling bool   `json:"scaling,omitempty"` // the worker is being added or removed, which is healthy
 
 	Queue      *Queue      `json:"queue,omitempty"`      // set for a router

@@ -8,6 +8,8 @@ type Warning struct {
 	Name   string `json:"name"`   // the pool, schedule, throttle or outbox that it is about
 	Cause  string `json:"cause"`  // what is wrong, in full sentences
 	Remedy string `json:"remedy"` // what to do, in full sentences
+
+	Task string `json:"task,omitempty"` // set if the pool has one warning of this kind for each affected task
 }
 
 // Warnings returns the warnings of n and of all nodes below it, in the order of the tree. n may

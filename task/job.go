@@ -8,6 +8,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
 // MaxSteps is how many jobs a chain may have, the first one included.
@@ -105,9 +107,15 @@ func (j *Job) MarshalJSON() ([]byte, error) {
 	return bytes.TrimSpace(b.Bytes()), err
 }
 
-// UnmarshalJSON decodes j, treating null like an absent key.
+// UnmarshalJSON decodes j, treating null like an absent key. It accepts a number as the id, and [] as an
+// empty object.
 func (j *Job) UnmarshalJSON(text []byte) error {
-	var read jobJSON
+	var read struct {
+		jobFields
+		Delay   float64         `json:"delay"`
+		ID      rawjson.ID      `json:"id"`
+		Headers rawjson.Strings `json:"headers"`
+	}
 	if err := json.Unmarshal(text, &read); err != nil {
 		return err
 	}
@@ -115,6 +123,11 @@ func (j *Job) UnmarshalJSON(text []byte) error {
 		return fmt.Errorf("a delay of %g seconds is out of range", read.Delay)
 	}
 	*j = Job(read.jobFields)
+	j.ID = string(read.ID)
+	j.Headers = read.Headers
+	if rawjson.IsEmptyArray(j.Kwargs) {
+		j.Kwargs = nil
+	}
 	j.Delay = time.Duration(math.Round(read.Delay * float64(time.Second)))
 	for _, raw := range []*json.RawMessage{&j.Args, &j.Kwargs} {
 		if string(*raw) == "null" {

@@ -94,7 +94,7 @@ func (a *applier) accept(err error, exists func(*amqp091.Channel) error) error {
 	if _, logged := a.s.accepted.LoadOrStore(reply.Text, true); !logged {
 		a.s.d.Logger.Warn("using a queue or exchange as it is, although it has other arguments than expected", "reply", reply.Text,
 			"effect", "senders that declare it with the expected arguments fail with this reply",
-			"do", "if they do, change the application's settings to match, or delete the object once it is empty")
+			"do", "if they do, change the application's settings to match")
 	}
 	return nil
 }
@@ -179,7 +179,13 @@ func classifyDeclare(what string, err error) error {
 	case amqp091.NotFound:
 		return fmt.Errorf("amqp: %s: %w: %s; declare it first", what, broker.ErrTopology, errorText(err))
 	case amqp091.PreconditionFailed, amqp091.CommandInvalid:
-		return fmt.Errorf("amqp: %s: %w: %w; it exists with other arguments: delete it, or choose another name", what, broker.ErrTopology, toReplyError(reply))
+		advice := "correct the declaration"
+		if isConflict(reply) && namesOwnObject(what) {
+			advice = "it exists with other arguments: delete it when it is not in use"
+		} else if isConflict(reply) {
+			advice = "it exists with other arguments: declare it with those, or choose another name"
+		}
+		return fmt.Errorf("amqp: %s: %w: %w; %s", what, broker.ErrTopology, toReplyError(reply), advice)
 	}
 	return classify(what, err)
 }

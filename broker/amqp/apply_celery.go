@@ -15,7 +15,7 @@ import (
 
 // The topology of a Celery queue may include Celery's delay exchanges and queues, and the application's
 // other queues to which they lead. This file decides which refusals of these keep the queue from being
-// consumed. A worker applies the same rules in sdk/python/magne_actors/_celery_delays.py.
+// consumed. A worker applies the same rules in sdk/python/magne_actors/_frameworks/celery_delays.py.
 
 // role says why an exchange or a queue is part of a topology.
 type role int

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/url"
@@ -16,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -278,7 +280,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*connection, error) {
 		if socket != nil {
 			socket.abort()
 		}
-		return nil, withoutSecrets(markAlert(dialError(ctx, err)), login)
+		return nil, withoutSecrets(markAlert(explainWrongPort(u, dialError(ctx, err))), login)
 	}
 	filter.frame.Store(int64(conn.Config.FrameSize))
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
@@ -304,11 +306,22 @@ func dialError(ctx context.Context, err error) error {
 		return errLoginClosed
 	case isReply && reply.Server:
 		return toReplyError(reply)
+	case errors.Is(err, io.EOF), isReply && isDisconnect(reply):
+		// This is not ErrUnreachable, because a running broker does the same at its connection limit.
+		return &taggedError{fmt.Errorf("the connection was closed during the handshake: %w", err), io.ErrUnexpectedEOF}
 	}
 	if _, ok := errors.AsType[net.Error](err); ok { // connection refused, no route, no such host, or a timeout
 		return &taggedError{err, broker.ErrUnreachable}
 	}
 	return err
+}
+
+// isDisconnect reports whether the peer has closed or reset the socket. amqp091-go keeps only the text of that error.
+// If a write fails first, the coalescer closes the socket, and the read fails with net.ErrClosed.
+func isDisconnect(reply *amqp091.Error) bool {
+	return reply == amqp091.ErrClosed || slices.ContainsFunc([]error{io.EOF, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed}, func(cause error) bool {
+		return strings.HasSuffix(reply.Reason, cause.Error())
+	})
 }
 
 // ErrProduct means that the broker's product name differs from Dialer.Product.

@@ -74,13 +74,10 @@ func classify(what string, err error) error {
 	case isExclusiveUse(reply):
 	case reply.Code == amqp091.NotFound:
 		sentinel = broker.ErrTopology
-		advice = "; create it, or use declare: create"
+		advice = missingHint(what)
 	case reply.Code == amqp091.PreconditionFailed:
 		sentinel = broker.ErrTopology
-		advice = "; it exists with other arguments: `magne-actors doctor` shows whether it is a Celery or Dramatiq queue; otherwise use declare: passive to accept its arguments, or delete it"
-		if changedByPriorities.MatchString(reply.Reason) {
-			advice += "; if you have added or changed priorities, undo that, and give the jobs that need them a new queue"
-		}
+		advice = conflictHint(what, reply)
 	case reply.Code == amqp091.AccessRefused:
 		sentinel = broker.ErrForbidden
 		advice = permissionHint(what)
@@ -92,8 +89,42 @@ func classify(what string, err error) error {
 	return &taggedError{fmt.Errorf("amqp: %s: %w: %w%s", what, sentinel, toReplyError(reply), advice), broker.ErrChannelClosed}
 }
 
-// changedByPriorities matches the arguments that differ in a queue with priorities, which is a classic queue.
-var changedByPriorities = regexp.MustCompile(`x-(max-priority|queue-type|dead-letter-strategy|delivery-limit|overflow)`)
+// namesOwnObject reports whether an operation concerns one of the runtime's own queues or exchanges.
+func namesOwnObject(what string) bool { return strings.Contains(what, `"magne.v1.`) }
+
+// missingHint returns advice for a missing queue or exchange. One that belongs to another application must
+// not be created with our arguments, because that application's own declaration would then fail.
+func missingHint(what string) string {
+	const apply = "run `magne-actors topology apply` to create it"
+	if namesOwnObject(what) {
+		return "; " + apply
+	}
+	return "; if another application declares it, start that application; otherwise " + apply
+}
+
+// isConflict reports whether the object exists with other arguments. The broker uses the same reply code
+// for arguments that are invalid.
+func isConflict(reply *amqp091.Error) bool { return strings.Contains(reply.Reason, "inequivalent arg") }
+
+// conflictHint returns advice for the reply PRECONDITION_FAILED.
+func conflictHint(what string, reply *amqp091.Error) string {
+	switch {
+	case !isConflict(reply) && strings.HasPrefix(what, "declare queue"):
+		return "; correct the pool's queue_arguments or durable, or set x-queue-type in queue_arguments to a type that supports them"
+	case !isConflict(reply):
+		return ""
+	}
+	advice := "; it exists with other arguments: to use it as it is, give the pool declare: passive, run `magne-actors topology apply`, and reload or restart the instance"
+	if changedByPriorities.MatchString(reply.Reason) {
+		advice += "; if you have added or changed priorities, undo that instead, and give the jobs that need them a new queue"
+	}
+	return advice
+}
+
+// changedByPriorities matches the refusals of a queue that is declared with priorities. That is a classic
+// queue, without the arguments of a quorum queue.
+var changedByPriorities = regexp.MustCompile(`'x-max-priority'.*received (the value )?'|received (the value )?'classic'|` +
+	`'x-(dead-letter-strategy|delivery-limit|overflow)'.*received none`)
 
 func isQueueLimit(reply *amqp091.Error) bool { return brokerlimit.Queues(toReplyError(reply)) }
 

@@ -143,3 +143,18 @@ func wantEnd(t *testing.T, c broker.Consumer, fault broker.Fault, code int) {
 		t.Errorf("got %v, want %s with %d", err, fault, code)
 	}
 }
+
+func TestIsDisconnect(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"EOF": true,
+		"read tcp: read: connection reset by peer":   true,
+		"write tcp: write: broken pipe":              true,
+		"read tcp: use of closed network connection": true,
+		"remote error: tls: certificate required":    false,
+		amqp091.ErrFrame.Reason:                      false,
+	} {
+		if got := isDisconnect(&amqp091.Error{Code: amqp091.FrameError, Reason: reason}); got != want {
+			t.Errorf("%q: got %v, want %v", reason, got, want)
+		}
+	}
+}

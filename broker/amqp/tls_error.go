@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -29,6 +30,15 @@ func handshakeError(err error) error {
 func markAlert(err error) error {
 	if strings.Contains(err.Error(), " error: tls: ") { // "remote error" or "local error"
 		return tlsError{err}
+	}
+	return err
+}
+
+// explainWrongPort adds advice if the server's first reply was not AMQP. amqp091-go reads a TLS alert or an HTTP
+// response as the start of a huge frame, and reports that only as text.
+func explainWrongPort(u uri, err error) error {
+	if u.Scheme == "amqp" && strings.Contains(err.Error(), "frame size exceeds") {
+		return fmt.Errorf("the reply is not AMQP: check the port, and use amqps:// if it is the port for TLS: %w", err)
 	}
 	return err
 }

@@ -1,10 +1,12 @@
 package amqp
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -43,5 +45,19 @@ func TestOnlyErrorsOfTLSAreMarked(t *testing.T) {
 	}
 	if _, ok := errors.AsType[tlsError](markAlert(errors.New(`Exception (501) Reason: "remote error: tls: certificate required"`))); !ok {
 		t.Error("an alert after the handshake is not marked")
+	}
+}
+
+func TestAPlainURLWithATLSPortIsExplained(t *testing.T) {
+	t.Parallel()
+	client, server := net.Pipe()
+	defer server.Close()
+	go func() {
+		_, _ = server.Read(make([]byte, 8))
+		_, _ = server.Write([]byte("\x15\x03\x03\x00\x02\x02\x0a")) // RabbitMQ's TLS alert
+	}()
+	d := Local(func(context.Context) (net.Conn, error) { return client, nil })
+	if _, err := d.Admin(t.Context()); err == nil || !strings.Contains(err.Error(), "use amqps://") {
+		t.Errorf("got %v, want advice to use amqps://", err)
 	}
 }

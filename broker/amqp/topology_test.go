@@ -93,13 +93,21 @@ func TestTopologyErrorsAdvise(t *testing.T) {
 	missing.Declare, missing.Dead = broker.DeclarePassive, nil
 	consume(t, s, q, 1)
 	other := amqp.QuorumQueue(q.Name)
+	quorum := amqp.QuorumQueue(q.Name + ".quorum")
+	consume(t, s, quorum, 1)
+	classic := amqp.PriorityQueue(q.Name+".classic", 3)
+	consume(t, s, classic, 1)
+	invalid := broker.Queue{Name: q.Name + ".invalid", Durable: true, Args: map[string]any{"x-message-ttl": "long"}}
 	for _, c := range []struct {
 		name string
 		q    broker.Queue
 		want []string
 	}{
-		{"other arguments", other, []string{q.Name, "PRECONDITION_FAILED", "declare: passive", "delete it"}},
-		{"missing", missing, []string{missing.Name, "NOT_FOUND", "declare: create"}},
+		{"other arguments", other, []string{q.Name, "PRECONDITION_FAILED", "declare: passive", "topology apply"}},
+		{"added priorities", amqp.PriorityQueue(quorum.Name, 5), []string{"undo that"}},
+		{"changed priorities", amqp.PriorityQueue(classic.Name, 5), []string{"undo that"}},
+		{"invalid arguments", invalid, []string{"x-message-ttl", "correct the pool's queue_arguments"}},
+		{"missing", missing, []string{missing.Name, "NOT_FOUND", "start that application", "topology apply"}},
 	} {
 		_, err := s.Consume(t.Context(), broker.Source{Queue: c.q, Credit: 1})
 		if !errors.Is(err, broker.ErrTopology) {

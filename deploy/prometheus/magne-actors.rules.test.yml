@@ -240,6 +240,22 @@ tests:
           - {labels: 'ALERTS{alertname="MagneTasksFailing", alertstate="firing", severity="critical", job="magne", instance="a", name="mail"}', value: 1}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 22m, exp_samples: []}
 
+  - name: one task fails, and later the whole pool
+    interval: 1m
+    input_series:
+      - {series: 'magne_warning{job="magne", instance="a", kind="task_keeps_failing", name="mail"}', values: 1x40}
+      - {series: 'magne_warning{job="magne", instance="a", kind="tasks_failing", name="mail"}', values: _x25 1x15}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneTaskKeepsFailing", alertstate="firing", severity="warning", job="magne", instance="a", name="mail"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneTasksFailing", alertstate="firing", severity="critical", job="magne", instance="a", name="mail"}', value: 1}
+
   - name: tasks hang
     interval: 1m
     input_series:

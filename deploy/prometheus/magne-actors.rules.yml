@@ -119,6 +119,16 @@ groups:
           summary: "Most tasks of the pool {{ $labels.name }} on {{ $labels.instance }} are failing."
           description: "`magne-actors why {{ $labels.name }}` shows the last error. Often a service that the tasks call is down. Waiting retries run by themselves."
 
+      - alert: MagneTaskKeepsFailing
+        expr: |
+          max without (kind, copy) (magne_warning{kind="task_keeps_failing"})
+          unless max without (kind, copy) (magne_warning{kind="tasks_failing"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "All attempts of a task in the pool {{ $labels.name }} on {{ $labels.instance }} are failing."
+          description: "`magne-actors why {{ $labels.name }}` shows the task, its last error and its first failure."
+
       - alert: MagneTasksHanging
         expr: max without (kind, copy) (magne_warning{kind="tasks_hanging"})
         for: 5m
@@ -201,7 +211,7 @@ groups:
       - alert: MagneOtherWarning
         expr: |
           max without (copy) (magne_warning{
-            kind!~"pool_stopped|pool_stuck|tasks_failing|tasks_hanging|workers_crashing|falling_behind",
+            kind!~"pool_stopped|pool_stuck|tasks_failing|task_keeps_failing|tasks_hanging|workers_crashing|falling_behind",
             kind!~"publishing_failing|delays_late|delays_missing",
             kind!~"schedule_task_unknown|schedule_missed|schedule_failing",
             kind!~"schedule_overruled|throttle_overruled|config_differs|pool_overridden"

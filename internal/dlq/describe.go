@@ -14,3 +14,11 @@ func Describe(d *broker.Delivery, queue string) durable.Message {
 	described.ID = job.MessageID(d, m)
 	return described
 }
+
+// IsNoJob reports whether a dead letter names no task, and no pool has decoded it. It can only run as an event,
+// and so without a record.
+func IsNoJob(d *broker.Delivery) bool {
+	byBroker := d.Headers[headerNode] == nil
+	undecoded := byBroker || text(d.Headers, headerReason) == "decode"
+	return undecoded && len(d.Body) <= maxTaskBody && taskOf(d) == ""
+}

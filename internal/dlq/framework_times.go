@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/eventmark"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// This file changes the times that Celery and Dramatiq keep in their own messages.
+// This file changes the times that Celery and Dramatiq keep in their own messages. An event may have
+// fields with the same names, and is never changed.
 
 // ErrExpired means that a replayed job would be dropped, because its body has an expiry time that has passed.
 var ErrExpired = errors.New("the time `expires` in its body has passed, so it would not run")
@@ -20,6 +22,9 @@ var ErrExpired = errors.New("the time `expires` in its body has passed, so it wo
 // removeCeleryExpiry lets a replayed Celery job run after its expiry time, like any other job. Protocol 1 has that
 // time in the body, which a replay never changes.
 func removeCeleryExpiry(p *broker.Publication, now time.Time) error {
+	if eventmark.Of(p.Headers) != nil {
+		return nil
+	}
 	if p.Headers["task"] != nil && p.Headers["expires"] != nil {
 		p.Headers["expires"] = nil
 	}
@@ -37,6 +42,9 @@ func removeCeleryExpiry(p *broker.Publication, now time.Time) error {
 // SetETA changes the eta of a copy from Again, if it has one in Celery's headers or in Dramatiq's JSON. Otherwise
 // a rescheduled job would still wait for its old time.
 func SetETA(p *broker.Publication, due time.Time) {
+	if eventmark.Of(p.Headers) != nil {
+		return
+	}
 	if p.Headers["task"] != nil && p.Headers["eta"] != nil {
 		p.Headers["eta"] = due.UTC().Format("2006-01-02T15:04:05.000000+00:00")
 		return

@@ -9,12 +9,20 @@ type Waiting struct {
 	Replacements int64
 }
 
+// WaitingKind says why a job whose record is in the state waiting does not run.
+type WaitingKind string
+
+// A record has the first kind that fits.
+const (
+	WaitingThrottled WaitingKind = "throttled" // in the backlog of a limit
+	WaitingSuspended WaitingKind = "suspended" // a durable job that sleeps or waits
+	WaitingRetrying  WaitingKind = "retrying"  // has an error, and is due later
+	WaitingScheduled WaitingKind = "scheduled" // is due later
+	WaitingQueued    WaitingKind = "queued"
+)
+
 // WaitingRecords counts the records of a queue that are in the state waiting.
-type WaitingRecords struct {
-	All     int64
-	Queued  int64 // those whose jobs wait only for a worker
-	Delayed int64 // those of delayed jobs, of retries that are not due, and of jobs that wait for a limit
-}
+type WaitingRecords map[WaitingKind]int64
 
 // CountCursor says which records the next count of waiting jobs can skip. The zero value skips none.
 type CountCursor struct {

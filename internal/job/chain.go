@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -37,6 +38,8 @@ func insertResult(j *task.Job, result json.RawMessage) (err error) {
 	case j.Into == "":
 	case j.Into == task.IntoArgs:
 		j.Args, err = whole(result, '[', "an array")
+	case j.Into == task.IntoKwargs && rawjson.IsEmptyArray(result):
+		j.Kwargs = nil
 	case j.Into == task.IntoKwargs:
 		j.Kwargs, err = whole(result, '{', "an object")
 	case positional:

@@ -9,8 +9,16 @@ import (
 var (
 	// afterError matches what runtimes print after the message of a fatal error: the lines of a stack
 	// trace, and a closing line such as the version of Node.js.
-	afterError = regexp.MustCompile(`^(\s|}$|Node\.js v\d|exit status \d+$|Extension modules: )`)
-	namesError = regexp.MustCompile(`^(Caused by: |Exception in thread |panic: |fatal error: |FATAL ERROR: |Fatal Python error: |[\w.$]*(Error|Exception)\b)`)
+	afterError = regexp.MustCompile(`^(\s|}$|Node\.js v\d|exit status \d+$|Extension modules: |#\d+ \{main\}$|Did you mean\?  )`)
+	namesError = regexp.MustCompile(`^(Caused by: |Exception in thread |panic: |fatal error: |FATAL ERROR: |Fatal Python error: |[\w.$\\]*(Error|Exception)\b)|` +
+		phpFatal.String() + "|" + phpChained + "|" + rubyError)
+	// phpFatal allows for the time, which PHP adds if error_log names a file such as /dev/stderr.
+	phpFatal = regexp.MustCompile(`^(\[[^]]+\] )?(PHP )?(Fatal|Parse) error: |^Could not open input file: `)
+)
+
+const (
+	phpChained = `^Next [\w\\]+: `
+	rubyError  = `^\S.*:\d+:(in .+': | syntax error)`
 )
 
 // ErrorLine returns the line of a process's output that best explains its exit, or "" if all lines are
@@ -29,4 +37,21 @@ func ErrorLine(tail []Line) string {
 		}
 	}
 	return last
+}
+
+// ErrorOutput returns the non-blank lines of the stream on which a failed process has reported its error. That
+// is stderr, unless only stdout has a fatal error of PHP, which prints there by default. Other output may be data.
+func ErrorOutput(tail []Line) []Line {
+	lines := map[Stream][]Line{}
+	fatal := map[Stream]bool{}
+	for _, l := range tail {
+		if strings.TrimSpace(l.Text) != "" {
+			lines[l.Stream] = append(lines[l.Stream], l)
+			fatal[l.Stream] = fatal[l.Stream] || phpFatal.MatchString(l.Text)
+		}
+	}
+	if fatal[Stdout] && !fatal[Stderr] {
+		return lines[Stdout]
+	}
+	return lines[Stderr]
 }

@@ -25,3 +25,26 @@ func TestErrorLine(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorLineOfPHPAndRuby(t *testing.T) {
+	const trace = "\nStack trace:\n#0 a.php(1): f()\n#1 {main}\n"
+	const thrown = trace + "  thrown in a.php on line 1"
+	for _, c := range []struct{ before, want, after string }{
+		{"", "PHP Fatal error:  Uncaught LogicException: no stock in a.php:1", thrown},
+		{"", "[01-Jan-2027 05:00:00 UTC] PHP Fatal error:  Uncaught Error: x in a.php:1", thrown},
+		{"Fatal error: Uncaught LogicException: inner in a.php:1" + trace, `Next App\Bad: no stock in a.php:1`, thrown},
+		{"", `App\StockException: no stock in a.php:1`, trace},
+		{"", "o.rb:1:in `f': no stock (IOError)", "\nsecond line\n\tfrom o.rb:1:in `<main>'"},
+		{"", "o.rb:1:in 'Object#f': no stock (Shop::Empty)", "\n\tfrom o.rb:1:in '<main>'"},
+		{"", "o.rb:1:in `<main>': undefined method `siz' for []:Array (NoMethodError)", "\n\n[].siz\n  ^^^^\nDid you mean?  size"},
+		{"", "o.rb:1: syntax error, unexpected end-of-input", "\ndef (\n     ^"},
+	} {
+		var tail []Line
+		for text := range strings.SplitSeq(c.before+c.want+c.after, "\n") {
+			tail = append(tail, Line{Text: text})
+		}
+		if got := ErrorLine(tail); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

@@ -73,7 +73,7 @@ type Spec struct {
 	Env     []string // environment as KEY=value; see Env. MAGNE_SCOPE is added to it
 	Own     []string // further variables that differ between processes that share a template
 
-	// Template is set if the program supports templates, as sdk/python/magne_actors/_template.py
+	// Template is set if the program supports templates, as sdk/python/magne_actors/_frameworks/template.py
 	// does: after loading, it stays idle and forks the processes that the Host asks for. Processes
 	// whose Specs differ only in Own, Main and Log then share the memory of what was loaded. Linux only.
 	Template bool

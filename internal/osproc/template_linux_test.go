@@ -18,7 +18,7 @@ import (
 // the program, and then does what its variable OWN says.
 const sharing = `
 import os, socket, subprocess, sys, time
-from magne_actors._template import share, when_outdated
+from magne_actors._frameworks.template import share, when_outdated
 loader = os.getpid()
 server = socket.create_server(("127.0.0.1", int(os.environ["PORT"])))
 if not share():

@@ -17,7 +17,7 @@ func TestMalformedRows(t *testing.T) {
 		"\xff":                                 "not UTF-8",
 		`{"queue":"q"}`:                        "names no task",
 		head + `"kwarg":{}}`:                   `unknown key "kwarg"`,
-		head + `"id":17}`:                      "job: id cannot be a JSON number",
+		head + `"id":true}`:                    "job: id cannot be a JSON bool",
 		head + `"id":"a\u0000"}`:               "NUL",
 		head + `"at":"tomorrow"}`:              `want a time such as 2030-01-02T15:04:05Z, got "tomorrow"`,
 		head + `"delay":-1}`:                   "in the past",
@@ -66,5 +66,12 @@ func TestEncodeRefusesWhatCannotBePublished(t *testing.T) {
 		if _, err := Encode(&c.job, c.at, now); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
+	}
+}
+
+func TestRowFromPHP(t *testing.T) {
+	j, _, err := (&Row{Text: `{"queue":"q","task":"t","id":17,"kwargs":[],"headers":[]}`}).Job()
+	if err != nil || j.ID != "17" || j.Kwargs != nil {
+		t.Errorf("got %+v, %v, want the id 17 and no named arguments", j, err)
 	}
 }

@@ -219,7 +219,15 @@ func (s *Spool) accept(p *put, e *entry) {
 func (s *Spool) refuse(p *put, err error) {
 	s.mu.Lock()
 	s.stats.Refused++
+	shouldLog := errors.Is(err, ErrFull) && time.Since(s.loggedFull) >= time.Minute
+	if shouldLog {
+		s.loggedFull = time.Now()
+	}
 	s.mu.Unlock()
+	if shouldLog {
+		s.o.Logger.Warn("the spool is full, so further messages wait for the broker", "dir", s.o.Dir, "err", err,
+			"do", "find out why the broker accepts no messages; to spool more, raise the spool's size limit or free disk space")
+	}
 	p.done(nil, err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -15,8 +16,21 @@ var errForeign = errors.New("not a spool file")
 // isOurs reports whether a file may be a segment written by this package, judging by its name or, in
 // case it was renamed, by its first bytes. The spool never modifies or removes any other file.
 func isOurs(path string, text []byte) bool {
-	return regexp.MustCompile(`^\d{19}-\d+\`+segmentSuffix+`$`).MatchString(filepath.Base(path)) ||
-		len(text) >= segmentHead && string(text[:len(magic)]) == magic
+	return len(text) >= segmentHead && string(text[:len(magic)]) == magic ||
+		regexp.MustCompile(`^\d{19}-\d+\`+segmentSuffix+`$`).MatchString(filepath.Base(path))
+}
+
+// wasSegment reports whether a file with damagedSuffix is a segment. The embedded broker uses that suffix too.
+func wasSegment(path string) bool {
+	if readable(path) != nil {
+		return false
+	}
+	head := make([]byte, segmentHead)
+	if f, err := os.Open(path); err == nil {
+		_, _ = f.Read(head) // if this fails, the name decides
+		_ = f.Close()
+	}
+	return isOurs(strings.TrimSuffix(path, damagedSuffix)+segmentSuffix, head)
 }
 
 // readable returns errForeign unless path is a regular file. Opening a named pipe would block.

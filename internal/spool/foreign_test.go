@@ -136,3 +136,21 @@ func TestDelayedMessagesDeclareTheDelayQueues(t *testing.T) {
 		t.Errorf("%d left, %v, %d declarations, %d bindings, %d published", left, err, c.declarations, c.exits, len(c.got))
 	}
 }
+
+func TestDropLeavesDamagedFilesOfOtherPrograms(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Rename(segmentOf(t, dir, 1), filepath.Join(dir, "renamed.damaged")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "other.damaged"), []byte("data"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := open(t, dir, 0)
+	if _, err := s.Drop(); err != nil {
+		t.Error(err)
+	}
+	shut(t, s)
+	if left, err := os.ReadDir(dir); len(left) != 1 || left[0].Name() != "other.damaged" {
+		t.Errorf("got %v, %v, want only other.damaged", left, err)
+	}
+}

@@ -60,7 +60,9 @@ func segmentsOf(dir string) (segments, damaged []string, err error) {
 		case segmentSuffix:
 			segments = append(segments, filepath.Join(dir, e.Name()))
 		case damagedSuffix:
-			damaged = append(damaged, filepath.Join(dir, e.Name()))
+			if path := filepath.Join(dir, e.Name()); wasSegment(path) {
+				damaged = append(damaged, path)
+			}
 		}
 	}
 	slices.Sort(segments)

@@ -24,7 +24,7 @@ type Options struct {
 	Dir string
 	// MaxBytes limits the total size of the directory's files. Default: 256 MiB.
 	MaxBytes int64
-	// Logger receives reports of damaged files and disk errors. Default: no logging.
+	// Logger receives reports of damaged files, disk errors and a full spool. Default: no logging.
 	Logger *slog.Logger
 }
 
@@ -52,7 +52,8 @@ type Spool struct {
 	ready       list.List     // *entry values that are ready to publish, oldest first
 	later       retryHeap     // messages waiting for a retry
 	held        int
-	unconfirmed int // number of messages published and not yet confirmed
+	unconfirmed int       // number of messages published and not yet confirmed
+	loggedFull  time.Time // when ErrFull was last logged
 	stats       broker.SpoolStats
 	entries     map[*entry]struct{} // all messages that are not done; Stats finds the oldest here
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -521,5 +522,24 @@ func TestASuccessKeepsTheErrorOfAMessageThatIsLeft(t *testing.T) {
 	}
 	if st := s.Stats(); st.Messages != 1 || st.LastError == "" {
 		t.Errorf("got %+v, want the reason why a message is left", st)
+	}
+}
+
+func TestAFullSpoolIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	s, err := spool.Open(spool.Options{Dir: t.TempDir(), MaxBytes: 64 << 10, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	large := message("large")
+	large.Body = make([]byte, 64<<10)
+	for range 3 {
+		if _, err := put(s, large); !errors.Is(err, spool.ErrFull) {
+			t.Errorf("got %v, want ErrFull", err)
+		}
+	}
+	shut(t, s)
+	if strings.Count(log.String(), "further messages wait") != 1 {
+		t.Errorf("got the log %q, want one warning", &log)
 	}
 }

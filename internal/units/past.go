@@ -15,3 +15,25 @@ func ParsePast(text string, now time.Time) (time.Time, bool) {
 	}
 	return time.Time{}, false
 }
+
+// ParseSince is like ParsePast, and also accepts the times that the views print: "18:10", "18:10:05" and
+// "18:10 on 2 Jan". They mean the latest such time up to now, in the time zone of now.
+func ParseSince(text string, now time.Time) (time.Time, bool) {
+	for _, layout := range []string{"15:04", time.TimeOnly} {
+		if t, err := time.Parse(layout, text); err == nil {
+			t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
+			if t.After(now) {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, true
+		}
+	}
+	if t, err := time.Parse("15:04 on 2 Jan", text); err == nil {
+		t = time.Date(now.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), 0, 0, now.Location())
+		if t.After(now) {
+			t = t.AddDate(-1, 0, 0)
+		}
+		return t, true
+	}
+	return ParsePast(text, now)
+}

@@ -243,6 +243,7 @@ func (s *Oneshot) Inspect(n *supervisor.Node) {
 	running := s.running.Load()
 	done := s.done.Load()
 	failed := s.failed.Load()
+	n.Oneshot = true
 	n.Running = &running
 	n.TasksDone = &done
 	n.TasksFailed = &failed

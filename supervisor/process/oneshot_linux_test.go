@@ -504,3 +504,20 @@ func TestOneshotThatExitsWithZeroAfterSigterm(t *testing.T) {
 		}
 	}
 }
+
+func TestOneshotErrorMayComeFromStdout(t *testing.T) {
+	for _, c := range []struct{ script, message, traceback string }{
+		{"echo Could not open input file: x; echo >&2", "Could not open input file: x", "Could not open input file: x"},
+		{"echo ada@example.com", "nothing on stderr", ""},
+		{"echo started >&2; echo Fatal error: x; echo '  thrown in'", "Fatal error: x", "Fatal error: x\n  thrown in"},
+		{"echo PHP Fatal error: x >&2; echo Fatal error: x", "PHP Fatal error: x", "PHP Fatal error: x"},
+	} {
+		t.Run(c.script, func(t *testing.T) {
+			s, _ := oneshot(t, c.script+"; exit 255")
+			err := s.Run(t.Context(), &task.Message{Name: "x", Attempt: 1})
+			if e, ok := errors.AsType[*process.TaskError](err); !ok || e.Message != c.message || e.Traceback != c.traceback {
+				t.Errorf("got %#v, want %q with the traceback %q", err, c.message, c.traceback)
+			}
+		})
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -73,29 +72,26 @@ func lost(exit osproc.Exit, end stopCause) *LostError {
 	return e
 }
 
-// taskError builds the error for a failed task from the exit status and the last lines of stderr.
+// taskError builds the error for a failed task from the exit status and the last lines of output.
 func taskError(exit osproc.Exit, end stopCause) *TaskError {
-	e := &TaskError{Kind: fmt.Sprintf("exit status %d", exit.Code), Traceback: lastLines(exit.Tail, 20, 8<<10)}
+	output := osproc.ErrorOutput(exit.Tail)
+	e := &TaskError{Kind: fmt.Sprintf("exit status %d", exit.Code), Traceback: lastLines(output, 20, 8<<10)}
 	if end.after > 0 {
 		e.Kind = fmt.Sprintf("TERM after %v, %s", end.after, e.Kind)
 		e.Timeout = true
 	}
-	stderr := slices.DeleteFunc(slices.Clone(exit.Tail), func(l osproc.Line) bool { return l.Stream != osproc.Stderr })
-	e.Message = lastLines([]osproc.Line{{Stream: osproc.Stderr, Text: osproc.ErrorLine(stderr)}}, 1, 512)
+	e.Message = lastLines([]osproc.Line{{Text: osproc.ErrorLine(output)}}, 1, 512)
 	if e.Message == "" {
 		e.Message = "nothing on stderr"
 	}
 	return e
 }
 
-// lastLines joins the last n non-blank lines of stderr, limited to about the given number of bytes.
+// lastLines joins the last n lines, limited to about the given number of bytes.
 func lastLines(tail []osproc.Line, n, bytes int) string {
 	var last []string
 	for i := len(tail) - 1; i >= 0 && len(last) < n && bytes > 0; i-- {
 		text := strings.ToValidUTF8(strings.TrimRight(tail[i].Text, " \t\r"), "\uFFFD")
-		if tail[i].Stream != osproc.Stderr || text == "" {
-			continue
-		}
 		text = clip.Text(text, bytes)
 		bytes -= len(text)
 		last = append([]string{text}, last...)

@@ -98,7 +98,7 @@ func TestLastLines(t *testing.T) {
 	}{
 		{1, 100, "0123456789"}, {1, 4, "0123..."}, {2, 100, "bad \uFFFD\n0123456789"}, {9, 100, "first\nbad \uFFFD\n0123456789"}, {9, 10, "0123456789"},
 	} {
-		if got := lastLines(tail, tt.n, tt.bytes); got != tt.want {
+		if got := lastLines(osproc.ErrorOutput(tail), tt.n, tt.bytes); got != tt.want {
 			t.Errorf("%d lines, %d bytes: got %q, want %q", tt.n, tt.bytes, got, tt.want)
 		}
 	}

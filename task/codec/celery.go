@@ -73,7 +73,7 @@ func (c Celery) decode(r *task.Raw) (*task.Message, error) {
 // celeryV1 is the body of protocol 1.
 type celeryV1 struct {
 	Task    string          `json:"task"`
-	ID      string          `json:"id"`
+	ID      rawjson.ID      `json:"id"`
 	Args    json.RawMessage `json:"args"`
 	Kwargs  json.RawMessage `json:"kwargs"`
 	ETA     string          `json:"eta"`
@@ -92,7 +92,7 @@ func (c Celery) decodeV1(r *task.Raw) (*task.Message, error) {
 	case body.Task == "":
 		return nil, errors.New("neither a header nor the body names a task: this is not a Celery message")
 	}
-	m := &task.Message{Name: body.Task, ID: body.ID}
+	m := &task.Message{Name: body.Task, ID: string(body.ID)}
 	if err := setTime(&m.NotBefore, "eta", body.ETA); err != nil {
 		return nil, err
 	}

@@ -28,6 +28,9 @@ type key struct {
 	field field
 }
 
+// errNoTask follows the key of the task in an error.
+var errNoTask = errors.New("missing")
+
 // decode reads an envelope with the given keys.
 func decode(r *task.Raw, keys []key) (*task.Message, error) {
 	body, err := Plain(r)
@@ -63,7 +66,7 @@ func decode(r *task.Raw, keys []key) (*task.Message, error) {
 		}
 	}
 	if !seen[fieldTask] {
-		return nil, fmt.Errorf("%s: missing", keys[0].name)
+		return nil, fmt.Errorf("%s: %w", keys[0].name, errNoTask)
 	}
 	addProperties(m, r)
 	return m, nil
@@ -97,7 +100,14 @@ func set(m *task.Message, f field, value []byte) error {
 		return nil
 	}
 	if want := typeOf(f); value[0] != want {
-		return fmt.Errorf(": want %s, got %s", rawjson.Describe(want), rawjson.Describe(value[0]))
+		switch {
+		case want == '{' && rawjson.IsEmptyArray(value):
+			return nil
+		case f == fieldID && rawjson.IsNumber(value):
+			value = fmt.Appendf(nil, `"%s"`, value)
+		default:
+			return fmt.Errorf(": want %s, got %s", rawjson.Describe(want), rawjson.Describe(value[0]))
+		}
 	}
 	switch f {
 	case fieldTask:

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -38,10 +39,10 @@ func FuzzDecodeJSON(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var want struct {
 			Task    *string
-			ID      string
+			ID      rawjson.ID
 			Args    json.RawMessage
 			Kwargs  json.RawMessage
-			Headers map[string]string
+			Headers rawjson.Strings
 		}
 		m, err := codec.JSON{}.Decode(&task.Raw{Body: body})
 		ref := json.Unmarshal(body, &want)
@@ -56,7 +57,10 @@ func FuzzDecodeJSON(f *testing.F) {
 			t.Fatalf("%q: accepted, encoding/json says %v", body, ref)
 		}
 		want.Args, want.Kwargs = given(want.Args), given(want.Kwargs)
-		if m.Name != *want.Task || m.ID != want.ID || !bytes.Equal(m.Args, want.Args) || !bytes.Equal(m.Kwargs, want.Kwargs) {
+		if rawjson.IsEmptyArray(want.Kwargs) {
+			want.Kwargs = nil
+		}
+		if m.Name != *want.Task || m.ID != string(want.ID) || !bytes.Equal(m.Args, want.Args) || !bytes.Equal(m.Kwargs, want.Kwargs) {
 			t.Fatalf("%q: got %+v, encoding/json has %+v", body, m, want)
 		}
 		if len(m.Headers) != len(want.Headers) {

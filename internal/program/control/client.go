@@ -225,6 +225,9 @@ func (c Client) refused(r reply) error {
 	if r.code == http.StatusTemporaryRedirect { // ServeMux redirects a path whose id contains . or //
 		return fmt.Errorf("control: %s: %w", c, ErrNotFound)
 	}
+	if r.code == http.StatusBadRequest && bytes.Contains(r.body, []byte("HTTP request to an HTTPS server")) { // from net/http
+		return fmt.Errorf("control: %s: that port uses TLS: begin the address with https://", c)
+	}
 	if json.Unmarshal(r.body, &p) != nil || p.Error == "" {
 		return fmt.Errorf("control: %s: unexpected answer %s", c, r.status)
 	}

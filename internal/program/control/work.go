@@ -154,13 +154,13 @@ const (
 	AtTasks   Stage = "tasks"
 )
 
-// Distinct keeps the first warning of each kind about each name. The replicas of an instance often
+// Distinct keeps the first warning of each kind about each name and task. The replicas of an instance often
 // have the same ones; if their figures differ, the warning that is kept says so.
 func Distinct(all []supervisor.Warning) (distinct []supervisor.Warning) {
 	const others = " (These are the figures of one replica; others have this warning too.)"
-	index := map[[2]string]int{}
+	index := map[[3]string]int{}
 	for _, w := range all {
-		key := [2]string{w.Kind, w.Name}
+		key := [3]string{w.Kind, w.Name, w.Task}
 		if i, seen := index[key]; !seen {
 			index[key] = len(distinct)
 			distinct = append(distinct, w)

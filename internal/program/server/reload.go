@@ -320,6 +320,8 @@ func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []con
 		c := r.planPool(running, next, name)
 		if c.Action == config.ActionKeep {
 			c.Text += byOperator(options[name], stats)
+		} else if undoesOperator(c) && byOperator(options[name], stats) != "" {
+			c.Text += "; this undoes what `scale` or `limit` has set"
 		}
 		all = append(all, c)
 	}
@@ -329,6 +331,15 @@ func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []con
 		}
 	}
 	return all
+}
+
+// undoesOperator reports whether c resets a pool's size and watermarks, although the file does not change them.
+func undoesOperator(c control.Change) bool {
+	resizes := slices.ContainsFunc(c.Keys, func(key string) bool {
+		section, _, _ := strings.Cut(key, ".")
+		return slices.Contains([]string{"mode", "workers", "size", "watermarks"}, section)
+	})
+	return (c.Action == config.ActionRoll || c.Action == config.ActionRestart) && len(c.Keys) > 0 && !resizes
 }
 
 // byOperator describes what `scale` or `limit` has changed in a pool, or returns "". Such a change

@@ -338,3 +338,21 @@ func TestReloadFailsUntilTheRestartedPoolRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestPlanSaysThatARollUndoesScale(t *testing.T) {
+	f := parsed(t, "  a: {mode: process, workers: 2, process: {command: [/bin/cat]}}\n")
+	for _, c := range []struct {
+		running int64
+		inFile  string
+		want    bool
+	}{{5, "2", true}, {2, "2", false}, {2, "3", false}} {
+		system := &fakePools{}
+		r := reloading(t, f, system, &f)
+		o := mustOptions(t, r, f)["a"]
+		system.stats = []actors.PoolStats{{Pool: "a", Size: c.running, High: int64(o.High), Low: int64(o.Low)}}
+		next := parsed(t, "  a: {mode: process, workers: "+c.inFile+", process: {command: [/bin/sh]}}\n")
+		if text := r.plan(next, mustOptions(t, r, next))[0].Text; strings.Contains(text, "undoes what `scale`") != c.want {
+			t.Errorf("%+v: got %q", c, text)
+		}
+	}
+}

@@ -56,8 +56,9 @@ func Project() Rules {
 			"internal/stop":       {"task"},
 			"task":                {"internal/clip", "internal/durable", "internal/rawjson"},
 			"internal/rawjson":    nil,
+			"internal/eventmark":  nil,
 			"task/builtin":        {"task", "internal/clip"},
-			"task/codec":          {"task", "internal/rawjson"},
+			"task/codec":          {"task", "internal/eventmark", "internal/rawjson"},
 			"task/dedup":          {"internal/stop", "internal/durable", "task"},
 			"task/dedup/sqlstore": {"task", "task/dedup"},
 			"task/httptask":       {"task", "internal/clip", "internal/durable"},
@@ -93,7 +94,7 @@ func Project() Rules {
 			Dir: "actors",
 			Files: []string{
 				"broker", "broker_connection", "broker_consumer", "broker_pump", "pool", "run", "router", "router_dispatch",
-				"router_ledger", "router_settle", "router_complete", "worker", "verdict",
+				"router_ledger", "router_settle", "router_complete", "router_retry", "worker", "disposition",
 			},
 			Features: []string{
 				"record", "records", "recorded", "recording", "recorder", "store", "stored", "claim", "claimed", "lease", "leased",
@@ -101,7 +102,7 @@ func Project() Rules {
 				"limits", "limited", "limiter", "fair", "throttle", "throttles", "deferrer", "backlog", "partition", "unique", "quotas",
 			},
 			Boundaries: []string{"recorder", "limits", "limiter", "newLimiter", "limiterMessage", "runLimits"},
-			MaxLines:   19,
+			MaxLines:   21,
 		},
 		MaxFile: 650, MaxFunc: 80, P90Func: 36,
 	}

@@ -59,9 +59,21 @@ func Alarm(t testing.TB, n *testenv.Node, on bool) {
 // may still requeue deliveries whose tasks have run.
 func AllAcked(t testing.TB, node *testenv.Node, queue string) {
 	t.Helper()
+	untilQueryIsZero(t, node, queue, "query_messages_total")
+}
+
+// AllReturned waits until a quorum queue has no unacked message. The queue takes back the messages of a
+// closed connection a moment later, and until then its length leaves them out.
+func AllReturned(t testing.TB, node *testenv.Node, queue string) {
+	t.Helper()
+	untilQueryIsZero(t, node, queue, "query_messages_checked_out")
+}
+
+func untilQueryIsZero(t testing.TB, node *testenv.Node, queue, query string) {
+	t.Helper()
 	ask := fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
-		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N`, queue)
-	testenv.Eventually(t, "no message in "+queue+", ready or unacked", func() (bool, any) {
+		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:%s/1), N`, queue, query)
+	testenv.Eventually(t, query+" is 0 for "+queue, func() (bool, any) {
 		n, err := node.Eval(t.Context(), ask)
 		if err != nil {
 			return false, err

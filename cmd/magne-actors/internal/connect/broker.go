@@ -85,9 +85,11 @@ func (f *BrokerFlags) AddDetailFlags(cmd *cobra.Command) {
 type Broker struct {
 	Env    *term.Env
 	Flags  *BrokerFlags
-	File   *config.File // nil with --url
+	File   *config.File // nil with --url, or if only variables name the broker
 	Dialer amqp.Dialer
 	Admin  *amqp.Admin
+
+	settings config.Broker // of an external broker, from File or from the variables
 }
 
 // WithBroker connects to the broker, calls do, and disconnects. SIGINT, SIGTERM and --timeout cancel
@@ -124,9 +126,8 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		if f.asks() {
 			q.File, err = f.ask(ctx, e)
 			noInstance := errors.Is(err, fs.ErrNotExist) || errors.Is(err, control.ErrOtherInstance)
-			if url := strings.TrimSpace(os.Getenv("MAGNE_BROKER_URL")); f.mayAsk && f.Socket == "" && noInstance && PlausibleURL(url) {
-				f.URL = url
-				return BrokerOf(ctx, e, f)
+			if url := strings.TrimSpace(os.Getenv("MAGNE_BROKER_URL")); f.mayAsk && f.Socket == "" && noInstance && url != "" {
+				return brokerFromVariables(e, f, url)
 			}
 		} else {
 			q.File, err = Read(e, f.File)
@@ -139,13 +140,48 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		}
 		if q.File.Broker.IsEmbedded() {
 			q.reachEmbedded(ctx)
+		} else {
+			q.settings = q.File.Broker
 		}
 		if f.tunnel != "" {
 			q.Dialer = amqp.Dialer{URL: f.tunnel, NetDial: control.Client{Socket: f.Socket}.DialBroker}
 		}
 	}
-	q.Dialer.ConnectionName = "magne-actors queue"
+	q.Dialer.ConnectionName = connectionName
 	return q, nil
+}
+
+const connectionName = "magne-actors queue"
+
+// brokerFromVariables is for a command that has neither a configuration file nor an instance. It reads the
+// variables for the connection as run does, except for those that the URL contradicts.
+func brokerFromVariables(e *term.Env, f *BrokerFlags, url string) (*Broker, error) {
+	prefixes := []string{"REQUIRE_TLS=", "MANAGEMENT="}
+	if !HasPassword(url) {
+		prefixes = append(prefixes, "AUTH_")
+	}
+	if !strings.HasPrefix(url, "amqp://") {
+		prefixes = append(prefixes, "TLS_")
+	}
+	environ := []string{"MAGNE_BROKER_URL=" + url}
+	for _, variable := range os.Environ() {
+		for _, prefix := range prefixes {
+			if strings.HasPrefix(variable, "MAGNE_BROKER_"+prefix) {
+				environ = append(environ, variable)
+			}
+		}
+	}
+	const text = "version: 1\npools: {work: {}}\n" // a configuration needs a pool
+	file, err := config.Parse(strings.NewReader(text), "the environment", environ)
+	if err != nil {
+		return nil, exit.UsageError(err, "correct the variables that begin with MAGNE_BROKER_, or name the broker with --url")
+	}
+	dialer, err := file.AMQP(nil)
+	if err != nil {
+		return nil, err
+	}
+	dialer.ConnectionName = connectionName
+	return &Broker{Env: e, Flags: f, Dialer: dialer, settings: file.Broker}, nil
 }
 
 // reachEmbedded connects through the control socket if the broker has no listener, or one that rejects the

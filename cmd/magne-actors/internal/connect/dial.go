@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
@@ -28,13 +29,12 @@ func Unreachable(f *config.File, err error) error {
 		switch {
 		case errors.Is(err, broker.ErrVhost):
 			return exit.Failed(exit.CodeUnreachable, err, "the broker is reachable: check the virtual host at the end of its URL, and whether the user may use it")
+		case errors.Is(err, broker.ErrDenied) && f != nil && f.Broker.Auth.Mechanism == "external":
+			return exit.Failed(exit.CodeUnreachable, err, "the broker is reachable: check that it has a user with the name in the client certificate, and ssl_cert_login_from in rabbitmq.conf")
 		case errors.Is(err, broker.ErrDenied):
 			return exit.Failed(exit.CodeUnreachable, err, "the broker is reachable: check user and password (%s)", credentialsOf(f))
 		}
-		if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
-			return exit.Failed(exit.CodeUnreachable, err, "that port does not use TLS: amqps:// needs the TLS port, which is 5671 on most brokers")
-		}
-		return exit.Failed(exit.CodeUnreachable, err, "is the broker running, and its address right?")
+		return exit.Failed(exit.CodeUnreachable, err, "%s", connectAdvice(err))
 	}
 	at := f.Broker.Embedded.Listen
 	switch {
@@ -49,10 +49,26 @@ func Unreachable(f *config.File, err error) error {
 		"  this configuration? (`magne-actors broker` runs the broker alone)")
 }
 
+// connectAdvice says what to do about a connection that has failed before the login.
+func connectAdvice(err error) string {
+	var handshake interface{ TLSFailed() bool }
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "that port does not use TLS: amqps:// needs the TLS port, which is 5671 on most brokers"
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "name the authority that has signed the broker's certificate in broker.tls.ca_file, or with ?cacertfile= in the URL"
+	case errors.As(err, new(x509.HostnameError)):
+		return "put a name from the broker's certificate into broker.tls.server_name, or use it as the URL's host"
+	case errors.As(err, &handshake):
+		return "check broker.tls and the certificates; for a remote error, the broker's log has the reason"
+	}
+	return "is the broker running, and its address right?"
+}
+
 // credentialsOf names the flag or the keys that supply the broker's user and password.
 func credentialsOf(f *config.File) string {
 	if f == nil {
-		return "--url"
+		return "--url or MAGNE_BROKER_URL"
 	}
 	return "broker.url and broker.auth"
 }
@@ -86,4 +102,14 @@ func WithoutLogin(address string) string {
 		return "the broker"
 	}
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
+}
+
+// HasPassword reports whether a URL contains a password.
+func HasPassword(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil {
+		return false
+	}
+	_, found := u.User.Password()
+	return found
 }

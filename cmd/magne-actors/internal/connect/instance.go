@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -46,6 +47,9 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 	return func() (control.Client, error) {
 		f.file = *file
 		if f.address != "" {
+			if f.caFile != "" && strings.HasPrefix(f.address, "http://") {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: --ca-file is not used, and the token is sent unencrypted: begin --address with https://")
+			}
 			return f.remote()
 		}
 		for _, flag := range []string{"token-file", "ca-file"} {
@@ -102,6 +106,9 @@ func (f *instanceFlags) remote() (control.Client, error) {
 	if f.caFile == "" {
 		return c, nil
 	}
+	if !strings.Contains(c.Address, "://") {
+		c.Address = "https://" + c.Address
+	}
 	pem, err := os.ReadFile(f.caFile)
 	if err != nil {
 		return c, exit.UsageError(err, "--ca-file names a file of certificates")
@@ -116,6 +123,8 @@ func (f *instanceFlags) remote() (control.Client, error) {
 // NoInstance adds an exit status and advice to an error of the control client.
 func NoInstance(err error) error {
 	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return exit.Failed(exit.CodeUnreachable, err, "--address needs a host name that is in the instance's certificate, and --ca-file the authority that has signed it")
 	case errors.Is(err, control.ErrUncertain):
 		return exit.Failed(exit.CodeUnreachable, err, "when `magne-actors status` answers, check the result, and run the command again if it has had no effect")
 	case errors.Is(err, control.ErrDenied):

@@ -1,7 +1,9 @@
 package connect
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/url"
@@ -40,7 +42,7 @@ var ErrCannotList = errors.New("AMQP cannot list the queues of a broker")
 // RabbitMQ.
 func (q *Broker) All(ctx context.Context) ([]Queue, error) {
 	switch {
-	case q.Flags.Socket != "" && (q.File == nil || q.File.Broker.IsEmbedded()):
+	case q.ListsBySocket():
 		return q.fromSocket(ctx, q.Flags.Socket)
 	case q.ManagementURL() != "":
 		return q.fromManagement(ctx)
@@ -52,14 +54,17 @@ func (q *Broker) All(ctx context.Context) ([]Queue, error) {
 
 // ManagementURL returns the URL of RabbitMQ's management API, or "" if none is configured.
 func (q *Broker) ManagementURL() string {
-	if q.Flags.management == "" && q.File != nil && !q.File.Broker.IsEmbedded() {
-		return q.File.Broker.Management.Reveal()
-	}
-	return q.Flags.management
+	return cmp.Or(q.Flags.management, q.settings.Management.Reveal())
+}
+
+// ListsBySocket reports whether the control socket lists the queues, even if there is a management API. An
+// instance can list only those of its embedded broker.
+func (q *Broker) ListsBySocket() bool {
+	return q.Flags.Socket != "" && (q.File == nil || q.File.Broker.IsEmbedded())
 }
 
 // API returns a client for the management API, and the virtual host to query.
-func (q *Broker) API() (c *management.Client, vhost string, err error) {
+func (q *Broker) API(ctx context.Context) (c *management.Client, vhost string, err error) {
 	if c, err = management.New(q.ManagementURL()); err != nil {
 		return nil, "", exit.UsageError(err, "--management or broker.management names the API")
 	}
@@ -67,21 +72,29 @@ func (q *Broker) API() (c *management.Client, vhost string, err error) {
 	if err != nil {
 		return nil, "", BadURL()
 	}
-	if !c.HasUser() && u.User != nil {
-		password, _ := u.User.Password()
-		c = c.As(u.User.Username(), password)
+	if !c.HasUser() {
+		user := u.User.Username()
+		password, inURL := u.User.Password()
+		wouldExposePassword := u.Scheme == "amqps" && !strings.HasPrefix(q.ManagementURL(), "https://")
+		if !inURL && q.Dialer.Login != nil && !wouldExposePassword {
+			if user, password, err = q.Dialer.Login(ctx); err != nil {
+				return nil, "", exit.UsageError(err, "check broker.auth, which has the login for the management API")
+			}
+		}
+		c = c.As(user, password)
 	}
+	c.CAFile = cmp.Or(q.settings.TLS.CAFile, u.Query().Get("cacertfile"))
 	return c, q.Vhost(), nil
 }
 
 func (q *Broker) fromManagement(ctx context.Context) ([]Queue, error) {
-	c, vhost, err := q.API()
+	c, vhost, err := q.API(ctx)
 	if err != nil {
 		return nil, err
 	}
 	list, err := c.Queues(ctx, vhost)
 	if err != nil {
-		return nil, exit.Failed(exit.CodeUnreachable, err, "--management or broker.management names the API; on the broker, `rabbitmq-plugins enable rabbitmq_management` switches it on")
+		return nil, exit.Failed(exit.CodeUnreachable, err, "%s", managementAdvice(err))
 	}
 	all := make([]Queue, len(list))
 	for i, m := range list {
@@ -91,6 +104,17 @@ func (q *Broker) fromManagement(ctx context.Context) ([]Queue, error) {
 		}
 	}
 	return all, nil
+}
+
+func managementAdvice(err error) string {
+	if errors.Is(err, management.ErrDenied) {
+		return "put a user with the tag monitoring, and its password, into the URL in --management or broker.management.\n" +
+			"  If the broker uses TLS, the login in broker.auth is sent only to an https:// address"
+	}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return "the API's URL needs a host name that is in its certificate; name a private authority in broker.tls.ca_file or SSL_CERT_FILE"
+	}
+	return "--management or broker.management names the API, without /api; on the broker, `rabbitmq-plugins enable rabbitmq_management` switches it on"
 }
 
 // fromSocket gets the queues from the process that runs the embedded broker. If socket is empty, it

@@ -45,7 +45,7 @@ func newJobListCmd(e *term.Env) *cobra.Command {
 	fs.StringVar(&f.Queue, "queue", "", "only jobs from this `QUEUE`")
 	fs.StringVar(&f.Task, "task", "", "only jobs of this `TASK`")
 	fs.StringVar(&f.IDPrefix, "id", "", "only jobs whose id starts with `PREFIX`")
-	fs.StringVar(&f.since, "since", "", "only jobs that changed since this `TIME`: 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 2h, 7d")
+	fs.StringVar(&f.since, "since", "", "only jobs that changed since this `TIME`: 2026-12-01T08:00:00Z, 2026-12-01, 18:10, or how long ago: 2h, 7d")
 	fs.StringVar(&f.Grep, "grep", "", "only jobs whose arguments, result or error contain this `TEXT`; slow in a large store without other filters")
 	fs.IntVar(&f.Limit, "limit", 50, fmt.Sprint("jobs on a page, at most ", store.MaxLimit))
 	fs.StringVar(&f.After, "after", "", "continue at this `POSITION`, which the previous page has printed")
@@ -68,8 +68,8 @@ func (f *jobListFlags) list(ctx context.Context, l *runner, _ []string) error {
 	}
 	if f.since != "" {
 		var ok bool
-		if f.Since, ok = units.ParsePast(f.since, time.Now()); !ok {
-			return exit.UsageError(fmt.Errorf("--since %.40q is not a valid time", f.since), "write --since 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 2h, 7d")
+		if f.Since, ok = units.ParseSince(f.since, time.Now()); !ok {
+			return exit.UsageError(fmt.Errorf("--since %.40q is not a valid time", f.since), "write --since 2026-12-01T08:00:00Z, 2026-12-01, 18:10, or how long ago: 2h, 7d")
 		}
 	}
 	f.State = store.State(f.state.Word)

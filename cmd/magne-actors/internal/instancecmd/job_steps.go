@@ -39,7 +39,7 @@ func newJobSignalCmd(e *term.Env) *cobra.Command {
 	}
 	var o durable.SignalOptions
 	cmd.Flags().StringVar(&o.Key, "key", "", "signals of one name with the same key count once, so the command is safe to repeat")
-	cmd.Flags().DurationVar(&o.Expires, "expires", 0, "drop the signal if no wait has taken it within this time")
+	cmd.Flags().DurationVar(&o.Expires, "expires", 0, "drop the signal if no wait has taken it within this time (only for durable tasks)")
 	cmd.ValidArgsFunction = newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		return signalJob(durable.WithSignalOptions(ctx, o), l, args)
 	}).completeJobID
@@ -71,6 +71,9 @@ func signalJob(ctx context.Context, l *runner, args []string) error {
 	if note != "" {
 		fmt.Fprintln(l.Stderr, note)
 	}
+	if warning := signalOptionsWarning(&r, name, value, durable.SignalOptionsOf(ctx)); warning != "" {
+		fmt.Fprintln(l.Stderr, warning)
+	}
 	return l.Print(r, fmt.Sprintf("job %s has the signal %s\n", display.Printable(id), display.Printable(name)))
 }
 
@@ -100,7 +103,10 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 	case got.State != store.StepDone:
 		return "", fmt.Errorf("job %s has already ended in the state %s", id, r.State)
 	case got.Value != nil && display.JSON(got.Value) != display.JSON(value):
-		return "an earlier signal of that name counts instead, with the value " + valueText(got.Value), nil
+		// Until a job has used a step, its record does not show whether the task is durable.
+		return "an earlier signal of that name has the value " + valueText(got.Value) + "; only a durable task gets later ones too, one for each key", nil
+	case r.State == store.Done:
+		return "the job has received such a signal, and has succeeded", nil
 	case r.State == store.Failed && r.Error != nil && r.Error.Kind == task.KindWaitTimeout:
 		return "the job is a dead letter because a wait has timed out, and a replay gets the same timeout: send the job again with a new id", nil
 	case r.State == store.Failed, r.State == store.Cancelled:
@@ -111,6 +117,24 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 		return "no worker has started a job with the id " + id + ", so check the id; the signal is kept for it", nil
 	}
 	return "", nil
+}
+
+// signalOptionsWarning says if --expires may have no effect, or if --key may have made the job ignore the value.
+func signalOptionsWarning(r *store.Record, name string, value json.RawMessage, o durable.SignalOptions) string {
+	var mayNotBeDurable, isUnread bool
+	for _, s := range r.Steps {
+		if s.Kind == store.StepSignal && s.Name == name {
+			mayNotBeDurable = s.State != durable.StateUnread
+			isUnread = isUnread || s.Value == nil || display.JSON(s.Value) == display.JSON(value)
+		}
+	}
+	switch {
+	case o.Expires > 0 && mayNotBeDurable:
+		return "--expires applies only if the task is durable: any other task can also get the signal later"
+	case o.Key != "" && !mayNotBeDurable && !isUnread && !hasTaken(r, name, value):
+		return "the job's record does not show this value: if an earlier signal had the same key, this one is ignored, even if that one has expired"
+	}
+	return ""
 }
 
 // hasTaken reports whether a durable job has taken such a signal.

@@ -13,7 +13,7 @@ func newWorkerExampleCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "example",
 		Short: "Run the example worker of the file that init writes",
-		Long: "example is a worker process with one task, hello, which returns its arguments. It is the\n" +
+		Long: "example is a worker process with one task, hello, which returns its positional arguments. It is the\n" +
 			"process.command of the file that init writes, so that this file runs with nothing else installed.",
 		Example: "  magne-actors worker check -- magne-actors worker example",
 		Args:    term.NoArgs,

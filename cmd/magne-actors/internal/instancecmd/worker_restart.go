@@ -54,6 +54,9 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		if pool := poolName(args[0]); len(treeview.Slots(root, pool)) > 0 {
 			return l.roll(ctx, root, pool)
 		}
+		if pools := treeview.FindAll(root, "pool:"+poolName(args[0])); slices.ContainsFunc(pools, hasOneshot) {
+			return l.restartOneshot(ctx, poolName(args[0]), pools)
+		}
 		if _, err := l.client.Do(ctx, control.Command{Verb: "recycle", On: args[0]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
@@ -74,6 +77,9 @@ func (l *runner) rollAll(ctx context.Context) error {
 		return err
 	}
 	slots := replaceable(root)
+	if len(slots) == 0 && hasOneshot(root) {
+		return l.restartOneshot(ctx, "pools", nil)
+	}
 	if len(slots) == 0 {
 		return exit.UsageError(errors.New("the instance has no worker processes"), "restart the instance to load new code")
 	}
@@ -90,6 +96,22 @@ func (l *runner) rollAll(ctx context.Context) error {
 		return err
 	}
 	return l.Print(operated{Slot: "pools", Done: "restart", Slots: done}, "all pools run new processes\n")
+}
+
+func hasOneshot(n *supervisor.Node) bool {
+	return n.Oneshot || slices.ContainsFunc(n.Children, hasOneshot)
+}
+
+// restartOneshot restarts those of the pools that are parked. The others have no process to replace.
+func (l *runner) restartOneshot(ctx context.Context, name string, pools []*supervisor.Node) (err error) {
+	result := operated{Slot: name, Done: "restart"}
+	if parked := replaceable(&supervisor.Node{Children: pools}); len(parked) > 0 {
+		result.Slots, err = l.replace(ctx, parked, func(*supervisor.Node) string { return "restart" })
+	}
+	if err != nil {
+		return err
+	}
+	return l.Print(result, display.Printable(name)+": in mode oneshot, each job starts a new process, so the next job runs the current code\n")
 }
 
 // reloadProgram adds and removes the pools of `run PROGRAM`.

@@ -100,6 +100,9 @@ func browse(e *term.Env, cmd *cobra.Command, f *scanFlags, do func(context.Conte
 	if err != nil {
 		return err
 	}
+	if f.inPlace {
+		fmt.Fprintln(e.Stderr, inPlaceWarning)
+	}
 	q.Dialer.ConnectionName = cmd.Parent().CommandPath()
 	err = messages.Open(ctx, messages.Options{
 		Dialer: q.Dialer, Limit: f.limit, LimitIDs: limited, InPlace: f.inPlace, WithoutStore: withoutStore(q), KeepsRecords: recordsByQueue(q),
@@ -160,5 +163,10 @@ func (br *browser) deadQueues() []messages.DeadQueue {
 
 // addInPlaceFlag adds the flag that turns republishing off.
 func addInPlaceFlag(cmd *cobra.Command, to *bool) {
-	cmd.Flags().BoolVar(to, "in-place", false, "never republish messages; each read then counts towards the queue's delivery limit")
+	cmd.Flags().BoolVar(to, "in-place", false, "never republish messages; each read then counts towards the queue's delivery limit (20 by default on RabbitMQ 4), "+
+		"above which the broker deletes a dead letter")
 }
+
+// inPlaceWarning is printed for every use of --in-place, because a client cannot ask for a queue's delivery limit.
+const inPlaceWarning = "warning: with --in-place, each read counts towards the queue's delivery limit, above which the broker deletes or dead-letters a message.\n" +
+	"  RabbitMQ 4 by default deletes a dead letter that has been read more than 20 times. Reading without --in-place resets the count"

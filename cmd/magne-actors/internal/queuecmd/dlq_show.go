@@ -139,6 +139,11 @@ func (s *shownLetter) write(b *strings.Builder) {
 		line("error", "%s", s.Error)
 	}
 	line("tried", "%s on %s, from queue %s, failed first %s", display.Count(s.Attempts, "attempt"), display.Word(s.Node), display.Word(s.Queue), display.When(s.FirstSeen))
+	if s.Exchange != "" {
+		line("published", "to exchange %q with routing key %q", s.Exchange, s.RoutingKey)
+	} else if s.RoutingKey != "" {
+		line("published", "to the default exchange with routing key %q", s.RoutingKey)
+	}
 	if s.Replays > 0 {
 		line("replayed", "%s, the last time %s; its first reason was %s", display.Count(s.Replays, "time"), display.When(s.ReplayedAt), display.Word(s.FirstReason))
 	}

@@ -25,7 +25,8 @@ func explainScan(err error) error {
 
 // explainRepublish adds advice to the error of a queue that was not safe to read.
 func explainRepublish(err error) error {
-	const inPlace = "if you know that the queue has no delivery limit, --in-place reads it without republishing"
+	const inPlace = "if you know that the queue has no delivery limit, --in-place reads it without republishing.\n" +
+		"  On RabbitMQ 4, dead-letter queues have a limit of 20 by default"
 	if errors.Is(err, broker.ErrDenied) {
 		return exit.Failed(exit.CodeError, err, "grant that permission or use another user; "+inPlace)
 	}

@@ -159,21 +159,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		if !connect.PlausibleURL(f.url) {
 			return nil, connect.BadURL()
 		}
-		c, err := codec.ByName(f.codec)
-		if err != nil {
-			return nil, exit.UsageError(err, "--codec selects the body format")
-		}
-		if f.queue == "" && f.codec == "magne" {
-			f.queue = codec.MagneQueueName(name)
-		}
-		if f.queue == "" {
-			return nil, exit.UsageError(errors.New("no queue"), "MAGNE_BROKER_URL or --url needs --queue")
-		}
-		q := broker.Queue{Name: f.queue, Durable: true}
-		if f.codec == "magne" {
-			q = amqp.MagneQueue(f.queue)
-		}
-		return &target{dialer: publishDialer(amqp.Dialer{URL: f.url}), queue: q, codec: c, timeout: f.timeout}, nil
+		return targetFromFlags(f, amqp.Dialer{URL: f.url}, name)
 	}
 	at, err := connect.BrokerOf(ctx, e, f.where)
 	if err != nil {
@@ -181,8 +167,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 	}
 	file := at.File
 	if file == nil { // only MAGNE_BROKER_URL is known
-		f.url = f.where.URL
-		return targetOf(ctx, e, f, name)
+		return targetFromFlags(f, at.Dialer, name)
 	}
 	pool, err := choosePool(file, cmp.Or(f.queue, f.where.TaskQueues[name]), name)
 	if err != nil {
@@ -198,6 +183,25 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		q.Priorities = math.MaxUint8
 	}
 	return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
+}
+
+// targetFromFlags is like targetOf, for a broker whose pools are unknown.
+func targetFromFlags(f *publishFlags, dialer amqp.Dialer, name string) (*target, error) {
+	c, err := codec.ByName(f.codec)
+	if err != nil {
+		return nil, exit.UsageError(err, "--codec selects the body format")
+	}
+	if f.queue == "" && f.codec == "magne" {
+		f.queue = codec.MagneQueueName(name)
+	}
+	if f.queue == "" {
+		return nil, exit.UsageError(errors.New("no queue"), "MAGNE_BROKER_URL or --url needs --queue")
+	}
+	q := broker.Queue{Name: f.queue, Durable: true}
+	if f.codec == "magne" {
+		q = amqp.MagneQueue(f.queue)
+	}
+	return &target{dialer: publishDialer(dialer), queue: q, codec: c, timeout: f.timeout}, nil
 }
 
 // choosePool returns the pool that consumes queue or, if queue is empty, the pool that defines the
@@ -221,7 +225,7 @@ func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 	case len(found) > 1:
 		return nil, exit.UsageError(fmt.Errorf("several pools know the task %q", name), "choose one with --queue")
 	case queue != "":
-		return nil, exit.UsageError(fmt.Errorf("no pool has the queue %q", queue), "--url and --queue publish to any queue")
+		return nil, exit.UsageError(fmt.Errorf("no pool has the queue %q", queue), "add a pool for it to magne.yaml, or use --url and --queue to publish to any queue")
 	}
 	return workerProgramPool(f, name)
 }

@@ -35,8 +35,10 @@ func (t *target) open(ctx context.Context, e *term.Env, f *publishFlags) (broker
 		}
 	}
 	session, err := dialWithin(ctx, t.dialer, t.timeout)
+	// A proxy in front of a stopped broker accepts the connection and then closes it.
+	isDown := errors.Is(err, broker.ErrUnreachable) || errors.Is(err, io.ErrUnexpectedEOF)
 	switch {
-	case err != nil && (!f.spool || !errors.Is(err, broker.ErrUnreachable)):
+	case err != nil && (!f.spool || !isDown):
 		return nil, connect.Unreachable(t.file, err)
 	case err != nil:
 		fmt.Fprintf(e.Stderr, "%v: the messages go into the spool\n", err)

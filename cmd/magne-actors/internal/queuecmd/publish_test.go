@@ -169,3 +169,17 @@ func TestChoosePoolOfASharedQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestLongWaitIsExplained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for took, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
+			var out strings.Builder
+			stop := explainLongWait(&out, "7")
+			<-time.After(took)
+			stop()
+			if strings.Count(out.String(), "still waiting for job 7") != want {
+				t.Errorf("after %v: got %q, want %d hints", took, out.String(), want)
+			}
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"time"
 
@@ -140,7 +141,9 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 	if err != nil {
 		return t.publishError(e, err)
 	}
+	stop := explainLongWait(e.Stderr, m.MessageID)
 	result, err := call.Result(ctx)
+	stop()
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("no reply to job %s in %v", m.MessageID, limit)
 	}
@@ -163,6 +166,25 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 		text = string(display.Escaped(line.Bytes())) + "\n"
 	}
 	return errors.Join(e.Print(out, text), t.resultError(err, failed))
+}
+
+// longWait is how long --wait prints nothing.
+const longWait = 10 * time.Second
+
+// explainLongWait prints a hint after longWait, because a job that fails replies only after its last attempt.
+// Nothing is printed once stop has returned.
+func explainLongWait(w io.Writer, id string) (stop func()) {
+	printed := make(chan struct{})
+	timer := time.AfterFunc(longWait, func() {
+		defer close(printed)
+		fmt.Fprintf(w, "still waiting for job %s: it may be queued, running, or waiting for a retry after an error\n"+
+			"  `magne-actors job status ID` shows its state and last error; without job records, see `magne-actors logs POOL`\n", display.Harmless(id))
+	})
+	return func() {
+		if !timer.Stop() {
+			<-printed
+		}
+	}
 }
 
 // publishError returns the error for a job that was not published. It is the same as without --wait.

@@ -51,6 +51,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 		}
 		return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
 			if inPlace {
+				fmt.Fprintln(e.Stderr, inPlaceWarning)
 				q.Admin.ReturnInPlace()
 			}
 			q.Admin.SetDeliveryLimit(cmp.Or(*limit, deliveryLimit(q.File, args[0])))

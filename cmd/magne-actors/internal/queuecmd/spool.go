@@ -133,6 +133,9 @@ func newSpoolStatusCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return exit.Failed(exit.CodeError, err, "check the directory's owner and permissions")
 		}
+		if f.checkDir(nil) != nil { // not an error, because a script may ask before anything was spooled
+			fmt.Fprintf(e.Stderr, "warning: %s does not exist: check the path\n", display.Printable(f.dir))
+		}
 		st := statusOf(o, &sum)
 		return e.Print(st, st.text())
 	}
@@ -354,7 +357,7 @@ func newSpoolDropCmd(e *term.Env) *cobra.Command {
 type droppedSpool struct {
 	Dir     string `json:"dir"`
 	Dropped int    `json:"dropped"`
-	Others  int    `json:"others"` // messages that belong to running processes
+	Others  int    `json:"others"` // messages that belong to running processes or were spooled meanwhile
 }
 
 func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error {
@@ -362,29 +365,27 @@ func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error 
 	if err = cmp.Or(err, f.checkDir(file)); err != nil {
 		return err
 	}
-	sum, err := spool.Look(o.Dir)
-	if err != nil {
-		return exit.Failed(exit.CodeError, err, "check the directory's owner and permissions")
+	if !yes && !term.IsTerminal(e.Stdin) {
+		return exit.UsageError(errors.New("drop needs confirmation, but there is no terminal"), "pass --yes to confirm")
 	}
-	if !yes {
-		if !term.IsTerminal(e.Stdin) {
-			return exit.UsageError(errors.New("drop needs confirmation, but there is no terminal"), "pass --yes to confirm")
-		}
-		fmt.Fprintf(e.Stderr, "drop %s from %s? [y/N] ", display.Count(sum.Messages, "message"), display.Printable(o.Dir))
-		if err := term.Agreed(ctx, bufio.NewReader(e.Stdin)); err != nil {
-			return err
-		}
-	}
+	// The spool is opened before the question, so that messages that are spooled meanwhile are not deleted.
 	s, err := openSpool(o)
 	if err != nil {
 		return err
 	}
+	if !yes {
+		fmt.Fprintf(e.Stderr, "drop %s from %s? [y/N] ", display.Count(s.Pending(), "message"), display.Printable(o.Dir))
+		if err := term.Agreed(ctx, bufio.NewReader(e.Stdin)); err != nil {
+			return errors.Join(err, s.Close())
+		}
+	}
 	n, err := s.Drop()
 	err = errors.Join(err, s.Close())
-	out := droppedSpool{Dir: o.Dir, Dropped: n, Others: sum.Messages - n}
+	sum, lookErr := spool.Look(o.Dir)
+	out := droppedSpool{Dir: o.Dir, Dropped: n, Others: sum.Messages}
 	text := fmt.Sprintf("%d deleted from %s\n", n, o.Dir)
 	if out.Others > 0 {
-		text += fmt.Sprintf("%d were kept, because they belong to a running process\n", out.Others)
+		text += fmt.Sprintf("%d were kept, because they belong to a running process or were spooled after this command began\n", out.Others)
 	}
-	return errors.Join(e.Print(out, text), err)
+	return errors.Join(e.Print(out, text), err, lookErr)
 }

@@ -126,6 +126,9 @@ func (p *published) failure(sent, first error) error {
 	case errors.Is(sent, errStalled):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d confirmed, %s: %w", p.Confirmed, said, sent),
 			"`magne-actors status` says why the broker accepts no messages, and what to do; the confirmed messages are in the queue")
+	case errors.Is(first, spool.ErrFull):
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%s: %w", said, first),
+			"neither the broker nor the spool accepted them: run `magne-actors spool flush` when the broker accepts messages,\n  raise broker.spool.max_bytes, or free space on the disk of the spool's directory")
 	case errors.Is(first, sendqueue.ErrSpool):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%s: %w", said, first),
 			"neither the broker nor the spool accepted them: check the spool's directory and its disk, or the broker, and try again")

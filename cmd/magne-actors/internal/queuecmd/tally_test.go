@@ -46,6 +46,8 @@ func TestSpoolHint(t *testing.T) {
 		err := (&published{Refused: 1}).failure(nil, first)
 		if told, ok := errors.AsType[*exit.StatusError](err); !ok || told.Status != exit.CodeTemporary || !strings.Contains(told.Hint, "the spool's directory") {
 			t.Errorf("%v: got %v, want a hint about the spool", first, err)
+		} else if strings.Contains(told.Hint, "max_bytes") != errors.Is(first, spool.ErrFull) {
+			t.Errorf("%v: got %q, want max_bytes named only for a full spool", first, told.Hint)
 		}
 	}
 }

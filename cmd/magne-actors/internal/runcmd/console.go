@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // console is the log handler for a terminal. It adds a line for each finished task while there are
@@ -22,6 +24,8 @@ type console struct {
 	slog.Handler
 	out   io.Writer // receives tracebacks; if nil, they stay attributes of the record
 	tasks *doneTasks
+
+	builtIn bool // it logs for the pool that answers requests about jobs, whose tasks are not the user's
 }
 
 // newRemoteConsole returns the console of a replica, which writes JSON for its parent to display.
@@ -60,7 +64,7 @@ func (d *doneTasks) few() bool {
 // Handle implements slog.Handler.
 func (c *console) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelInfo {
-		if r.Message != actors.TaskDone {
+		if r.Message != actors.TaskDone || c.builtIn {
 			return nil
 		}
 		c.tasks.mu.Lock()
@@ -92,6 +96,7 @@ func (c *console) Handle(ctx context.Context, r slog.Record) error {
 func (c *console) WithAttrs(attrs []slog.Attr) slog.Handler {
 	with := *c
 	with.Handler = c.Handler.WithAttrs(attrs)
+	with.builtIn = c.builtIn || slices.ContainsFunc(attrs, slog.String("pool", store.Queue).Equal)
 	return &with
 }
 
@@ -115,6 +120,9 @@ func (c *console) summarize(ctx context.Context, stats func() []actors.PoolStats
 		}
 		var done, running int64
 		for _, s := range stats() {
+			if s.Pool == store.Queue {
+				continue
+			}
 			done += s.Acked
 			running += s.Running
 		}

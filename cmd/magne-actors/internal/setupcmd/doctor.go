@@ -82,7 +82,7 @@ func runDoctor(e *term.Env, cmd *cobra.Command, f *doctorFlags) error {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	x, err := examine(e, f)
+	x, err := examine(ctx, e, f)
 	if err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ type examination struct {
 }
 
 // examine reads the configuration and collects the facts that need no broker.
-func examine(e *term.Env, f *doctorFlags) (*examination, error) {
-	q, want, err := wanted(e, f.topologyFlags, nil)
+func examine(ctx context.Context, e *term.Env, f *doctorFlags) (*examination, error) {
+	q, want, err := wanted(e, f.topologyFlags, nil) //nolint:contextcheck // it has its own timeouts
 	if err != nil {
 		return nil, err
 	}
@@ -123,6 +123,11 @@ func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 	x.questions.Want = want
 	x.facts.VHost = q.Vhost()
 	x.facts.User, x.facts.Remote = userOf(q.Dialer.URL)
+	if q.Dialer.External {
+		x.facts.User = q.Dialer.ExternalUser
+	} else if q.Dialer.Login != nil {
+		x.facts.User = cmp.Or(q.File.Broker.Auth.User, x.facts.User)
+	}
 	if hasPlaceholderURL(&q.Dialer) {
 		x.facts.Remote = false
 		x.facts.Lint = slices.DeleteFunc(slices.Clone(x.facts.Lint), func(w *config.FieldError) bool { return w.Path == "broker.url" })
@@ -133,7 +138,7 @@ func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 		}
 	}
 	if q.ManagementURL() != "" {
-		if x.questions.API, x.questions.VHost, err = q.API(); err != nil {
+		if x.questions.API, x.questions.VHost, err = q.API(ctx); err != nil {
 			return nil, err
 		}
 	}

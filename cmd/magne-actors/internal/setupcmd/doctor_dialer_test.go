@@ -31,7 +31,7 @@ func TestDoctorDoesNotWarnAboutAPlaceholderURL(t *testing.T) {
 			t.Chdir(t.TempDir())
 			f := &doctorFlags{topologyFlags: addTopologyFlags(new(cobra.Command))}
 			f.Socket = serveConfiguration(t, c.url, c.tunnel)
-			x, err := examine(&term.Env{Stderr: io.Discard}, f) // it does not connect to the broker
+			x, err := examine(t.Context(), &term.Env{Stderr: io.Discard}, f) // it does not connect to the broker
 			if err != nil {
 				t.Fatal(err)
 			}

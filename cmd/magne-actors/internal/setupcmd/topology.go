@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/units"
@@ -90,6 +91,32 @@ type comparison struct {
 	plan  topology.Plan
 }
 
+// useURL makes q connect to the broker of --url. broker.tls still applies. So does broker.auth, unless that
+// URL has a password. The query of the configured URL does not.
+func useURL(q *connect.Broker, address string) error {
+	q.Dialer.URL = address
+	q.Dialer.URLs = nil
+	q.Dialer.Product = ""
+	if !q.File.Broker.IsEmbedded() {
+		file := *q.File
+		file.Broker.URL = config.Secret(address)
+		file.Broker.URLs = nil
+		d, err := file.AMQP(nil)
+		if err != nil {
+			return exit.UsageError(err, "check the TLS files in --url")
+		}
+		q.Dialer.TLS = d.TLS
+		q.Dialer.RootCAs = d.RootCAs
+		q.Dialer.External = d.External
+		q.Dialer.ExternalUser = d.ExternalUser
+	}
+	if connect.HasPassword(address) {
+		q.Dialer.Login = nil
+		q.Dialer.External = false
+	}
+	return nil
+}
+
 // wanted reads the configuration and returns the objects that it needs. It does not connect to the
 // broker.
 func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []topology.Object, error) {
@@ -105,9 +132,9 @@ func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []t
 		return nil, nil, err
 	}
 	if f.URL != "" {
-		q.Dialer.URL = f.URL
-		q.Dialer.URLs = nil
-		q.Dialer.Product = ""
+		if err := useURL(q, f.URL); err != nil {
+			return nil, nil, err
+		}
 	}
 	q.Dialer.ConnectionName = "magne-actors topology"
 	o := topology.Options{Pools: pools, Queue: connect.DeclaredQueues(context.Background(), e, q.File)} // an import has its own timeout
@@ -159,8 +186,8 @@ func withComparison(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []s
 // listed lists the broker's objects through the management API or the embedded broker's control
 // socket. It returns nil if neither is available, and an error if one that the user named fails.
 func listed(ctx context.Context, q *connect.Broker) (*topology.Listed, error) {
-	if q.Flags.Socket == "" && q.ManagementURL() != "" {
-		c, vhost, err := q.API()
+	if !q.ListsBySocket() && q.ManagementURL() != "" {
+		c, vhost, err := q.API(ctx)
 		if err != nil {
 			return nil, err
 		}

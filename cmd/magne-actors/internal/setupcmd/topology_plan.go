@@ -39,6 +39,9 @@ func newTopologyPlanCmd(e *term.Env) *cobra.Command {
 			if err := e.Print(out, out.text(f.verbose)); err != nil {
 				return err
 			}
+			if err := s.checkEventQueues(); err != nil {
+				return err
+			}
 			if out.Blocked || *exitCode && out.Create > 0 {
 				return exit.Silent(exit.CodeError)
 			}
@@ -69,6 +72,9 @@ func newTopologyApplyCmd(e *term.Env) *cobra.Command {
 }
 
 func (s *comparison) apply(ctx context.Context, all, withPolicy bool) error {
+	if err := s.checkEventQueues(); err != nil {
+		return err
+	}
 	out := s.planned(ctx, withPolicy)
 	if out.Blocked {
 		err := s.Env.Print(out, out.text(all))
@@ -88,6 +94,22 @@ func (s *comparison) apply(ctx context.Context, all, withPolicy bool) error {
 		err = connect.Refused(err)
 	}
 	return errors.Join(s.Env.Print(out, text), err)
+}
+
+// checkEventQueues refuses to create a queue that should already exist. Nothing would be bound to it, so a pool
+// with a misspelt name would be healthy and idle.
+func (s *comparison) checkEventQueues() error {
+	for i := range s.File.Pools {
+		p := &s.File.Pools[i]
+		isMissing := func(c topology.Change) bool {
+			return c.Kind == topology.KindQueue && c.Name == p.Queue && c.State == topology.Create
+		}
+		if p.Events != nil && p.Declare == "passive" && p.Exchange == nil && slices.ContainsFunc(s.plan.Changes, isMissing) {
+			return exit.Failed(exit.CodeError, fmt.Errorf("the queue %q, whose events the pool %s consumes, does not exist", p.Queue, p.Name),
+				"check its name and the virtual host, or let its application declare it first; for a new queue, give the pool an exchange or declare: create")
+		}
+	}
+	return nil
 }
 
 // planned is the output of `topology plan` and `topology apply` with -o json.
@@ -144,6 +166,9 @@ func (o *planned) text(all bool) string {
 				exits = append(exits, display.Printable(c.Name))
 			}
 			continue
+		case c.State == topology.Accepted && o.Declared != nil: // the broker's refusal would look like a failure of apply
+			t.Row(c.State, c.Kind, display.Printable(c.Name), "exists, and is used as it is")
+			continue
 		case isDelayObject(c) && (c.State == topology.Create || c.State == topology.Forbidden):
 			summed[c.State]++
 			continue
@@ -166,7 +191,7 @@ func (o *planned) text(all bool) string {
 		fmt.Fprintf(&b, "%s cannot be seen: AMQP cannot list bindings, and the management API is not available (broker.management, --management).\n"+
 			"apply declares them again, which is harmless if they exist.\n", display.Count(unseen, "binding"))
 	}
-	if len(exits) > 0 {
+	if len(exits) > 0 && o.Declared == nil {
 		fmt.Fprintf(&b, "They include bindings from the exchange %s. If a queue lacks that binding, its retries and delayed messages\n"+
 			"end in the queue %s. This concerns: %s.\n", delayqueue.DeliverExchange, delayqueue.UndeliveredQueue, strings.Join(exits, ", "))
 	}
@@ -193,6 +218,8 @@ func isDelayObject(c *topology.Change) bool {
 // properties.
 func detail(c *topology.Change) string {
 	switch {
+	case c.State == topology.Accepted:
+		return "used as it is, although it differs: " + c.Why
 	case c.Why != "":
 		return c.Why
 	case c.Kind == topology.KindBinding:

@@ -51,7 +51,7 @@ func planPolicy(ctx context.Context, q *connect.Broker) *plannedPolicy {
 	p := &plannedPolicy{VHost: q.Vhost(), State: topology.Unknown}
 	var existing []management.Policy
 	if q.ManagementURL() != "" {
-		api, vhost, err := q.API()
+		api, vhost, err := q.API(ctx)
 		if err == nil {
 			existing, err = api.Policies(ctx, vhost)
 		}
@@ -75,7 +75,7 @@ func (p *plannedPolicy) apply(ctx context.Context, q *connect.Broker) {
 	if p == nil || p.State != topology.Create {
 		return
 	}
-	api, vhost, err := q.API()
+	api, vhost, err := q.API(ctx)
 	if err == nil {
 		err = api.SetPolicy(ctx, vhost, p.Policy)
 	}

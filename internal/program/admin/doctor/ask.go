@@ -21,8 +21,12 @@ func Of(f *config.File) Facts {
 	for i := range f.Pools {
 		p := &f.Pools[i]
 		durable, delays := topology.Waits(&p.Retry)
+		exchange := ""
+		if p.Exchange != nil {
+			exchange = p.Exchange.Name
+		}
 		facts.Pools = append(facts.Pools, Pool{
-			Name: p.Name, Queue: p.Queue, Codec: p.Codec, Declare: p.Declare, High: p.Watermarks.High,
+			Name: p.Name, Queue: p.Queue, Codec: p.Codec, Declare: p.Declare, High: p.Watermarks.High, Exchange: exchange, Events: p.Events != nil,
 			Unsettled: unsettled(p), Durable: durable, Delays: delays, LongestRetry: topology.LongestRetry(&p.Retry),
 		})
 		need += fileDescriptors(p)
@@ -87,6 +91,8 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 			for i := range listed.Objects {
 				if o := &listed.Objects[i]; o.Kind == topology.KindExchange {
 					f.API.Exchanges = append(f.API.Exchanges, o.Name)
+				} else if o.Kind == topology.KindBinding && !o.ToExchange {
+					f.API.Bindings = append(f.API.Bindings, *o)
 				}
 			}
 		}

@@ -50,6 +50,8 @@ type Overruled struct{ Path, What, Do string }
 type Pool struct {
 	Name, Queue, Codec, Declare string
 	High                        int
+	Exchange                    string // the name in the pool's exchange setting, or ""
+	Events                      bool   // whether the pool accepts messages that are not jobs
 	// Unsettled is the longest time for which a delivery can stay unacknowledged, because its task
 	// runs or its retry waits in memory. 0 means no limit.
 	Unsettled time.Duration
@@ -87,6 +89,7 @@ type API struct {
 	Overview         *management.Overview
 	Nodes            []management.Node
 	Exchanges        []string
+	Bindings         []topology.Object // those whose destination is a queue
 	Queues           []management.Queue
 	Policies         []management.Policy
 	OperatorPolicies []management.Policy

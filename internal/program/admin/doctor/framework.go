@@ -20,7 +20,7 @@ func (f *Facts) recognize(ctx context.Context, a *amqp.Admin) error {
 	f.Frameworks = map[string]string{}
 	for i := range f.Objects {
 		c := &f.Objects[i]
-		ours := func(p Pool) bool { return p.Queue == c.Name && !slices.Contains(frameworks(), p.Codec) }
+		ours := func(p Pool) bool { return p.Queue == c.Name && !p.Events && !slices.Contains(frameworks(), p.Codec) }
 		if c.Kind != topology.KindQueue || c.State != topology.Differs && c.State != topology.Accepted || !slices.ContainsFunc(f.Pools, ours) {
 			continue
 		}

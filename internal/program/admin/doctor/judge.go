@@ -28,6 +28,7 @@ func Judge(f Facts) []Finding {
 		out.probed(&f)
 		out.objects(&f)
 		out.entries(&f)
+		out.existing(&f)
 		out.leftovers(&f)
 		out.delayQueues(&f)
 		out.rights(&f)
@@ -160,7 +161,7 @@ func (o *findings) api(f *Facts) {
 			o.add(Warning, "cluster", "", "start it: quorum queues need more than half of their members", "node %s is down", n.Name)
 		case n.MemoryAlarm || n.DiskAlarm:
 			what := map[bool]string{true: "memory", false: "disk"}[n.MemoryAlarm]
-			o.add(Error, "alarm", "", alarmRemedy, "node %s has a %s alarm and blocks all publishers", n.Name, what)
+			o.add(Error, "alarm", "", alarmRemedy+". The management API shows the end of an alarm some seconds late", "node %s has a %s alarm and blocks all publishers", n.Name, what)
 		}
 		if len(n.Partitions) > 0 {
 			o.add(Error, "cluster", "", "restart the nodes on the smaller side of the partition", "node %s does not see %s: the cluster is partitioned", n.Name, strings.Join(n.Partitions, ", "))

@@ -3,12 +3,15 @@ package management
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"time"
 )
 
@@ -36,6 +39,10 @@ type Queue struct {
 
 // Client sends requests to one management API. Create it with [New].
 type Client struct {
+	// CAFile is an optional PEM file of certificate authorities. They are trusted in addition to the
+	// system's, because a proxy with a public certificate may serve the API.
+	CAFile string
+
 	base           url.URL
 	user, password string
 }
@@ -60,7 +67,7 @@ func (c *Client) HasUser() bool { return c.user != "" }
 
 // As returns a Client that logs in as user.
 func (c *Client) As(user, password string) *Client {
-	return &Client{base: c.base, user: user, password: password}
+	return &Client{CAFile: c.CAFile, base: c.base, user: user, password: password}
 }
 
 // Queues returns all queues of a virtual host, sorted by name.
@@ -91,7 +98,11 @@ func (c *Client) request(ctx context.Context, method string, body []byte, v any,
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.SetBasicAuth(c.user, c.password)
-	resp, err := (&http.Transport{DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment}).RoundTrip(req)
+	transport, err := c.transport()
+	if err != nil {
+		return clock, err
+	}
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return clock, fmt.Errorf("management: request to %s: %w", c.base.Host, err)
 	}
@@ -112,4 +123,22 @@ func (c *Client) request(ctx context.Context, method string, body []byte, v any,
 	}
 	clock, _ = http.ParseTime(resp.Header.Get("Date"))
 	return clock, nil
+}
+
+func (c *Client) transport() (*http.Transport, error) {
+	t := &http.Transport{DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment}
+	if c.CAFile == "" || c.base.Scheme != "https" {
+		return t, nil
+	}
+	pem, err := os.ReadFile(c.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("management: read the certificate authorities: %w", err)
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	roots.AppendCertsFromPEM(bytes.TrimPrefix(pem, []byte("\ufeff")))
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	return t, nil
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
-// Reading only the head of a queue could move it behind the rest.
-func TestFindDeadSkipsAQueueAboveTheLimit(t *testing.T) {
+// serveBroker starts an embedded broker and returns its URL.
+func serveBroker(t *testing.T) string {
+	t.Helper()
 	b, err := embedded.Open(embedded.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +26,12 @@ func TestFindDeadSkipsAQueueAboveTheLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	go b.Serve(t.Context(), l)
-	url := "amqp://guest:guest@" + l.Addr().String() + "/"
+	return "amqp://guest:guest@" + l.Addr().String() + "/"
+}
+
+// Reading only the head of a queue could move it behind the rest.
+func TestFindDeadSkipsAQueueAboveTheLimit(t *testing.T) {
+	url := serveBroker(t)
 	queues := instance.Dial(t, url)
 	queues.Declare("dead", nil)
 	for _, id := range []string{"a", "b", "a"} {

@@ -61,6 +61,11 @@ func (m *mover) publish(ctx context.Context, tag uint64, p *broker.Publication) 
 	if err := m.await(ctx); err != nil {
 		return err
 	}
+	return m.put(ctx, tag, p)
+}
+
+// put is publish for a caller that has called await itself.
+func (m *mover) put(ctx context.Context, tag uint64, p *broker.Publication) error {
 	err := m.outbox.Put(context.WithoutCancel(ctx), sendqueue.Batch{
 		Publications: []*broker.Publication{p},
 		Done:         func(a sendqueue.Result) { m.results <- publishResult{tag, a.Err} },

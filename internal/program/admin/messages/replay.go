@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/eventmark"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -35,7 +36,7 @@ type ReplayResult struct {
 	LookedAt int            `json:"looked_at"`
 	Matched  int            `json:"matched"`
 	Replayed int            `json:"replayed"` // confirmed by the broker and removed from the dead-letter queue
-	Refused  int            `json:"refused"`  // replayed too often, without a destination, or impossible to copy
+	Refused  int            `json:"refused"`  // replayed too often, without a destination or room in it, or impossible to copy
 	Skipped  int            `json:"skipped"`  // not failures, and not selected by their id or reason; not in Matched
 	Failed   int            `json:"failed"`   // not confirmed by the broker
 	To       map[string]int `json:"to"`       // the number of messages by destination queue
@@ -61,6 +62,8 @@ func ChordWarning(n int) string {
 func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o ReplayOptions) (*ReplayResult, error) {
 	begin := time.Now()
 	r := &replay{opts: o, queue: q, filter: filter, result: ReplayResult{Queue: q.Name, To: map[string]int{}, DryRun: o.DryRun}}
+	r.limits = map[string]int{}
+	r.client = c
 	if !o.DryRun {
 		var err error
 		if r.mover, err = c.newMover(ctx, o.Interval); err != nil {
@@ -125,17 +128,58 @@ type replay struct {
 	refusal error  // why the first refused message was refused
 
 	records *records // nil in a dry run
+
+	client *Client
+	limits map[string]int // the length limit of each queue that has got an event; 0 once it is full
 }
 
 func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 	p := r.copyOf(d, l)
-	if p == nil || r.mover == nil {
+	if p == nil {
+		t.Pass(d.Tag)
+		return nil
+	}
+	admitted, err := r.admit(ctx, d, p.RoutingKey)
+	if err != nil {
+		return err
+	}
+	if !admitted || r.mover == nil {
 		t.Pass(d.Tag)
 		return nil
 	}
 	described := r.records.describe(&broker.Delivery{Properties: p.Properties, Body: p.Body}, p.RoutingKey)
+	if dlq.IsNoJob(d) {
+		described.ID = "" // its record would say waiting forever
+	}
 	r.mover.onConfirm = r.records.afterConfirm(ackIn(t), d.Tag, described)
-	return r.mover.publish(ctx, d.Tag, p)
+	return r.mover.put(ctx, d.Tag, p)
+}
+
+// admit waits until the next copy may be published, and counts it. It refuses an event that then finds no room.
+func (r *replay) admit(ctx context.Context, d *broker.Delivery, to string) (bool, error) {
+	isEvent := eventmark.Of(d.Headers) != nil || dlq.IsNoJob(d)
+	limit, known := r.limits[to]
+	willBeRefused := isEvent && known && limit == 0
+	if r.mover != nil && !willBeRefused {
+		if err := r.mover.await(ctx); err != nil {
+			return false, err
+		}
+	}
+	if isEvent {
+		fits, err := r.hasRoom(to)
+		if err != nil {
+			return false, err
+		}
+		if !fits {
+			r.refuse(fmt.Errorf("queue %q %w", to, errNoRoom))
+			return false, nil
+		}
+	}
+	r.result.To[to]++
+	if job.WorkflowOf(d).Chord != nil {
+		r.result.InChords++
+	}
+	return true, nil
 }
 
 // copyOf counts a dead letter and returns the copy to publish. It returns nil if the dead letter
@@ -165,10 +209,6 @@ func (r *replay) copyOf(d *broker.Delivery, l *dlq.Letter) *broker.Publication {
 	if r.opts.RetrySteps {
 		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
 	}
-	r.result.To[to]++
-	if job.WorkflowOf(d).Chord != nil {
-		r.result.InChords++
-	}
 	return p
 }
 
@@ -189,6 +229,8 @@ func (r *replay) check(s *Scan) error {
 			"the job keeps failing: inspect it with `magne-actors dlq show`, or use --force to replay it anyway")
 	case errors.Is(r.refusal, dlq.ErrExpired):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "remove that time with `magne-actors dlq edit`")
+	case errors.Is(r.refusal, errNoRoom):
+		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "replay them when the queue is shorter")
 	case r.refusal != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "if the destination queue is unknown, name it with --to")
 	case r.result.Matched == 0 && r.result.Skipped > 0 && !r.filter.Empty():

@@ -258,15 +258,14 @@ func equal(a, b any) bool {
 	return errX == nil && errY == nil && string(x) == string(y)
 }
 
-// remedy returns advice for a queue or exchange that exists with other arguments.
+// remedy returns advice for a queue or exchange that exists with other arguments. Only the runtime's own
+// objects may be deleted, because any other may belong to another application.
 func remedy(o *Object) string {
-	if o.Kind == KindExchange {
+	switch {
+	case !strings.HasPrefix(o.Name, OwnPrefix):
+		return fmt.Sprintf("to use this %s as it is, set declare: passive in pools.%s, and run `magne-actors topology apply`", o.Kind, strings.Join(o.Pools, " and pools."))
+	case o.Kind == KindExchange:
 		return fmt.Sprintf("an exchange cannot be changed: delete %q when nobody publishes to it, and apply again", o.Name)
-	}
-	if !strings.HasPrefix(o.Name, "magne.v1.") && len(o.Pools) > 0 {
-		own := "pools." + o.Pools[0]
-		return fmt.Sprintf("arguments of a queue cannot be changed. Accept the existing queue (%s.declare: passive); or give the pool a new one (%s.queue, for example %s.v2; "+
-			"restricted users then need the new permissions from `magne-actors topology permissions`), let a pool with declare: passive empty the old one, and delete it (magne-actors queue delete %s)", own, own, o.Name, o.Name)
 	}
 	return fmt.Sprintf("another program has declared it: delete it when it is empty (magne-actors queue delete %s), and apply again", o.Name)
 }

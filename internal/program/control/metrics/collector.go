@@ -103,6 +103,7 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	} {
 		e.emit(c.fams.settlements, float64(v.n), s.Pool, v.verdict)
 	}
+	c.fams.tasks.collect(e, s)
 	c.fams.throttles.collect(e, s)
 	for _, state := range actors.LiveStates() {
 		e.emit(c.fams.consumerState, boolValue(s.Liveness.State == state), s.Pool, state)

@@ -24,6 +24,7 @@ func sampleStats() []actors.PoolStats {
 		High: 64, Low: 32, InFlight: 60, Queued: 52, Running: 8, Workers: 7, Abandoned: 1, Pauses: 3,
 		Delivered: 100, Acked: 30, Requeued: 4, Retried: 5, DeadLettered: 6, Expired: 7, PutOff: 8, Lost: 2,
 		Durations: actors.Histogram{Bounds: []float64{0.1, 1}, Counts: []int64{10, 20, 3}, Sum: 12.5},
+		Tasks:     []actors.TaskStats{{Name: "send", Failed: actors.Attempts{Count: 3, Seconds: 1.5}}},
 	}}
 }
 
@@ -82,6 +83,28 @@ magne_spool_published_total 5
 # HELP magne_spool_refused_total Messages that a full spool has refused.
 # TYPE magne_spool_refused_total counter
 magne_spool_refused_total 6
+`)
+}
+
+func TestTasksAreShown(t *testing.T) {
+	page := scrape(sample())
+	for _, want := range []string{
+		`magne_task_attempts_total{outcome="failed",pool="mail",task="send"} 3`,
+		`magne_task_attempts_total{outcome="succeeded",pool="mail",task="send"} 0`,
+		`magne_task_attempt_seconds_total{outcome="failed",pool="mail",task="send"} 1.5`,
+	} {
+		if !strings.Contains(page, want+"\n") {
+			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+}
+
+func TestWarningsAboutTasksShareASeries(t *testing.T) {
+	root := &supervisor.Node{Warnings: []supervisor.Warning{{Kind: "k", Name: "mail", Task: "a"}, {Kind: "k", Name: "mail", Task: "b"}}}
+	expect(t, metrics.New(metrics.Source{Tree: func() *supervisor.Node { return root }}), `
+# HELP magne_warning 1 while status shows this warning.
+# TYPE magne_warning gauge
+magne_warning{kind="k",name="mail"} 1
 `)
 }
 
@@ -213,7 +236,7 @@ func names() []string {
 
 // Labels that a message could fill would be without bound.
 func TestLabelsAreBounded(t *testing.T) {
-	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit", "condition", "name", "outbox", "queue", "waits_for"}
+	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit", "condition", "name", "outbox", "queue", "waits_for", "task", "outcome"}
 	for _, m := range metrics.Describe() {
 		for _, l := range m.Labels {
 			if !slices.Contains(allowed, l) {

@@ -159,7 +159,7 @@ func TestDashboard(t *testing.T) {
 	for _, want := range []string{
 		"magne_up", "magne_deliveries_total", "magne_settlements_total", "magne_task_duration_seconds_bucket", "magne_restarts_total",
 		"magne_queue_messages", "magne_tasks_deferred", "magne_queue_wait_seconds_bucket", "magne_retries_waiting", "magne_dead_letters",
-		"magne_worker_crashes_total", "magne_warning",
+		"magne_worker_crashes_total", "magne_warning", "magne_task_attempts_total", "magne_task_attempt_seconds_total",
 	} {
 		if !asked[want] {
 			t.Errorf("no panel shows %s", want)

@@ -41,6 +41,7 @@ type family struct {
 // statistics.
 type families struct {
 	throttles throttleFamilies
+	tasks     taskFamilies
 	health    healthFamilies
 	store     storeFamilies
 	outboxes  outboxFamilies
@@ -73,6 +74,7 @@ func newFamilies() *families {
 	f.ofBroker()
 	f.ofSpool()
 	f.ofPools()
+	f.ofTasks()
 	f.ofHealth()
 	f.ofThrottles()
 	f.ofOutboxes()
@@ -149,7 +151,7 @@ func (f *families) ofPools() {
 	f.pool(gauge, "suspects_waiting", "Suspects that wait; also in magne_tasks_queued.", func(s *stats) float64 { return float64(s.Suspects) })
 	f.pool(counter, "suspects_run_total", "Runs of suspects.", func(s *stats) float64 { return float64(s.Quarantined) })
 	f.pool(counter, "suspects_cleared_total", "Suspects that succeeded.", func(s *stats) float64 { return float64(s.Cleared) })
-	f.pool(counter, "suspects_convicted_total", "Suspects that became dead letters as worker_lost or instance_lost.", func(s *stats) float64 { return float64(s.Convicted) })
+	f.pool(counter, "suspects_convicted_total", "Poison messages: jobs that crashed again while running alone, and became dead letters as worker_lost or instance_lost.", func(s *stats) float64 { return float64(s.Convicted) })
 	f.durations = f.add("histogram", prometheus.UntypedValue, "task_duration_seconds", "How long handlers ran.", "pool")
 }
 

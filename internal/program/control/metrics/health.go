@@ -41,8 +41,12 @@ func (c *Collector) collectHealth(e emitter) {
 	} else {
 		work = c.workWithoutHealthCheck()
 	}
-	for _, w := range control.Distinct(work.Warnings) {
-		e.emit(c.fams.health.warning, 1, w.Kind, w.Name)
+	warned := map[[2]string]bool{} // the warnings about the tasks of a pool share one series
+	for _, w := range work.Warnings {
+		warned[[2]string{w.Kind, w.Name}] = true
+	}
+	for labels := range warned {
+		e.emit(c.fams.health.warning, 1, labels[:]...)
 	}
 	recorded := c.recordCounts()
 	for _, p := range work.Pools {

@@ -5,13 +5,22 @@ import (
 	"strings"
 )
 
-// This file fits the table of Render into a terminal that is too narrow for it.
+// This file fits the tables of Render and PS into a terminal that is too narrow for them.
 
 const (
 	usualState   = 20 // columns are hidden before STATE becomes narrower than this
 	minState     = 10 // enough for the state without its detail
 	maxNoteLines = 3
 )
+
+// writeFitted writes the table in the form that fits the terminal.
+func (t *table) writeFitted(b *strings.Builder, o Options) {
+	if o.Width == 0 || o.Wide || t.fits(o.Width) {
+		t.write(b, o)
+	} else {
+		t.writeNarrow(b, o)
+	}
+}
 
 // fits reports whether all columns fit, with room for the beginning of each error.
 func (t *table) fits(width int) bool {
@@ -22,7 +31,9 @@ func (t *table) fits(width int) bool {
 // writeNarrow writes the table with the errors below their nodes, and without the columns that do not fit.
 func (t *table) writeNarrow(b *strings.Builder, o Options) {
 	errors := t.remove("LAST-ERROR")
-	t.columns[t.index(inFlightTitle)].title = "IN-FLIGHT"
+	if at := t.index(inFlightTitle); at >= 0 {
+		t.columns[at].title = "IN-FLIGHT"
+	}
 	t.reduceIndents()
 	hidden := t.shrink(o.Width)
 	var text strings.Builder
@@ -55,7 +66,7 @@ func (t *table) shrink(width int) (hidden []string) {
 	room := func() int { return width - (t.width() - state) }
 	hideUntil := func(wanted int, titles ...string) {
 		for _, title := range titles {
-			if room() < min(state, wanted) {
+			if t.index(title) >= 0 && room() < min(state, wanted) {
 				t.remove(title)
 				hidden = append(hidden, title)
 			}

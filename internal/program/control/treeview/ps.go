@@ -46,7 +46,8 @@ func PS(root *supervisor.Node, now time.Time, o Options) string {
 		r.widen(more, n, now)
 		g.rows = append(g.rows, r)
 	}
-	g.write(&b, o)
+	t := table{grid: g, indents: slices.Repeat([]string{" "}, len(g.rows))}
+	t.writeFitted(&b, o)
 	return b.String()
 }
 

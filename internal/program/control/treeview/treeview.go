@@ -62,11 +62,7 @@ func Render(root *supervisor.Node, now time.Time, o Options) string {
 	t := table{now: now, grid: grid{columns: treeColumns()}, more: moreColumns(root, o), queued: cmp.Or(o.Queued, new(control.QueuedCounter))}
 	t.widen(t.more)
 	t.add(root, "", "")
-	if o.Width == 0 || o.Wide || t.fits(o.Width) {
-		t.write(&b, o)
-	} else {
-		t.writeNarrow(&b, o)
-	}
+	t.writeFitted(&b, o)
 	return b.String()
 }
 

@@ -13,7 +13,7 @@ func dramatiqOptions() []Option {
 		{Names: "--skip-logging", Switch: true, Handling: Honoured},
 		{Names: "--verbose -v", Switch: true, Handling: Honoured},
 		{Names: "--fork-function -f", Handling: Honoured},
-		{Names: "--worker-shutdown-timeout", Handling: Honoured},
+		{Names: "--worker-shutdown-timeout", Handling: Honoured, Note: "an actor that has not finished by then runs again later. Its process is killed about 3 s after the timeout, without calling `after_worker_shutdown`"},
 		{Names: "--worker-fork-timeout", Handling: Irrelevant, Note: "fork functions start without waiting for the workers"},
 		{Names: "--use-spawn", Switch: true, Handling: Irrelevant, Note: "each process imports the application itself"},
 		{Names: "--watch-use-polling", Switch: true, Handling: Irrelevant, Note: onlyWatch},

@@ -148,7 +148,9 @@ func addQueue(t *broker.Topology, q broker.Queue) {
 	t.Queues = slices.Insert(others, 0, broker.Queue{Name: q.Name, Durable: q.Durable, Args: q.Args})
 	if q.Exchange != "" {
 		t.Exchanges = append(slices.DeleteFunc(t.Exchanges, func(x broker.Exchange) bool { return x.Name == q.Exchange }), q.Source())
-		t.Bindings = append(t.Bindings, broker.Binding{Exchange: q.Exchange, Key: q.BindingKey(), Queue: q.Name})
+		for _, key := range append([]string{q.BindingKey()}, q.MoreKeys...) {
+			t.Bindings = append(t.Bindings, broker.Binding{Exchange: q.Exchange, Key: key, Queue: q.Name})
+		}
 	}
 }
 

@@ -83,7 +83,7 @@ func (f *facts) warnings() (all []supervisor.Warning) {
 			all = append(all, supervisor.Warning{Kind: rule.kind, Name: f.work.Pool, Cause: cause, Remedy: remedy})
 		}
 	}
-	return all
+	return append(all, f.failingTasks()...)
 }
 
 func (f *facts) stopped() (cause, remedy string) {
@@ -178,14 +178,20 @@ func (f *facts) failing() (cause, remedy string) {
 	if cause = f.failureText; cause == "" {
 		return "", ""
 	}
-	remedy = "Fix the cause of the error."
+	return cause + retries(w, f.now) + detail("Last error", w.LastError), f.failureRemedy("--all")
+}
+
+// failureRemedy advises a replay of the dead letters that the flags in selection select.
+func (f *facts) failureRemedy(selection string) string {
+	w := f.work
+	remedy := "Fix the cause of the error."
 	if w.Retrying > 0 {
 		remedy += fmt.Sprintf(" The retries run by themselves; `magne-actors delayed list --queue %s` shows them.", w.Queue)
 	}
 	if recent(w.Hour).Failed > 0 {
-		remedy += fmt.Sprintf(" `magne-actors dlq groups %[1]s` shows the dead letters, and `magne-actors dlq replay %[1]s --all` runs the failed jobs again.", w.Queue)
+		remedy += fmt.Sprintf(" `magne-actors dlq groups %[1]s` shows the dead letters, and `magne-actors dlq replay %[1]s %[2]s` runs the failed jobs again.", w.Queue, selection)
 	}
-	return cause + retries(w, f.now) + detail("Last error", w.LastError), remedy
+	return remedy
 }
 
 func (f *facts) behind() (cause, remedy string) {

@@ -108,7 +108,11 @@ func queueSection(q *broker.Queue) section {
 		s["queue_arguments"] = arguments
 	}
 	if q.ExchangeKind != "" {
-		s["exchange"] = section{"name": q.Exchange, "type": q.ExchangeKind, "key": q.BindingKey()}
+		exchange := section{"name": q.Exchange, "type": q.ExchangeKind, "key": q.BindingKey()}
+		if len(q.MoreKeys) > 0 {
+			exchange["keys"] = q.MoreKeys
+		}
+		s["exchange"] = exchange
 	}
 	return s
 }

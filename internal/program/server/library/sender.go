@@ -67,13 +67,20 @@ func NewSender(o *actors.Options, queues []broker.Queue) *Sender {
 		Tasks: func() []control.Task { return nil },
 	}
 	if o.Store != nil {
-		source.Jobs = checkedJobs{o.Store, func() bool { return s.last.Load().otherStore }}
+		source.Jobs = checkedJobs{o.Store, s.checkStore}
 	}
 	s.page = monitor.NewPage(source, monitor.PageOptions{
 		Dialer: dialer, Queues: queues, Store: o.Store, Logger: o.Logger, Instance: o.Fleet.Name, HideBodies: o.HideBodies, OnlySends: true,
-		Broker: config.Broker{URL: config.Secret(urlsOf(&dialer)[0])}.Address(),
+		Broker: config.Broker{URL: config.Secret(urlsOf(&dialer)[0])}.Address(), CheckStore: s.checkStore,
 	})
 	return s
+}
+
+func (s *Sender) checkStore() error {
+	if s.last.Load().otherStore {
+		return errOtherStore
+	}
+	return nil
 }
 
 // Metrics returns an empty collector, because the workers export all metrics.
@@ -140,26 +147,19 @@ var errOtherStore = errors.New("the workers use another job store: set MAGNE_STO
 // cancellation would seem to succeed.
 type checkedJobs struct {
 	control.Jobs
-	isOther func() bool
+	check func() error
 }
 
 func (j checkedJobs) Get(ctx context.Context, id string) (store.Record, error) {
-	if j.isOther() {
-		return store.Record{}, errOtherStore
+	if err := j.check(); err != nil {
+		return store.Record{}, err
 	}
 	return j.Jobs.Get(ctx, id)
 }
 
 func (j checkedJobs) Cancel(ctx context.Context, id string) (store.Record, error) {
-	if j.isOther() {
-		return store.Record{}, errOtherStore
+	if err := j.check(); err != nil {
+		return store.Record{}, err
 	}
 	return j.Jobs.Cancel(ctx, id)
-}
-
-func (j checkedJobs) List(ctx context.Context, f store.Filter) (store.Page, error) {
-	if j.isOther() {
-		return store.Page{}, errOtherStore
-	}
-	return j.Jobs.List(ctx, f)
 }

@@ -244,10 +244,10 @@ func (m *Monitor) judged(answer health.Answer) health.Report {
 	m.system.SetWarnings(found)
 	m.judging.Unlock() // a log that blocks must not block the probes
 	for _, x := range Missing(found, before) {
-		m.log.Warn("warning raised", "kind", x.Kind, "name", x.Name, "cause", x.Cause, "remedy", x.Remedy)
+		m.log.Warn("warning raised", append(subjectOf(x), "cause", x.Cause, "remedy", x.Remedy)...)
 	}
 	for _, x := range Missing(before, found) {
-		m.log.Info("warning cleared", "kind", x.Kind, "name", x.Name)
+		m.log.Info("warning cleared", subjectOf(x)...)
 	}
 	for i := range advised {
 		m.log.Info("a higher concurrency would help", "pool", advised[i].Pool, "advice", advised[i].Advice)
@@ -255,10 +255,19 @@ func (m *Monitor) judged(answer health.Answer) health.Report {
 	return r
 }
 
+// subjectOf returns the log attributes that identify a warning.
+func subjectOf(w supervisor.Warning) []any {
+	attrs := []any{"kind", w.Kind, "name", w.Name}
+	if w.Task != "" {
+		attrs = append(attrs, "task", w.Task)
+	}
+	return attrs
+}
+
 // Missing returns the warnings of all that others does not have.
 func Missing(all, others []supervisor.Warning) []supervisor.Warning {
 	return slices.DeleteFunc(slices.Clone(all), func(w supervisor.Warning) bool {
-		return slices.ContainsFunc(others, func(o supervisor.Warning) bool { return o.Kind == w.Kind && o.Name == w.Name })
+		return slices.ContainsFunc(others, func(o supervisor.Warning) bool { return o.Kind == w.Kind && o.Name == w.Name && o.Task == w.Task })
 	})
 }
 

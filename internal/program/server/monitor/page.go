@@ -43,6 +43,30 @@ type PageOptions struct {
 	Broker     string // the address to display
 	HideBodies bool
 	OnlySends  bool // as in web.Options
+
+	CheckStore func() error // optional; returns an error while the records of Store must not be used
+}
+
+func (p *PageOptions) listJobs(ctx context.Context, f store.Filter, only durable.WaitingKind) (store.Page, []durable.WaitingKind, error) {
+	if p.CheckStore != nil {
+		if err := p.CheckStore(); err != nil {
+			return store.Page{}, nil, err
+		}
+	}
+	return p.Store.Runtime(durable.Access{}).ListWithKinds(ctx, f, only)
+}
+
+// checkedTasks lists no tasks while check returns an error.
+type checkedTasks struct {
+	web.TaskRecords
+	check func() error
+}
+
+func (c checkedTasks) TaskNames(ctx context.Context, since time.Time) ([]string, error) {
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	return c.TaskRecords.TaskNames(ctx, since)
 }
 
 // NewPage returns the web UI of an instance. The caller must run it.
@@ -68,9 +92,15 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	if p.Store != nil {
 		o.CountJobs = p.Store.Count
 		records := p.Store.Runtime(durable.Access{})
+		o.ListJobs = p.listJobs
+		o.WaitingKind = records.WaitingKind
 		o.SplitWaiting = records.SplitWaiting
 		o.CancelAll = records.CancelAll
 		o.OwnLetters = records.OwnLetters
+		o.Tasks = records
+		if p.CheckStore != nil {
+			o.Tasks = checkedTasks{records, p.CheckStore}
+		}
 	}
 	return web.New(o)
 }

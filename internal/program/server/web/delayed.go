@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -26,17 +27,63 @@ const (
 
 type delayedSnapshot struct {
 	snapshot
-	batches []*batch // sorted by due time
+	batches []*batch          // sorted by due time
+	byKey   map[string]*batch // also has those in batch.AllRetries
 	kinds   map[messages.DelayKind]int
 }
 
-// batch groups the jobs that are due in the same minute and have the same task, queue, kind, attempt,
-// error, state and limit.
+// batch groups the jobs that have the same batchKey.
 type batch struct {
 	messages.DelayedJob // the job that is due first
 	Key, Preview        string
-	LastError           string // the jobs' error, normalised if they differ
+	LastError           string // what the jobs' errors have in common
+	LastDue             time.Time
+	Attempts            string // such as "3" or "3 to 7"
+	AllRetries          *batch // all retries of the task in this queue; nil for other jobs
 	tasks               []messages.DelayedJob
+}
+
+// batchKey ignores the time and the attempt of a retry, because backoff spreads the retries of one outage over many.
+func batchKey(j *messages.DelayedJob) string {
+	parts := []string{j.Queue, j.Task, string(j.Kind), dlq.Normalize(j.Error), j.State, j.Limit}
+	if j.Kind != messages.KindRetry {
+		parts = append(parts, j.Due.Format(localTime), strconv.Itoa(j.Attempt))
+	}
+	return key(parts...)
+}
+
+// summarize sets the fields that describe all jobs of the batch.
+func (b *batch) summarize() {
+	var texts []string
+	var attempts []int
+	for _, j := range b.tasks {
+		texts = append(texts, j.Error)
+		attempts = append(attempts, j.Attempt)
+	}
+	byDue := func(x, y messages.DelayedJob) int { return x.Due.Compare(y.Due) }
+	b.DelayedJob = slices.MinFunc(b.tasks, byDue)
+	b.LastDue = slices.MaxFunc(b.tasks, byDue).Due
+	b.LastError = dlq.Common(texts)
+	b.Attempts = between(strconv.Itoa(slices.Min(attempts)), strconv.Itoa(slices.Max(attempts)))
+}
+
+// linkRetries sets AllRetries, so that one action can start the retries of a task although their errors differ.
+func (r *delayedSnapshot) linkRetries() {
+	byTask := map[string][]*batch{}
+	for _, b := range r.batches {
+		if b.Kind == messages.KindRetry && b.State == "" && b.Limit == "" {
+			k := key(b.Queue, b.Task)
+			byTask[k] = append(byTask[k], b)
+		}
+	}
+	for k, batches := range byTask {
+		all := &batch{DelayedJob: batches[0].DelayedJob, Key: k}
+		for _, b := range batches {
+			all.tasks = append(all.tasks, b.tasks...)
+			b.AllRetries = all
+		}
+		r.byKey[k] = all
+	}
 }
 
 // Total returns the number of jobs.
@@ -116,24 +163,16 @@ func (b *batch) day(now time.Time) string {
 }
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
-	read := &delayedSnapshot{kinds: map[messages.DelayKind]int{}}
-	byKey := map[string]*batch{}
+	read := &delayedSnapshot{kinds: map[messages.DelayKind]int{}, byKey: map[string]*batch{}}
 	read.Coverage, err = p.o.Messages.ReadDelayed(detached(r), func(d *broker.Delivery, t messages.DelayedJob) {
-		common := dlq.Normalize(t.Error)
-		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common+t.State+t.Limit)
-		b := byKey[k]
+		k := batchKey(&t)
+		b := read.byKey[k]
 		if b == nil {
-			b = &batch{DelayedJob: t, Key: k, Preview: preview(d), LastError: t.Error}
-			byKey[k] = b
+			b = &batch{Key: k, Preview: preview(d)}
+			read.byKey[k] = b
 			read.batches = append(read.batches, b)
 		}
 		b.tasks = append(b.tasks, t)
-		if t.Due.Before(b.Due) {
-			b.DelayedJob = t
-		}
-		if t.Error != b.LastError {
-			b.LastError = common
-		}
 		read.Total++
 		read.kinds[t.Kind]++
 	})
@@ -143,6 +182,10 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 	if read.Warning != "" {
 		read.Failures = append(read.Failures, read.Warning)
 	}
+	for _, b := range read.batches {
+		b.summarize()
+	}
+	read.linkRetries()
 	sort.SliceStable(read.batches, func(i, j int) bool {
 		a := read.batches[i].Due
 		b := read.batches[j].Due
@@ -173,7 +216,8 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 		return "", errors.New("a job can wait for 366 days at most")
 	}
 	return p.changeDelayed(w, r, "Rescheduled", func(tasks []messages.DelayedJob) (int, error) {
-		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
+		hasOtherTime := func(j messages.DelayedJob) bool { return !j.Due.Truncate(time.Minute).Equal(due) }
+		if !slices.ContainsFunc(tasks, hasOtherTime) {
 			return 0, errors.New("they are already due at that time: choose another one")
 		}
 		return p.o.Messages.Reschedule(detached(r), tasks, due)
@@ -181,17 +225,21 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 }
 
 // changeDelayed applies do to the jobs of one row, but only if their number is still the one that the
-// user confirmed.
+// user confirmed. It starts retries up to that number.
 func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string, do func([]messages.DelayedJob) (int, error)) (string, error) {
-	for _, b := range cmp.Or(p.delayed.Load(), &delayedSnapshot{}).batches {
-		if b.Key != r.PostFormValue("batch") || strconv.Itoa(len(b.tasks)) != r.PostFormValue("count") {
-			continue
-		}
-		n, err := do(b.tasks)
-		if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
-			p.delayed.Store(nil) // the old snapshot lists jobs that are gone
-		}
-		return outcome(did, n, len(b.tasks), b.Counted(), err)
+	b := cmp.Or(p.delayed.Load(), &delayedSnapshot{}).byKey[r.PostFormValue("batch")]
+	count, _ := strconv.Atoi(r.PostFormValue("count"))
+	if b != nil && b.Kind == messages.KindRetry && r.PostForm.Has("now") && count > 0 { // retries come and go all the time
+		count = min(count, len(b.tasks))
+		b = &batch{DelayedJob: b.DelayedJob, tasks: b.tasks[:count]}
 	}
-	return "", errors.New("these jobs have changed since they were shown, so nothing was done: read them again")
+	if b == nil || len(b.tasks) != count {
+		return "", errors.New("these jobs have changed since they were shown, so nothing was done: read them again")
+	}
+	n, err := do(b.tasks)
+	p.lengths.unlisted.Store(nil)
+	if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
+		p.delayed.Store(nil) // the old snapshot lists jobs that are gone
+	}
+	return outcome(did, n, len(b.tasks), b.Counted(), err)
 }

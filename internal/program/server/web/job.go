@@ -52,6 +52,9 @@ func (p *Page) job(f *frame, r *http.Request) any {
 		} else {
 			v.jobRecord = visibleRecord(f, record)
 		}
+		if v.State == store.Waiting {
+			v.kind, _ = p.o.WaitingKind(ctx, id) // without it, the view says "Waiting"
+		}
 		v.Timeline = timelineOf(r, v)
 		f.extraRest = time.Duration(len(v.Steps)) * restPerStep
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/eventmark"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -38,6 +39,9 @@ func (v *jobView) Command() string {
 
 // commandOf returns the command for a message, or "". One of Celery's protocol 2 has none, because it may hide its arguments.
 func commandOf(d *broker.Delivery, queue string) string {
+	if eventmark.Of(d.Headers) != nil { // the task would not get the routing key and the properties
+		return ""
+	}
 	raw := task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Headers: d.Headers, Body: d.Body, MaxBody: maxCommand}
 	for _, c := range []task.Codec{codec.JSON{}, codec.Dramatiq{}, codec.Magne{}} {
 		if m, err := c.Decode(&raw); err == nil {

@@ -20,20 +20,22 @@ import (
 
 // bulk says what the actions of the Jobs view would change.
 type bulk struct {
-	Filter           string // the query of the view
-	Cancel, Replay   int64  // the number of jobs
+	Filter           string              // the query of the view
+	Kind             durable.WaitingKind // that of the selected tab, if it has one
+	Cancel, Replay   int64               // the number of jobs
 	ReplaysCancelled bool
 	Revoked          int64 // cancelled Celery jobs, which cannot be replayed
 }
 
-func bulkOf(q url.Values, filter store.Filter, counts map[store.State]int) bulk {
+func bulkOf(q url.Values, filter store.Filter, records recordCounts) bulk {
 	q.Del("after")
-	b := bulk{Filter: q.Encode(), ReplaysCancelled: filter.State == store.Cancelled}
+	b := bulk{Filter: q.Encode(), Kind: tabOf(q).kind, ReplaysCancelled: filter.State == store.Cancelled}
 	for _, state := range cancellable(filter) {
-		b.Cancel += int64(counts[state])
+		n, _ := records.of(tab{state, b.Kind})
+		b.Cancel += n
 	}
 	for _, state := range replayable(filter) {
-		b.Replay += int64(counts[state])
+		b.Replay += int64(records.states[state])
 	}
 	return b
 }
@@ -102,7 +104,7 @@ func (p *Page) selectJobs(r *http.Request, states func(store.Filter) []store.Sta
 		return nil, 0, err
 	}
 	for _, filter.State = range states(filter) {
-		if all, err = p.appendJobs(detached(r), all, filter); err != nil {
+		if all, err = p.appendJobs(detached(r), all, filter, tabOf(q).kind); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -115,11 +117,11 @@ func (p *Page) selectJobs(r *http.Request, states func(store.Filter) []store.Sta
 }
 
 // appendJobs appends as many matching jobs as the view can count.
-func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.Filter) ([]selectedJob, error) {
+func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.Filter, kind durable.WaitingKind) ([]selectedJob, error) {
 	filter.After = ""
 	filter.Limit = store.MaxLimit
 	for range store.MaxCount / store.MaxLimit {
-		page, err := p.o.Source.Jobs.List(ctx, filter)
+		page, _, err := p.o.ListJobs(ctx, filter, kind)
 		if err != nil {
 			return nil, err
 		}

@@ -21,13 +21,15 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// shopJobs is the job store of a shop. List ignores its filter and only remembers it.
+// shopJobs is the job store of a shop. A list ignores its filter and only remembers it.
 type shopJobs struct {
 	control.Jobs // nil: the web UI never waits for a job
 	records      []store.Record
 	filters      chan store.Filter
 	err          error
 	counts       map[store.State]int
+	kinds        map[string]durable.WaitingKind // by id
+	waiting      map[string]durable.WaitingRecords
 }
 
 func newShopJobs() *shopJobs {
@@ -47,7 +49,11 @@ func newShopJobs() *shopJobs {
 	all[1].Progress = &store.Progress{Percent: 50, Message: "page 1 of 2"}
 	all[2].Attempt, all[2].Error = 5, &store.Failure{Kind: "KeyError", Message: "'SE'", Reason: "max_attempts"}
 	all[3].Result = json.RawMessage(`{"file":"statements.csv"}`)
-	return &shopJobs{records: all, filters: make(chan store.Filter, 1), counts: map[store.State]int{store.Done: 8112, store.Failed: 346}}
+	return &shopJobs{
+		records: all, filters: make(chan store.Filter, 1), counts: map[store.State]int{store.Waiting: 2, store.Done: 8112, store.Failed: 346},
+		kinds:   map[string]durable.WaitingKind{"receipt-4711": durable.WaitingRetrying, "order-17": durable.WaitingSuspended},
+		waiting: map[string]durable.WaitingRecords{"mail": {durable.WaitingRetrying: 2}},
+	}
 }
 
 func (j *shopJobs) Get(_ context.Context, id string) (store.Record, error) {
@@ -63,12 +69,30 @@ func (j *shopJobs) Cancel(ctx context.Context, id string) (store.Record, error) 
 	return j.Get(ctx, id)
 }
 
-func (j *shopJobs) List(_ context.Context, f store.Filter) (store.Page, error) {
+func (j *shopJobs) ListWithKinds(_ context.Context, f store.Filter, only durable.WaitingKind) (page store.Page, kinds []durable.WaitingKind, err error) {
 	select {
 	case j.filters <- f:
 	default:
 	}
-	return store.Page{Jobs: j.records, Next: "17:a&b"}, j.err
+	for _, r := range j.records {
+		if only == "" || only == j.kinds[r.ID] {
+			page.Jobs = append(page.Jobs, r)
+			kinds = append(kinds, j.kinds[r.ID])
+		}
+	}
+	page.Next = "17:a&b"
+	return page, kinds, j.err
+}
+
+func (j *shopJobs) WaitingKind(_ context.Context, id string) (durable.WaitingKind, error) {
+	return j.kinds[id], nil
+}
+
+func (j *shopJobs) SplitWaiting(_ context.Context, f store.Filter) (map[string]durable.WaitingRecords, error) {
+	if f.Queue != "" {
+		return map[string]durable.WaitingRecords{f.Queue: j.waiting[f.Queue]}, nil
+	}
+	return j.waiting, nil
 }
 
 func (j *shopJobs) Count(context.Context, store.Filter) (map[store.State]int, error) {
@@ -115,15 +139,16 @@ func TestJobsViewPassesItsFilters(t *testing.T) {
 	}
 	instance.Contains(t, body, `href="jobs?after=17%3Aa%26b&amp;grep=ada&amp;prefix=order-`, `href="jobs?grep=ada&amp;`, `name="state" value="failed"`,
 		`href="jobs?grep=ada&amp;prefix=order-&amp;queue=mail&amp;since=2h&amp;state=done&amp;task=t"`)
-	instance.Contains(t, text(p, "jobs"), "All 8,458 Running 0 Waiting 0 Done 8,112 Failed 346", `Waiting attempt 2 send_receipt "2026-11702", to={"name":"Example AB"}`,
+	instance.Contains(t, text(p, "jobs"), "Running 0 Retrying 2 Done 8,112 Failed 346", `Retrying attempt 2 send_receipt "2026-11702", to={"name":"Example AB"}`,
 		"50% page 1 of 2 Ran for 14 min", "KeyError: 'SE'", "Ran for 1.0 s")
+	lacks(t, text(p, "jobs?since=14:10"), "is not a valid time")
 	instance.Contains(t, text(p, "jobs?since=soon"), `"soon" is not a valid time`)
 }
 
 func TestCountsThatAreCappedOrMissing(t *testing.T) {
 	s := newShop()
 	s.jobs.counts[store.Done] = store.MaxCount
-	instance.Contains(t, text(s.page(t), "jobs"), "All 100,346+", "Done 100,000+ Failed 346")
+	instance.Contains(t, text(s.page(t), "jobs"), "Done 100,000+ Failed 346")
 	s.Options.CountJobs = func(context.Context, store.Filter) (map[store.State]int, error) { return nil, context.DeadlineExceeded }
 	instance.Contains(t, text(s.page(t), "jobs"), "Done ? Failed ?", "export-17")
 }
@@ -168,7 +193,7 @@ func TestJobView(t *testing.T) {
 	for id, wants := range map[string][]string{
 		"export-17":                 {"Done.", `"file": "statements.csv"`, `"name": "Example AB"`},
 		"2026-11834":                {"Running.", "50% page 1 of 2", "on worker invoices/1", "Cancel the job"},
-		"receipt-4711":              {"Its next attempt is due at 14:34:17.", "Attempts2", "Error of the last failed attemptCopy " + smtpError},
+		"receipt-4711":              {"Retrying. Its next attempt is due at 14:34:17.", "Attempts2", "Error of the last failed attemptCopy " + smtpError},
 		deadID:                      {"Failed.", "KeyError: 'SE'", "max_attempts"},
 		"other":                     {"The queues have not been searched yet.", "has no record of this id"},
 		"a%00b":                     {"Invalid job id", "contains a NUL character"},
@@ -257,22 +282,6 @@ func TestJobDataStaysText(t *testing.T) {
 		instance.Contains(t, body, "&lt;script&gt;alert(1)")
 		lacks(t, body, "<script>alert")
 	}
-}
-
-func TestJobsViewCountsAJobWithARecordOnce(t *testing.T) {
-	s := newShop()
-	s.jobs.counts[store.Waiting] = 115
-	s.Options.SplitWaiting = func(_ context.Context, queue string) (map[string]durable.WaitingRecords, error) {
-		all := map[string]durable.WaitingRecords{"thumbnails": {All: 112, Queued: 100, Delayed: 10}}
-		if queue == "" {
-			all["elsewhere"] = durable.WaitingRecords{All: 3, Queued: 3}
-		}
-		return all, nil
-	}
-	p := s.page(t)
-	instance.Contains(t, text(p, "jobs"), "Waiting 5 Done", "Queued 1,634 Delayed 29", "Cancel 115 unfinished jobs")
-	instance.Contains(t, text(p, "jobs?queue=thumbnails"), "Waiting 12 Done", "Queued 1,248 A queued job")
-	instance.Contains(t, text(p, "jobs?task=t"), "Waiting 115 Done", "Dropped 0 Queue Task")
 }
 
 func TestPoolsOnOneQueueShareTheirCounts(t *testing.T) {

@@ -21,7 +21,8 @@ type overview struct {
 	Tone, Headline, Rest string
 	Warnings             warningList
 	Notices              []deadNotice
-	Rows                 []poolRow // least healthy first
+	Rows                 []poolRow   // least healthy first
+	Tasks                *taskReport // nil without a job store
 }
 
 // poolRow is a pool with the figures that the overview and the pool's view show.
@@ -55,6 +56,17 @@ func (r poolRow) Backlog() int64 {
 	return int64(*r.Messages)
 }
 
+// Trend says when the pool's queue will be empty, or that it is growing. It is "" if neither is known.
+func (r poolRow) Trend() string {
+	if wait := emptyIn(r.PoolWork); wait > 0 {
+		return "empty in about " + display.Span(wait)
+	}
+	if before, after := lastMinute(r.PoolWork); 0 < before && before < after && after <= r.Backlog() {
+		return "growing"
+	}
+	return ""
+}
+
 // healthy reports whether neither the pool's condition nor a warning needs attention.
 func (r poolRow) healthy() bool { return r.Tone == "good" || r.Tone == "idle" }
 
@@ -80,6 +92,10 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
 	if f.OnlySends {
 		v.adaptToSender(&f.Work)
+	}
+	if p.o.Tasks != nil {
+		v.addTasks(p.tasks.latest())
+		f.coming = f.coming || !v.Tasks.Counted && v.Tasks.Err == nil
 	}
 	f.Title = v.Headline
 	for _, row := range v.Rows {

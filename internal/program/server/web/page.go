@@ -69,11 +69,15 @@ type Options struct {
 	Leader func(ctx context.Context, c fleet.Command) (fleet.Answer, error)
 	// CountJobs is store.Store.Count. It is required if Source has Jobs.
 	CountJobs func(ctx context.Context, f store.Filter) (map[store.State]int, error)
-	// SplitWaiting is the job store's method of that name. It is required with CountJobs.
-	SplitWaiting func(ctx context.Context, queue string) (map[string]durable.WaitingRecords, error)
+	// ListJobs is the job store's ListWithKinds. It and the next two methods are required with CountJobs.
+	ListJobs     func(ctx context.Context, f store.Filter, only durable.WaitingKind) (store.Page, []durable.WaitingKind, error)
+	SplitWaiting func(ctx context.Context, f store.Filter) (map[string]durable.WaitingRecords, error)
+	WaitingKind  func(ctx context.Context, id string) (durable.WaitingKind, error)
 	// CancelAll and OwnLetters are the job store's methods too, and are required for actions on jobs.
 	CancelAll  func(ctx context.Context, ids []string) (int, error)
 	OwnLetters func(ctx context.Context, letters []durable.Message) ([]bool, error)
+	// Tasks is nil without a job store.
+	Tasks TaskRecords
 
 	// OnlySends says that this process has no pools. Source.Work then describes the queues of other instances, and
 	// Source needs no Inspect or Operator.
@@ -95,6 +99,7 @@ type Page struct {
 	guests    *template.Template // the templates for a guest
 	lengths   *lengths
 	peers     *peers
+	tasks     *taskReader
 
 	scanning chan struct{} // semaphore for scans: two concurrent scans would each see only some messages
 	dead     atomic.Pointer[deadSnapshot]
@@ -111,6 +116,7 @@ func New(o Options) *Page {
 	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), scanning: make(chan struct{}, 1)}
 	p.guests = forGuests(p.templates)
 	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
+	p.tasks = newTaskReader(o.Tasks, o.Now)
 	p.handle(http.MethodGet, "static/{name}", static)
 	p.show("{$}", "overview", p.overview)
 	if o.OnlySends {
@@ -143,8 +149,8 @@ func New(o Options) *Page {
 	return p
 }
 
-// Run fetches the lengths of queues and the health of the fleet's instances while somebody has a
-// view open. It returns nil when ctx ends.
+// Run fetches the lengths of queues, the figures of tasks and the health of the fleet's instances while
+// somebody has a view open. It returns nil when ctx ends.
 func (p *Page) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
@@ -152,6 +158,8 @@ func (p *Page) Run(ctx context.Context) error {
 	defer cancel()
 	// Goroutines: polls the fleet's instances; ends with ctx, and Run waits for it.
 	background.Go(func() { p.peers.run(ctx) })
+	// Goroutines: reads the table of tasks, and ends in the same way.
+	background.Go(func() { p.tasks.run(ctx) })
 	return p.lengths.prober.Run(ctx)
 }
 

@@ -84,7 +84,7 @@ func lacks(t *testing.T, text string, parts ...string) {
 func TestQueuedIsTheQueueAndThePrefetchedJobs(t *testing.T) {
 	p := newShop().page(t)
 	overview, pool := text(p, ""), text(p, "pool?name=thumbnails")
-	instance.Contains(t, overview, "Queued in the queue or prefetched Dead letters all instances Retries waiting this instance", " 1,248 5 0 ")
+	instance.Contains(t, overview, "Queued in the queue or prefetched Dead letters all instances Retries waiting Finished", " 1,248 empty in about 2 hours 5 0 ", " 2 this instance ")
 	instance.Contains(t, pool, "Queued in the queue or prefetched1,248 including 8 prefetched", "In the queue, all instances 1,240 usually 1,510", "It shrank by 9")
 	lacks(t, overview+pool, "came in")
 }

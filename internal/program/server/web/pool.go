@@ -103,15 +103,37 @@ func atQueue(w *control.PoolWork) string {
 	}
 	n := int64(*w.Messages)
 	text := display.Quantity(n, "job") + display.Plural(n, " waits", " wait") + " in the queue that all instances share."
-	if last := len(w.Hour) - 2; last > 0 { // the last complete minute
-		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
-		case change > 0:
-			text += " It grew by " + display.Number(change) + " in the last minute."
-		case change < 0:
-			text += " It shrank by " + display.Number(-change) + " in the last minute."
-		}
+	switch before, after := lastMinute(w); {
+	case after > before:
+		text += " It grew by " + display.Number(after-before) + " in the last minute."
+	case after < before:
+		text += " It shrank by " + display.Number(before-after) + " in the last minute."
+	}
+	if wait := emptyIn(w); wait > 0 {
+		text += " Empty in about " + display.Span(wait) + "."
 	}
 	return text
+}
+
+// lastMinute returns the lengths of the queue before and after the last complete minute, or zeros.
+func lastMinute(w *control.PoolWork) (before, after int64) {
+	last := len(w.Hour) - 2
+	if last < 1 || w.Hour[last].Start.Sub(w.Hour[last-1].Start) != time.Minute {
+		return 0, 0
+	}
+	return w.Hour[last-1].Messages, w.Hour[last].Messages
+}
+
+// emptyIn estimates when the queue will be empty, or returns 0. The change of its length includes new jobs and
+// the work of other instances.
+func emptyIn(w *control.PoolWork) time.Duration {
+	before, after := lastMinute(w)
+	halted := w.Condition == control.Paused || w.Condition == control.Stuck || w.Condition == control.Stopped
+	if halted || w.Messages == nil || after >= before || int64(*w.Messages) >= before {
+		return 0
+	}
+	const year = 365 * 24 * 60 // minutes; keeps a Duration from overflowing
+	return time.Duration(min(float64(*w.Messages)/float64(before-after), year) * float64(time.Minute))
 }
 
 func atTasks(w *control.PoolWork, now time.Time) string {

@@ -20,7 +20,8 @@ import (
 // jobRecord is a record without the parts that the visitor may not see.
 type jobRecord struct {
 	store.Record
-	Now time.Time
+	Now  time.Time
+	kind durable.WaitingKind
 }
 
 func visibleRecord(f *frame, r store.Record) jobRecord {
@@ -41,33 +42,18 @@ func visibleRecord(f *frame, r store.Record) jobRecord {
 			r.Error = &store.Failure{Reason: r.Error.Reason}
 		}
 	}
-	return jobRecord{r, f.Now}
+	return jobRecord{Record: r, Now: f.Now}
 }
 
 // Tone returns the CSS class for the job's state.
-func (r jobRecord) Tone() string { return stateTone(r.State) }
-
-func stateTone(s store.State) string {
-	switch s {
-	case store.Failed:
-		return "bad"
-	case store.Waiting, store.Expired:
-		return "warn"
-	case store.Running:
-		return "active"
-	case store.Done:
-		return "good"
-	default:
-		return "idle"
-	}
-}
+func (r jobRecord) Tone() string { return tab{r.State, r.kind}.tone() }
 
 // Word returns the job's state for display.
 func (r jobRecord) Word() string {
 	if r.CancelRequested && !r.State.Final() {
 		return "Cancelling"
 	}
-	return display.Capital(string(r.State))
+	return display.Capital(tab{r.State, r.kind}.name())
 }
 
 // NotStarted reports whether the job has been sent, and waits for its first attempt.

@@ -19,6 +19,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	s := newShop()
 	s.jobs.addOrder()
+	s.Options.Tasks = newShopTasks()
 	server := httptest.NewServer(s.page(t))
 	defer server.Close()
 	b := browser.Start(t)

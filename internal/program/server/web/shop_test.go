@@ -73,6 +73,7 @@ func newShop() *shop {
 	}
 	s.Options = Options{
 		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Messages: s, CountJobs: s.jobs.Count,
+		ListJobs: s.jobs.ListWithKinds, SplitWaiting: s.jobs.SplitWaiting, WaitingKind: s.jobs.WaitingKind,
 		Source:  control.Source{Version: "1.4.0", Work: s.judged, Inspect: s.tree, Tasks: s.tasks, Events: events, Logs: logs, Fleet: s.fleet, Jobs: s.jobs},
 		Lengths: health.ProberOptions{Dial: func(context.Context) (health.Asker, error) { return s, nil }, Wait: time.Minute},
 	}
@@ -196,7 +197,7 @@ func (s *shop) Queue(_ context.Context, name string) (q health.Queue, _ error) {
 		}
 	}
 	if name == delayqueue.DelayQueues()[0] {
-		q.Ready = 29
+		q.Ready = 27 + len(s.retries)
 	}
 	return q, nil
 }
@@ -214,6 +215,7 @@ func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delive
 			l.ID = fmt.Sprint(f.queue, "-", i)
 			if g+i == 0 {
 				l.ID = deadID
+				l.Exchange, l.RoutingKey = "shop", "order.paid"
 			}
 			l.Error = strings.ReplaceAll(f.error, "%d", fmt.Sprint(i))
 			l.FirstSeen = new(afternoon.Add(time.Duration(i)*5*time.Second - f.ago))

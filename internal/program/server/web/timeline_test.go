@@ -42,7 +42,7 @@ func TestTimeline(t *testing.T) {
 	s := newShop()
 	order, p := s.jobs.addOrder(), s.page(t)
 	instance.Contains(t, text(p, "job?id=order-17"),
-		"Waiting. It waits for the jobs of parcels and the signal approved, until 17:32:47 at the latest.",
+		"Suspended. It waits for the jobs of parcels and the signal approved, until 17:32:47 at the latest.",
 		`charge step Done "payment-17"`, `"total": 1150`, "invoice step Done too large to show", "cooling-off sleep Done", "coupon signal Timed out",
 		"parcels gather Times out in 3 h 0 min 1 of 2 jobs ended", "approved signal Times out in 3 h")
 	instance.Contains(t, ask(p, "GET job?id=order-17").Body.String(), `href="jobs?prefix=order-17%2fparcels%2f"`)
@@ -75,6 +75,7 @@ func TestJobsThatWaitForNoStep(t *testing.T) {
 		s := newShop()
 		r.ID, r.State = "order-17", store.Waiting
 		s.jobs.records = []store.Record{r}
+		s.jobs.kinds = nil
 		instance.Contains(t, text(s.page(t), "job?id=order-17"), "Waiting. "+want)
 		lacks(t, text(s.page(t), "job?id=order-17"), "Duration")
 	}

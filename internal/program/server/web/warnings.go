@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -46,7 +47,11 @@ func IsAboutPool(w supervisor.Warning) bool { return warning(w).About() == about
 
 // Title returns the warning's kind in words, such as "jobs failing", or "overruled" for a schedule.
 func (w warning) Title() string {
-	return strings.NewReplacer("tasks_", "jobs ", "_", " ").Replace(strings.TrimPrefix(w.Kind, w.About()+"_"))
+	title := strings.NewReplacer("tasks_", "jobs ", "_", " ").Replace(strings.TrimPrefix(w.Kind, w.About()+"_"))
+	if w.Task != "" {
+		return "task " + clip.Text(w.Task, 120) + " " + strings.TrimPrefix(title, "task ")
+	}
+	return title
 }
 
 // Link is the relative address of the view that the warning concerns, or "" if there is none.

@@ -66,3 +66,9 @@ func TestWarningStaysText(t *testing.T) {
 	lacks(t, html, "<img")
 	instance.Contains(t, html, "<code>&lt;img src=y&gt;</code>")
 }
+
+func TestWarningNamesItsTask(t *testing.T) {
+	s := calmShop()
+	s.work.Warnings = []supervisor.Warning{{Kind: "task_keeps_failing", Name: "mail", Task: "<img>_a"}}
+	instance.Contains(t, ask(s.page(t), "GET ").Body.String(), "Pool mail: task &lt;img&gt;_a keeps failing.")
+}

@@ -1,12 +1,13 @@
 # Configuration for magne-actors. `magne-actors init -` shows every key.
 # `magne-actors check` validates this file.
 version: 1
-#control: {web: {enabled: true}}          # the web UI, at http://127.0.0.1:9671/ui/
+# `magne-actors ui` opens the web UI. The next line also serves it at http://127.0.0.1:9671/ui/.
+#control: {web: {enabled: true}}
 pools:
   work:                                   # consumes the queue with the same name
     mode: process
     workers: 2                            # the number of worker processes
-    timeout: {soft: 25s, hard: 30s}       # soft aborts the task's signal; hard kills the process
+    #timeout: {soft: 25s, hard: 30s}      # soft aborts the task's signal; hard kills the process
     store: true                           # keep the status and the result of each job
     retry: {max_attempts: 20, max: 4h, delay: durable} # retry for about a day
     process:

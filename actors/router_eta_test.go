@@ -19,15 +19,15 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// scheduleRig is a pool of a Celery application with one worker. Its task "busy" takes a second.
-type scheduleRig struct {
+// etaRig is a pool of a Celery application with one worker. Its task "busy" takes a second.
+type etaRig struct {
 	*rig
 	mu    sync.Mutex
 	began map[string][]time.Time // by job id
 }
 
-func startScheduling(t *testing.T, p Pool, change ...func(*Options)) *scheduleRig {
-	r := &scheduleRig{began: map[string][]time.Time{}}
+func startScheduling(t *testing.T, p Pool, change ...func(*Options)) *etaRig {
+	r := &etaRig{began: map[string][]time.Time{}}
 	note := func(_ context.Context, m *task.Message) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -57,7 +57,7 @@ func startScheduling(t *testing.T, p Pool, change ...func(*Options)) *scheduleRi
 }
 
 // send publishes a job that is due after delay, and returns its due time.
-func (r *scheduleRig) send(name, id string, delay time.Duration) time.Time {
+func (r *etaRig) send(name, id string, delay time.Duration) time.Time {
 	due := time.Now().Add(delay)
 	headers := map[string]any{"task": name, "id": id, "due": due.Unix()}
 	if delay > 0 && name != "signed" {
@@ -67,14 +67,14 @@ func (r *scheduleRig) send(name, id string, delay time.Duration) time.Time {
 	return due
 }
 
-func (r *scheduleRig) backlog(seconds int) {
+func (r *etaRig) backlog(seconds int) {
 	for i := range seconds {
 		r.send("busy", fmt.Sprint("busy", i), 0)
 	}
 }
 
 // expectStart checks that a job has started once, at most a job's duration after it was due.
-func (r *scheduleRig) expectStart(id string, due time.Time) {
+func (r *etaRig) expectStart(id string, due time.Time) {
 	r.t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -83,7 +83,7 @@ func (r *scheduleRig) expectStart(id string, due time.Time) {
 	}
 }
 
-func (r *scheduleRig) expectNothingInFlight() {
+func (r *etaRig) expectNothingInFlight() {
 	r.t.Helper()
 	synctest.Wait()
 	if s := r.stats(); s.InFlight != 0 || r.broker.Unsettled() != 0 {
@@ -129,13 +129,13 @@ func TestALongDelayWaitsOnTheBrokerAndReturnsInTimeToPassTheBacklog(t *testing.T
 func TestScheduledJobsBeyondTheLimitWaitOnTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startScheduling(t, Pool{High: 64, Slots: 8})
-		const n = maxScheduled + 100
+		const n = maxETAJobs + 100
 		for i := range n {
 			r.send("note", fmt.Sprint(i), time.Minute)
 		}
 		wait(time.Second)
-		if got := r.broker.Unsettled(); got != maxScheduled || r.broker.Len("work") != 0 {
-			t.Errorf("got %d jobs in memory and %d in the queue, want %d and 0", got, r.broker.Len("work"), maxScheduled)
+		if got := r.broker.Unsettled(); got != maxETAJobs || r.broker.Len("work") != 0 {
+			t.Errorf("got %d jobs in memory and %d in the queue, want %d and 0", got, r.broker.Len("work"), maxETAJobs)
 		}
 		wait(time.Minute)
 		if got := r.stats().Acked; got != n {
@@ -155,7 +155,7 @@ func TestLargeScheduledJobsWaitOnTheBroker(t *testing.T) {
 			r.broker.Put("work", broker.Publication{Body: body, Properties: broker.Properties{Headers: headers}})
 		}
 		wait(time.Second)
-		if got, want := r.broker.Unsettled(), maxScheduledBytes/len(body); got != want {
+		if got, want := r.broker.Unsettled(), maxETABytes/len(body); got != want {
 			t.Errorf("got %d jobs in memory, want %d", got, want)
 		}
 		r.expect(r.finish())
@@ -163,10 +163,10 @@ func TestLargeScheduledJobsWaitOnTheBroker(t *testing.T) {
 }
 
 func TestAScheduledJobRunsOnceAfterAnInterruption(t *testing.T) {
-	for name, interrupt := range map[string]func(r *scheduleRig){
-		"lost connection": func(r *scheduleRig) { r.broker.CutSessions() },
-		"duplicate":       func(r *scheduleRig) { r.send("note", "a", time.Minute) },
-		"pause": func(r *scheduleRig) {
+	for name, interrupt := range map[string]func(r *etaRig){
+		"lost connection": func(r *etaRig) { r.broker.CutSessions() },
+		"duplicate":       func(r *etaRig) { r.send("note", "a", time.Minute) },
+		"pause": func(r *etaRig) {
 			r.expect(r.system.Pause(r.t.Context(), "work"))
 			synctest.Wait()
 			if got := r.broker.Len("work"); got != 1 {
@@ -279,7 +279,7 @@ func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 		}
 		var keys []string
 		for next := new(durable.BacklogCursor); next != nil; {
-			page, err := r.system.listScheduled(t.Context(), &durable.BacklogQuery{After: *next})
+			page, err := r.system.listETAJobs(t.Context(), &durable.BacklogQuery{After: *next})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -288,7 +288,7 @@ func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 			}
 			next = page.Next
 		}
-		if deleted, err := r.system.deleteScheduled(t.Context(), keys[1:]); len(keys) != jobs || len(deleted) != jobs-1 {
+		if deleted, err := r.system.deleteETAJobs(t.Context(), keys[1:]); len(keys) != jobs || len(deleted) != jobs-1 {
 			t.Errorf("got %d listed and %d deleted jobs, %v, want %d and one fewer", len(keys), len(deleted), err, jobs)
 		}
 		wait(time.Minute)

@@ -45,7 +45,7 @@ func TestJudgeOfLostWorkers(t *testing.T) {
 		{name: "not started at shutdown", err: process.ErrNotStarted, cause: ErrAborted, want: "requeue attempt 1 lost 0"},
 	} {
 		f := &run{message: &broker.Delivery{Properties: broker.Properties{Headers: c.headers}}}
-		if got := words(p.verdictOn(f, c.err, c.cause)); got != c.want {
+		if got := words(p.dispositionFor(f, c.err, c.cause)); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -69,13 +69,13 @@ func TestACrashWithSeveralRunningJobsMakesNoDeadLetter(t *testing.T) {
 	} {
 		p.Retry, p.Quarantine.Slots = c.policy, c.slots
 		f := &run{message: &broker.Delivery{}}
-		if got := words(p.verdictOn(f, &process.LostError{Why: process.WhyExit, Company: c.company}, nil)); got != c.want {
+		if got := words(p.dispositionFor(f, &process.LostError{Why: process.WhyExit, Company: c.company}, nil)); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
 	}
 }
 
-func words(v verdict) string {
+func words(v disposition) string {
 	action := map[action]string{ackIt: "ack", requeueIt: "requeue", retryIt: "retry", deadLetterIt: "dead " + v.reason, reassignIt: "again"}[v.action]
 	s := fmt.Sprintf("%s attempt %d lost %d", action, v.attempt, v.deaths)
 	if v.crashReport != "" {
@@ -93,7 +93,7 @@ func words(v verdict) string {
 func TestAWorkerCrashUsesUpNoAttempt(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: broker.Queue{Name: "q"}}}}
 	d := &broker.Delivery{Properties: broker.Properties{Headers: map[string]any{job.HeaderAttempt: int64(3)}}}
-	c := nextAttempt(d, p, &verdict{attempt: 3, deaths: 2, uncounted: true, crashReport: "died", err: errors.New("x")}, time.Now())
+	c := nextAttempt(d, p, &disposition{attempt: 3, deaths: 2, uncounted: true, crashReport: "died", err: errors.New("x")}, time.Now())
 	if c.Headers[job.HeaderAttempt] != int64(3) || c.Headers[job.HeaderLost] != int64(2) || c.Headers[job.HeaderCrashReport] != "died" {
 		t.Errorf("headers %v", c.Headers)
 	}
@@ -134,7 +134,7 @@ func TestFrameworkWorkersAreToldOfCrashes(t *testing.T) {
 	} {
 		x := &run{message: &broker.Delivery{Properties: broker.Properties{Headers: map[string]any{job.HeaderLost: int64(c.deaths)}}}}
 		x.task.Store(&task.Message{Published: &task.Raw{}})
-		if v := p.verdictOn(x, &process.LostError{Why: c.why}, nil); v.action != c.want || v.action == retryIt && v.deaths != c.deaths+1 {
+		if v := p.dispositionFor(x, &process.LostError{Why: c.why}, nil); v.action != c.want || v.action == retryIt && v.deaths != c.deaths+1 {
 			t.Errorf("%s after %d deaths: %+v", c.why, c.deaths, v)
 		}
 	}

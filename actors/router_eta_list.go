@@ -15,23 +15,23 @@ import (
 
 // This file lists and deletes the jobs that wait in the routers, for `delayed` and the web UI.
 
-// scheduledTimeout ends the wait for a router, which loses its messages if it restarts.
-const scheduledTimeout = 10 * time.Second
+// etaRequestTimeout ends the wait for a router, which loses its messages if it restarts.
+const etaRequestTimeout = 10 * time.Second
 
-// scheduledRequest asks a router for its scheduled jobs. With remove, the router deletes the jobs with those keys,
+// etaRequest asks a router for its ETA jobs. With remove, the router deletes the jobs with those keys,
 // and replies only with them.
-type scheduledRequest struct {
+type etaRequest struct {
 	remove map[string]bool
-	reply  chan []scheduledJob // the router sends once; it has room for that
+	reply  chan []etaJob // the router sends once; it has room for that
 }
 
-func (r *router) onScheduledRequest(m *scheduledRequest) (jobs []scheduledJob) {
+func (r *router) onETARequest(m *etaRequest) (jobs []etaJob) {
 	if m.remove == nil {
-		return slices.Collect(maps.Values(r.schedule.jobs))
+		return slices.Collect(maps.Values(r.eta.jobs))
 	}
-	for x, j := range r.schedule.jobs {
+	for x, j := range r.eta.jobs {
 		if m.remove[j.key] && !slices.ContainsFunc(x.deliveries, delivery.lost) {
-			x.verdict = &verdict{action: ackIt, attempt: attemptOf(x.message), reason: reasonDropped}
+			x.disposition = &disposition{action: ackIt, attempt: attemptOf(x.message), reason: reasonDropped}
 			r.settle(x, broker.Ack)
 			jobs = append(jobs, j)
 		}
@@ -42,27 +42,27 @@ func (r *router) onScheduledRequest(m *scheduledRequest) (jobs []scheduledJob) {
 	return jobs
 }
 
-// countScheduled counts the scheduled jobs by the queue in which they run.
-func (s *System) countScheduled() map[string]int {
+// countETAJobs counts the ETA jobs by the queue in which they run.
+func (s *System) countETAJobs() map[string]int {
 	counts := map[string]int{}
 	for _, p := range s.pools.all() {
-		if n := p.scheduled.count.Load(); n > 0 {
+		if n := p.eta.count.Load(); n > 0 {
 			counts[nextQueue(p)] += int(n)
 		}
 	}
 	return counts
 }
 
-// askRouters sends a scheduledRequest to the pools with scheduled jobs, and blocks until they have replied.
-func (s *System) askRouters(ctx context.Context, remove map[string]bool) (all []scheduledJob, err error) {
-	ctx, cancel := context.WithTimeout(ctx, scheduledTimeout)
+// askRouters sends an etaRequest to the pools with ETA jobs, and blocks until they have replied.
+func (s *System) askRouters(ctx context.Context, remove map[string]bool) (all []etaJob, err error) {
+	ctx, cancel := context.WithTimeout(ctx, etaRequestTimeout)
 	defer cancel()
 	for _, p := range s.pools.all() {
-		if p.scheduled.count.Load() == 0 {
+		if p.eta.count.Load() == 0 {
 			continue
 		}
-		reply := make(chan []scheduledJob, 1)
-		p.toRouter(&scheduledRequest{remove, reply})
+		reply := make(chan []etaJob, 1)
+		p.toRouter(&etaRequest{remove, reply})
 		select {
 		case jobs := <-reply:
 			all = append(all, jobs...)
@@ -73,14 +73,14 @@ func (s *System) askRouters(ctx context.Context, remove map[string]bool) (all []
 	return all, nil
 }
 
-// listScheduled returns a page of jobs, the earliest first. Of the filters, it applies only the queues.
-func (s *System) listScheduled(ctx context.Context, q *durable.BacklogQuery) (page durable.BacklogListing, err error) {
+// listETAJobs returns a page of jobs, the earliest first. Of the filters, it applies only the queues.
+func (s *System) listETAJobs(ctx context.Context, q *durable.BacklogQuery) (page durable.BacklogListing, err error) {
 	jobs, err := s.askRouters(ctx, nil)
-	jobs = slices.DeleteFunc(jobs, func(j scheduledJob) bool {
+	jobs = slices.DeleteFunc(jobs, func(j etaJob) bool {
 		otherQueue := len(q.Queues) > 0 && !slices.Contains(q.Queues, j.queue)
 		return otherQueue || j.compare(q.After) <= 0 || !q.After.Includes(j.since)
 	})
-	slices.SortFunc(jobs, func(a, b scheduledJob) int { return a.compare(b.cursor()) })
+	slices.SortFunc(jobs, func(a, b etaJob) int { return a.compare(b.cursor()) })
 	size := 0
 	for i, j := range jobs {
 		if i == durable.BacklogBatch || size > maxListedBytes {
@@ -97,16 +97,16 @@ func (s *System) listScheduled(ctx context.Context, q *durable.BacklogQuery) (pa
 	return page, err
 }
 
-func (j *scheduledJob) cursor() durable.BacklogCursor {
+func (j *etaJob) cursor() durable.BacklogCursor {
 	return durable.BacklogCursor{Due: j.due.UnixMilli(), Key: j.key}
 }
 
-func (j *scheduledJob) compare(c durable.BacklogCursor) int {
+func (j *etaJob) compare(c durable.BacklogCursor) int {
 	return cmp.Or(cmp.Compare(j.due.UnixMilli(), c.Due), cmp.Compare(j.key, c.Key))
 }
 
-// deleteScheduled deletes those of the jobs that are not due yet, and returns their keys.
-func (s *System) deleteScheduled(ctx context.Context, keys []string) (deleted []string, err error) {
+// deleteETAJobs deletes those of the jobs that are not due yet, and returns their keys.
+func (s *System) deleteETAJobs(ctx context.Context, keys []string) (deleted []string, err error) {
 	remove := map[string]bool{}
 	for _, key := range keys {
 		remove[key] = true

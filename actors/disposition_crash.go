@@ -18,12 +18,12 @@ import (
 const kindCeleryLost = "WorkerLostError"
 
 // confirmsCrash reports whether the worker has only recorded an earlier crash of the task m, which may be nil.
-func (v *verdict) confirmsCrash(m *task.Message) bool {
+func (v *disposition) confirmsCrash(m *task.Message) bool {
 	return v.reason == reasonDiscarded && v.kind == kindCeleryLost && m != nil && m.Published != nil && m.Lost > 0
 }
 
-// verdictOnLoss adjusts the verdict v for a task whose worker process has died.
-func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict {
+// dispositionForLoss adjusts the disposition v for a task whose worker process has died.
+func (p *pool) dispositionForLoss(x *run, v disposition, lost *process.LostError) disposition {
 	before := x.history()
 	among := 0
 	if lost.Company > 0 && p.quarantines() {
@@ -56,6 +56,7 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 		return v
 	}
 	v.lostAmong = among
+	v.crashedAgain = lost.Company == 0 && before.deaths > 0
 	return p.judgeCrash(v, p.policyFor(x), before.deaths, reportsCrashes)
 }
 
@@ -67,7 +68,7 @@ func (x *run) interruptions() int { return count(x.message.Headers[job.HeaderInt
 
 // repeatInterrupted runs the job of x again without using up an attempt, because it has not caused the stop of its
 // worker process.
-func (v *verdict) repeatInterrupted(x *run) {
+func (v *disposition) repeatInterrupted(x *run) {
 	v.interruptions = x.interruptions() + 1
 	v.action = retryIt
 	v.reason = ""
@@ -77,7 +78,7 @@ func (v *verdict) repeatInterrupted(x *run) {
 
 // reportCrashToWorker republishes the job so that the next worker learns of the crash. That worker
 // does not run the task. It records the failure where the publisher's framework looks for results.
-func (v *verdict) reportCrashToWorker() {
+func (v *disposition) reportCrashToWorker() {
 	v.action = retryIt
 	v.reason = ""
 	v.after = 0
@@ -92,7 +93,7 @@ func (v *verdict) reportCrashToWorker() {
 // A crash with other tasks in the process never makes the task a dead letter, and all such crashes
 // together count as one. A worker program that is told about crashes would record a failure, so for it
 // they do not count at all.
-func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes bool) verdict {
+func (p *pool) judgeCrash(v disposition, policy *Retry, earlier int, reportsCrashes bool) disposition {
 	alone := v.lostAmong <= 1
 	v.deaths = earlier + 1
 	v.uncounted = true

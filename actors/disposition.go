@@ -25,9 +25,9 @@ const (
 	reassignIt   // assign it to a worker again without using an attempt: the task did not start, or was interrupted by a restart
 )
 
-// verdict is the outcome of one attempt, and says what the router does with the delivery. It does not
+// disposition is the outcome of one attempt, and says what the router does with the delivery. It does not
 // change once a run has it.
-type verdict struct {
+type disposition struct {
 	action    action
 	uncounted bool      // for retryIt: the attempt does not count
 	rejection rejection // for deadLetterIt: reject the message instead of acking it, if the task asks for that or it is too large to copy
@@ -35,7 +35,7 @@ type verdict struct {
 	crash     bool      // err also crashes the worker actor
 
 	// unconfirmed means that the task has published a message on its own connection without getting a
-	// confirm. The verdict then holds only for the delivery that the task ran for.
+	// confirm. The disposition then holds only for the delivery that the task ran for.
 	unconfirmed bool
 
 	attempt   int           // number of this attempt, from 1
@@ -50,31 +50,31 @@ type verdict struct {
 	stack     []byte // stack trace, if the task panicked
 	traceback string // the shortened stack, or the traceback that the worker process has sent
 
-	// If the worker process has died; see verdict_crash.go.
+	// If the worker process has died; see disposition_crash.go.
 	deaths        int    // worker processes that have died while running the task, including this time
 	lostAmong     int    // tasks that the last of those processes was running, if there were several; otherwise 0
 	crashReport   string // how the last of those processes ended
 	interruptions int    // runs whose process was stopped through no fault of the job, if this was one; otherwise 0
 
-	verdictDetails
+	dispositionDetails
 }
 
-// isSet is false for the zero verdict, which means that nothing has been decided and the task may run.
-func (v *verdict) isSet() bool { return v.action != 0 }
+// isSet is false for the zero disposition, which means that nothing has been decided and the task may run.
+func (v *disposition) isSet() bool { return v.action != 0 }
 
-func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }
+func (v *disposition) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }
 
 // nextAttempt returns the number of the attempt that follows retryIt.
-func (v *verdict) nextAttempt() int {
+func (v *disposition) nextAttempt() int {
 	if v.uncounted {
 		return v.attempt
 	}
 	return v.attempt + 1
 }
 
-// isResult reports whether the verdict is worth remembering for a redelivery, which it is not if the job
+// isResult reports whether the disposition is worth remembering for a redelivery, which it is not if the job
 // is only requeued or reassigned, or if a message that its task has published may be lost.
-func (v *verdict) isResult() bool {
+func (v *disposition) isResult() bool {
 	if v.unconfirmed {
 		return false
 	}
@@ -83,7 +83,7 @@ func (v *verdict) isResult() bool {
 
 // flatten replaces the error with its text, on the task's goroutine. The Error method of a handler's
 // error may panic, for example on a nil pointer, and that must not happen in the router.
-func (v *verdict) flatten() {
+func (v *disposition) flatten() {
 	if p, ok := v.err.(*task.PanicError); ok { //nolint:errorlint // unwrapping calls the handler's code
 		v.stack = p.Stack
 	}
@@ -100,7 +100,7 @@ func textOf(err error) (text string) {
 }
 
 // logLevel returns the level at which the failure is logged: ERROR for a panic, and otherwise usual.
-func (v *verdict) logLevel(usual slog.Level) slog.Level {
+func (v *disposition) logLevel(usual slog.Level) slog.Level {
 	if len(v.stack) > 0 {
 		return slog.LevelError
 	}
@@ -108,7 +108,7 @@ func (v *verdict) logLevel(usual slog.Level) slog.Level {
 }
 
 // attrs adds the error, and the stack of a panic, to the attributes of a log line.
-func (v *verdict) attrs(attrs ...any) []any {
+func (v *disposition) attrs(attrs ...any) []any {
 	attrs = append(attrs, "err", v.err)
 	if len(v.stack) > 0 {
 		attrs = append(attrs, "stack", string(v.stack))
@@ -132,8 +132,8 @@ var (
 
 // judge decides what becomes of a delivery after a run that ended with err. cause is
 // the cause of the task's context if that was cancelled; random is from [0,1).
-func judge(p *Retry, before history, err, cause error, random float64) verdict {
-	v := verdict{attempt: before.attempt, err: err, kind: kindOf(err)}
+func judge(p *Retry, before history, err, cause error, random float64) disposition {
+	v := disposition{attempt: before.attempt, err: err, kind: kindOf(err)}
 	outcome := task.OutcomeOf(err)
 	switch {
 	case outcome.Kind == task.KindDone:
@@ -173,14 +173,14 @@ func exhausted(kind string, err error) string {
 	return reasonMaxAttempts
 }
 
-// verdictOn returns the verdict for a run that ended with err. cause is the cause of the task's
+// dispositionFor returns the disposition for a run that ended with err. cause is the cause of the task's
 // context, or nil if it was not cancelled.
-func (p *pool) verdictOn(x *run, err, cause error) verdict {
+func (p *pool) dispositionFor(x *run, err, cause error) disposition {
 	before := x.history()
 	timedOutWaiting := errors.Is(err, process.ErrTakenBack) && errors.Is(cause, ErrTimeout)
 	notStarted := errors.Is(err, process.ErrNotStarted) && cause == nil
 	if notStarted || timedOutWaiting {
-		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
+		return disposition{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
 	}
 	v := judge(p.policyFor(x), before, err, cause, rand.Float64())
 	if v.reason == reasonUnknownTask {
@@ -193,7 +193,7 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	}
 	v.traceback = tracebackOf(err)
 	if lost, ok := errors.AsType[*process.LostError](err); ok {
-		return p.verdictOnLoss(x, v, lost)
+		return p.dispositionForLoss(x, v, lost)
 	}
 	stoppedByWorker := cause == nil && errors.Is(err, stop.ErrInterrupted)
 	if stoppedByWorker && x.interruptions() < maxStopsByWorker {
@@ -201,6 +201,7 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	}
 	if v.confirmsCrash(x.task.Load()) {
 		v.deadLetter(reasonLost)
+		v.crashedAgain = before.deaths > 1
 	}
 	return v
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// This file republishes the jobs that a pool holds beyond its prefetch count once scheduled jobs have
+// This file republishes the jobs that a pool holds beyond its prefetch count once ETA jobs have
 // become due, so that idle instances can run them. It does so only while the queue is empty and has other
 // consumers. While the queue has jobs, no instance is idle and the jobs would lose their place. A requeue would
 // count towards the queue's delivery limit, and could be taken for a crash.
@@ -32,8 +32,8 @@ type queueChecked struct{ othersMayBeIdle bool }
 
 // checkExcessIn schedules the next check, unless no job that has become due is left.
 func (r *router) checkExcessIn(d time.Duration) {
-	s := &r.schedule
-	s.checking = len(s.sizes) > r.ledger.count[scheduled]
+	s := &r.eta
+	s.checking = len(s.sizes) > r.ledger.count[awaitingETA]
 	if s.checking {
 		time.AfterFunc(d, func() { r.tell(&excessCheckDue{}) })
 	}
@@ -46,7 +46,7 @@ func (r *router) excess() int {
 	switch {
 	case !r.mayStartTasks(), r.republisher.isStopping(), p.Forward != "", hasLimits(&p.Queue):
 		return 0
-	case !blocked.IsZero(), time.Since(r.schedule.refusedAt) < excessRefusedFor:
+	case !blocked.IsZero(), time.Since(r.eta.refusedAt) < excessRefusedFor:
 		return 0
 	}
 	held := r.ledger.count[waiting] + r.ledger.count[assigned]
@@ -91,13 +91,13 @@ func (r *router) onQueueChecked(m *queueChecked) {
 	}
 	runs := r.lastToStart(r.excess())
 	next := excessRepeatAfter
-	if slices.ContainsFunc(runs, r.schedule.excludes) {
+	if slices.ContainsFunc(runs, r.eta.excludes) {
 		next = excessCheckEvery
 	}
 	for _, x := range runs {
 		x.leave()
-		x.verdict = new(turnVerdict(x, 0))
-		x.verdict.excess = true
+		x.disposition = new(turnDisposition(x, 0))
+		x.disposition.excess = true
 		r.conclude(x)
 	}
 	r.dispatch()
@@ -109,8 +109,8 @@ func (r *router) onQueueChecked(m *queueChecked) {
 func (r *router) lastToStart(n int) []*run {
 	var runs []*run
 	r.ledger.each(func(x *run) {
-		suspect := x.trial != nil || x.groupSize > 0 || markOf(x.message) != 0
-		if x.stage == waiting && !suspect && x.message.Headers[broker.HeaderDropped] == nil {
+		suspect := x.poisonCheck != nil || x.groupSize > 0 || markOf(x.message) != 0
+		if x.location == waiting && !suspect && x.message.Headers[broker.HeaderDropped] == nil {
 			runs = append(runs, x)
 		}
 	})
@@ -123,11 +123,11 @@ func (r *router) lastToStart(n int) []*run {
 // onExcessRefused requeues a job whose copy the broker has refused, so that it does not wait for the
 // broker to accept one.
 func (r *router) onExcessRefused(x *run, err error) {
-	if time.Since(r.schedule.refusedAt) >= excessRefusedFor {
+	if time.Since(r.eta.refusedAt) >= excessRefusedFor {
 		r.pool.log.Warn("cannot republish due jobs for other instances, so they are requeued: check the queue's limits and the permission to write to amq.default",
 			"queue", r.pool.Queue.Name, "err", err)
 	}
-	r.schedule.refusedAt = time.Now()
+	r.eta.refusedAt = time.Now()
 	r.giveUp(x)
 }
 

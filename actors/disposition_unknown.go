@@ -25,8 +25,8 @@ func unknownDelay(waited, limit time.Duration) time.Duration {
 	return max(min(waited/2, mostUnknownDelay, limit-waited), leastUnknownDelay)
 }
 
-// awaitDeployment replaces the verdict v, which makes x a dead letter because its task is unknown.
-func (p *pool) awaitDeployment(x *run, v *verdict, now time.Time) {
+// awaitDeployment replaces the disposition v, which makes x a dead letter because its task is unknown.
+func (p *pool) awaitDeployment(x *run, v *disposition, now time.Time) {
 	m := x.task.Load()
 	if p.UnknownTaskWait <= 0 || m == nil || x.wantsReply() {
 		return

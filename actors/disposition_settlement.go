@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file has the parts of a verdict that concern the task's message and not its outcome.
+// This file has the parts of a disposition that concern the task's message and not its outcome.
 
 // rejection says whether a failed message is rejected instead of acked. The broker then passes it to
 // the queue's own dead-letter exchange, if the queue has one.
@@ -25,7 +25,7 @@ func (t *taskContext) Settlement(s process.Settlement) { t.settlement.Store(uint
 
 // addSettlement adds to v what the worker's reply, or the handler's error, says about the message of
 // x. A message that was acked before its task ended can be neither rejected nor redelivered.
-func (v *verdict) addSettlement(x *run, err error) {
+func (v *disposition) addSettlement(x *run, err error) {
 	s := process.Settlement(x.context.settlement.Load())
 	if s == 0 && err == nil {
 		return
@@ -49,7 +49,7 @@ func (v *verdict) addSettlement(x *run, err error) {
 
 // expect changes v if the worker has said that the application expects the task's error. Only a
 // message that the application rejects is then kept as a dead letter.
-func (v *verdict) expect(s process.Settlement) {
+func (v *disposition) expect(s process.Settlement) {
 	if s&process.Expected == 0 || v.reason == reasonCancelled {
 		return
 	}
@@ -78,19 +78,19 @@ func deadLettersToUs(p *pool) bool {
 	return dead.Exchange != "" || !hasKey || key == any(dead.Name)
 }
 
-// mustRunAgain reports whether the outcome of x is void, because the connection was lost while its task
+// checkUnconfirmed reports whether the outcome of x is void, because the connection was lost while its task
 // had published a message without a confirm.
-func (r *router) mustRunAgain(x *run) bool {
-	if !x.verdict.unconfirmed {
+func (r *router) checkUnconfirmed(x *run) bool {
+	if !x.disposition.unconfirmed {
 		return false
 	}
 	reconnected := x.lease != nil && x.lease.reconnects != r.pool.status.reconnects.Load() // a lease outlasts the connection
-	return x.adopted || reconnected || r.hasNoDelivery(x)
+	return x.adopted || reconnected || r.dropLostDeliveries(x)
 }
 
-// afterEarlyAck returns the verdict for the task m, which acked its message before it ended. That
+// afterEarlyAck returns the disposition for the task m, which acked its message before it ended. That
 // message cannot be requeued, and must not run again unless the task has asked for it.
-func (v verdict) afterEarlyAck(m *task.Message) *verdict {
+func (v disposition) afterEarlyAck(m *task.Message) *disposition {
 	switch {
 	case v.action == ackIt, v.action == deadLetterIt, v.snoozes > 0:
 	case v.crashReport == "":

@@ -16,7 +16,7 @@ func TestDueJobsMoveOnlyToIdleInstances(t *testing.T) {
 		jobs     int
 		args     map[string]any
 		alone    bool
-		before   func(*scheduleRig)
+		before   func(*etaRig)
 		moved    int           // jobs that the second instance runs
 		last     time.Duration // how late the last job starts
 		requeued int
@@ -26,11 +26,11 @@ func TestDueJobsMoveOnlyToIdleInstances(t *testing.T) {
 		"no job too many":   {jobs: 1},
 		"quorum queue":      {jobs: 12, args: map[string]any{"x-queue-type": "quorum", "x-delivery-limit": 1}, moved: 9, last: 2 * time.Minute},
 		"single instance":   {jobs: 4, alone: true, last: 3 * time.Minute},
-		"backlog":           {jobs: 3, before: func(r *scheduleRig) { r.backlog(700) }, last: 2 * time.Minute},
-		"backlog that ends": {jobs: 4, before: func(r *scheduleRig) { r.backlog(130) }, moved: 3, last: 30 * time.Second},
+		"backlog":           {jobs: 3, before: func(r *etaRig) { r.backlog(700) }, last: 2 * time.Minute},
+		"backlog that ends": {jobs: 4, before: func(r *etaRig) { r.backlog(130) }, moved: 3, last: 30 * time.Second},
 		"length limit":      {jobs: 4, args: map[string]any{"x-max-length": 1}, last: 3 * time.Minute},
-		"alarm":             {jobs: 4, before: func(r *scheduleRig) { r.broker.Block("low on memory") }, last: 3 * time.Minute},
-		"refused":           {jobs: 12, before: func(r *scheduleRig) { r.broker.Refuse(broker.ErrForbidden) }, moved: 9, last: 2 * time.Minute, requeued: 11},
+		"alarm":             {jobs: 4, before: func(r *etaRig) { r.broker.Block("low on memory") }, last: 3 * time.Minute},
+		"refused":           {jobs: 12, before: func(r *etaRig) { r.broker.Refuse(broker.ErrForbidden) }, moved: 9, last: 2 * time.Minute, requeued: 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

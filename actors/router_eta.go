@@ -16,12 +16,12 @@ import (
 // returns to the end of its queue. Its delivery stays unsettled, so a crash does not lose it.
 
 const (
-	// scheduleWithin is the longest time for which a job waits in the router.
-	scheduleWithin = 5 * time.Minute
-	// Limits for the scheduled jobs of a pool. Further ones wait in the delay queues. The number also
+	// maxETAWait is the longest time for which a job waits in the router.
+	maxETAWait = 5 * time.Minute
+	// Limits for a pool's jobs that wait for their ETA. Further ones wait in the delay queues. The number also
 	// protects RabbitMQ, which searches the unsettled deliveries of a channel for each ack.
-	maxScheduled      = 5000
-	maxScheduledBytes = 32 << 20
+	maxETAJobs  = 5000
+	maxETABytes = 32 << 20
 )
 
 // renewer is implemented by a consumer that can receive further deliveries while earlier ones stay
@@ -32,31 +32,31 @@ type renewer interface {
 	Renew(credit int)
 }
 
-// jobDue tells the router that a scheduled run is due.
+// jobDue tells the router that a run that waits for its ETA is due.
 type jobDue struct{ run *run }
 
-// scheduledJobs is what the rest of the instance knows about a pool's schedule.
-type scheduledJobs struct {
+// etaStatus is what the rest of the instance knows about the etaJobs of a pool.
+type etaStatus struct {
 	count   atomic.Int64 // written by the router
 	onAdded func()       // called for each job that begins to wait
 }
 
-// schedule holds the scheduled runs of a pool. Their deliveries count neither towards the watermark
-// nor towards the prefetch count, also after they have become due; router_schedule_excess.go gives
+// etaJobs holds the runs that wait for their ETA. Their deliveries count neither towards the watermark
+// nor towards the prefetch count, also after they have become due; router_eta_excess.go gives
 // those to other instances. Only the router uses it.
-type schedule struct {
-	jobs  map[*run]scheduledJob // the runs in the stage scheduled
-	count *atomic.Int64         // len(jobs), for other goroutines
-	sizes map[delivery]int      // the body sizes of the deliveries that are not counted
-	bytes int                   // the sum of sizes
-	short *subscription         // the subscription that has less than its full prefetch count, or nil
+type etaJobs struct {
+	jobs  map[*run]etaJob  // the runs in the location awaitingETA
+	count *atomic.Int64    // len(jobs), for other goroutines
+	sizes map[delivery]int // the body sizes of the deliveries that are not counted
+	bytes int              // the sum of sizes
+	short *subscription    // the subscription that has less than its full prefetch count, or nil
 
 	checking  bool      // an excessCheckDue or a queueChecked is to come
 	refusedAt time.Time // when the broker last refused a job that was republished for another instance
 }
 
-// scheduledJob describes a scheduled run. It does not change.
-type scheduledJob struct {
+// etaJob describes a run that waits for its ETA. It does not change.
+type etaJob struct {
 	message *broker.Delivery
 	queue   string // in which it runs
 	due     time.Time
@@ -65,39 +65,39 @@ type scheduledJob struct {
 	timer   *time.Timer
 }
 
-func newSchedule(count *atomic.Int64) schedule {
+func newETAJobs(count *atomic.Int64) etaJobs {
 	count.Store(0)
-	return schedule{jobs: map[*run]scheduledJob{}, count: count, sizes: map[delivery]int{}}
+	return etaJobs{jobs: map[*run]etaJob{}, count: count, sizes: map[delivery]int{}}
 }
 
-// scheduleWindow returns the longest time for which a job of the pool waits in the router, or 0.
-func (p *pool) scheduleWindow() time.Duration {
+// etaWindow returns the longest time for which a job of the pool waits in the router, or 0.
+func (p *pool) etaWindow() time.Duration {
 	switch {
 	case p.Retry.Delay == DelayDurable, p.burst != nil:
 		return 0
 	case p.Queue.Args["x-single-active-consumer"] == true: // renewing would pass the queue to another consumer
 		return 0
 	case p.ages.limit > 0:
-		return min(scheduleWithin, p.ages.limit/4)
+		return min(maxETAWait, p.ages.limit/4)
 	}
-	return scheduleWithin
+	return maxETAWait
 }
 
 // leadFor returns how long before it is due a job returns from the delay queues. It can then pass a
 // queue of that length, and wait in the router for the rest of the time.
-func (p *pool) leadFor(v *verdict) time.Duration {
-	window := p.scheduleWindow()
-	if !v.schedulable || v.after <= window || p.Forward != "" {
+func (p *pool) leadFor(v *disposition) time.Duration {
+	window := p.etaWindow()
+	if !v.hasETA || v.after <= window || p.Forward != "" {
 		return 0
 	}
 	return window * 4 / 5
 }
 
-// maySchedule reports whether x, which has a verdict, is to wait in the router until it is due.
-func (r *router) maySchedule(x *run) bool {
-	v := x.verdict
-	s := &r.schedule
-	if !v.schedulable || v.after <= 0 || v.after > r.pool.scheduleWindow() || x.ackedEarly || x.trial != nil || !r.mayStartTasks() || r.hasNoDelivery(x) {
+// checkETAWait reports whether x, which has a disposition, is to wait in the router until it is due.
+func (r *router) checkETAWait(x *run) bool {
+	v := x.disposition
+	s := &r.eta
+	if !v.hasETA || v.after <= 0 || v.after > r.pool.etaWindow() || x.ackedEarly || x.poisonCheck != nil || !r.mayStartTasks() || r.dropLostDeliveries(x) {
 		return false
 	}
 	if markOf(x.message) != 0 { // each crash would count against it while it waits
@@ -106,25 +106,25 @@ func (r *router) maySchedule(x *run) bool {
 	if _, renewable := x.deliveries[0].from.consumer.(renewer); !renewable {
 		return false
 	}
-	hasRoom := len(s.sizes) < maxScheduled && s.bytes+len(x.message.Body) <= maxScheduledBytes
+	hasRoom := len(s.sizes) < maxETAJobs && s.bytes+len(x.message.Body) <= maxETABytes
 	return s.excludes(x) || hasRoom
 }
 
-// scheduleRun makes x wait until it is due, and lets the pool receive another job in its place.
-func (r *router) scheduleRun(x *run) {
-	s := &r.schedule
-	wait := x.verdict.after
+// awaitETA makes x wait until it is due, and lets the pool receive another job in its place.
+func (r *router) awaitETA(x *run) {
+	s := &r.eta
+	wait := x.disposition.after
 	r.pool.recorder.releaseClaim(x)
-	fresh := x.renewed(r.pool.generation.Load())
+	fresh := x.moveToNewRun(r.pool.generation.Load())
 	r.ledger.replace(x, fresh)
-	r.ledger.move(fresh, scheduled)
-	s.jobs[fresh] = scheduledJob{
+	r.ledger.move(fresh, awaitingETA)
+	s.jobs[fresh] = etaJob{
 		message: fresh.message, queue: nextQueue(r.pool), due: time.Now().Add(wait), key: rand.Text(),
 		since: cmp.Or(delayqueue.Entered(fresh.message), time.Now()),
 		timer: time.AfterFunc(wait, func() { r.tell(&jobDue{fresh}) }),
 	}
 	s.count.Add(1)
-	r.pool.scheduled.onAdded()
+	r.pool.eta.onAdded()
 	r.pool.log.Debug("the job is scheduled", r.pool.logAttrs(fresh, "in", wait)...)
 	for _, d := range fresh.deliveries {
 		s.exclude(d, len(fresh.message.Body))
@@ -133,7 +133,7 @@ func (r *router) scheduleRun(x *run) {
 }
 
 // exclude stops counting d.
-func (s *schedule) exclude(d delivery, size int) {
+func (s *etaJobs) exclude(d delivery, size int) {
 	if _, excluded := s.sizes[d]; excluded {
 		return
 	}
@@ -146,8 +146,8 @@ func (s *schedule) exclude(d delivery, size int) {
 	}
 }
 
-// excludes reports whether x is scheduled, or has been.
-func (s *schedule) excludes(x *run) bool {
+// excludes reports whether x waits for its ETA, or has waited.
+func (s *etaJobs) excludes(x *run) bool {
 	return slices.ContainsFunc(x.deliveries, func(d delivery) bool {
 		_, excluded := s.sizes[d]
 		return excluded
@@ -155,7 +155,7 @@ func (s *schedule) excludes(x *run) bool {
 }
 
 // release must be called before a delivery is settled or counted as lost.
-func (s *schedule) release(d delivery) {
+func (s *etaJobs) release(d delivery) {
 	if d.from.excluded == 0 {
 		return
 	}
@@ -168,7 +168,7 @@ func (s *schedule) release(d delivery) {
 }
 
 // stopTimer ends the wait of x, and reports whether x was waiting.
-func (s *schedule) stopTimer(x *run) bool {
+func (s *etaJobs) stopTimer(x *run) bool {
 	j, found := s.jobs[x]
 	if !found {
 		return false
@@ -179,16 +179,16 @@ func (s *schedule) stopTimer(x *run) bool {
 	return true
 }
 
-func (r *router) onScheduleMessage(message any) {
+func (r *router) onETAMessage(message any) {
 	switch m := message.(type) {
 	case *jobDue:
 		r.wake(m.run)
 		r.dispatch()
-		if !r.schedule.checking {
+		if !r.eta.checking {
 			r.checkExcessIn(excessCheckEvery)
 		}
-	case *scheduledRequest:
-		m.reply <- r.onScheduledRequest(m)
+	case *etaRequest:
+		m.reply <- r.onETARequest(m)
 	case *excessCheckDue:
 		r.checkExcess()
 	case *queueChecked:
@@ -196,21 +196,21 @@ func (r *router) onScheduleMessage(message any) {
 	}
 }
 
-// wake puts a scheduled run ahead of the waiting runs that arrived after it. Its worker checks the due
+// wake puts a run that waits for its ETA ahead of the waiting runs that arrived after it. Its worker checks the due
 // time again.
 func (r *router) wake(x *run) {
-	if r.schedule.stopTimer(x) {
+	if r.eta.stopTimer(x) {
 		r.ledger.move(x, waiting)
 		r.workers.queueFor(x).insertInOrder(x)
 	}
 }
 
-// restorePrefetch replaces the prefetch credit that scheduled jobs have used up. A renewed consumer
+// restorePrefetch replaces the prefetch credit that ETA jobs have used up. A renewed consumer
 // gets its credit in addition to the jobs that are in flight. A pool with long jobs and configured
 // watermarks must not take jobs that another instance could run, so it asks only for as many as it has
 // room for, and asks again after each settlement.
 func (r *router) restorePrefetch() {
-	from := r.schedule.short
+	from := r.eta.short
 	if from == nil || !r.mayStartTasks() {
 		return
 	}
@@ -219,9 +219,9 @@ func (r *router) restorePrefetch() {
 	if room <= 0 {
 		return
 	}
-	if room == credit || r.pool.watermarks.Load().rise > 0 || r.prefetch.In(fetchFor) > 0 {
+	if room == credit || r.pool.watermarks.Load().adaptiveLimit > 0 || r.prefetch.In(fetchFor) > 0 {
 		room = credit
-		r.schedule.short = nil
+		r.eta.short = nil
 	}
 	if c, renewable := from.consumer.(renewer); renewable {
 		c.Renew(room)

@@ -23,16 +23,16 @@ const (
 	reasonInvalidID = "invalid_id" // no record in the store can have the id
 )
 
-// deadLetter returns a new verdict that makes the job a dead letter.
-func deadLetter(attempt int, reason string, err error) verdict {
-	v := verdict{attempt: attempt, err: err}
+// deadLetter returns a new disposition that makes the job a dead letter.
+func deadLetter(attempt int, reason string, err error) disposition {
+	v := disposition{attempt: attempt, err: err}
 	v.deadLetter(reason)
 	return v
 }
 
-// deadLetter changes the verdict so that the job becomes a dead letter. No other code sets that
+// deadLetter changes the disposition so that the job becomes a dead letter. No other code sets that
 // action, so a search for "deadLetter(" finds every such decision and its reason.
-func (v *verdict) deadLetter(reason string) {
+func (v *disposition) deadLetter(reason string) {
 	v.action = deadLetterIt
 	v.reason = reason
 }

@@ -1,0 +1,206 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+func TestFailingTasks(t *testing.T) {
+	run := func(_ context.Context, m *task.Message) error {
+		switch string(m.Args) {
+		case `["good"]`:
+			return nil
+		case `["later"]`:
+			return task.Retry(errors.New("not yet"), 10*time.Second)
+		}
+		return errors.New("refused")
+	}
+	jobs := func(name, arg string, ids ...string) (bodies []string) {
+		for _, id := range ids {
+			bodies = append(bodies, fmt.Sprintf(`{"task":%q,"args":[%q],"id":%q}`, name, arg, id))
+		}
+		return bodies
+	}
+	bad := jobs("a", "bad", "1", "2", "3")
+	good := jobs("a", "good", "4")
+	for name, c := range map[string]struct {
+		bodies []string
+		events string
+		want   []string
+	}{
+		"another task works":     {bodies: slices.Concat(bad, jobs("b", "good", "5")), want: []string{"a"}},
+		"two tasks":              {bodies: slices.Concat(bad, jobs("b", "bad", "5", "6", "7")), want: []string{"a", "b"}},
+		"it has worked before":   {bodies: slices.Concat(good, bad), want: []string{"a"}},
+		"equal events":           {bodies: []string{"1", "1", "1"}, events: "a", want: []string{"a"}},
+		"two bad events":         {bodies: []string{"1", "2"}, events: "a"},
+		"two bad jobs":           {bodies: bad[:2]},
+		"bad jobs of a batch":    {bodies: slices.Concat(slices.Repeat(good, 200), bad, good)},
+		"snoozes":                {bodies: jobs("a", "later", "1", "2", "3")},
+		"messages without tasks": {bodies: []string{"1", "2", "3"}},
+	} {
+		for _, attempts := range []int{1, 3, 20} {
+			t.Run(fmt.Sprint(name, "/", attempts), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := start(t, Pool{
+						Mux: handlers(map[string]task.HandlerFunc{"a": run, "b": run}), Events: Events{Task: c.events},
+						Retry: Retry{MaxAttempts: attempts, Delay: DelayMemory, Backoff: supervisor.Backoff{Initial: time.Second, Max: 10 * time.Second, Factor: 2}},
+					})
+					for _, body := range c.bodies {
+						r.broker.Put("work", broker.Publication{Body: []byte(body)})
+						wait(time.Millisecond)
+					}
+					wait(time.Minute)
+					var got []string
+					for _, f := range r.stats().FailingTasks {
+						got = append(got, f.Name)
+					}
+					if !slices.Equal(got, c.want) {
+						t.Errorf("got the failing tasks %q, want %q", got, c.want)
+					}
+					r.expect(r.finish())
+				})
+			})
+		}
+	}
+}
+
+func TestRetriesOfFrameworksAreNotNewJobs(t *testing.T) {
+	for _, name := range []string{"celery", "dramatiq"} {
+		for retries := range int32(2) {
+			x := &run{message: new(broker.Delivery), generation: &generation{pool: new(pool)}}
+			x.disposition = noDisposition
+			x.generation.pool.Codec, _ = codec.ByName(name)
+			x.message.Headers = map[string]any{"task": "a", "retries": retries}
+			x.message.Body = fmt.Appendf(nil, `{"actor_name":"a","options":{"retries":%d}}`, retries)
+			if got := x.hasFailedBefore(); got != (retries > 0) {
+				t.Errorf("%s after %d retries: got %v", name, retries, got)
+			}
+		}
+	}
+}
+
+func TestFailingDurableTask(t *testing.T) {
+	withDurable(t, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
+		if _, err := task.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil }); err != nil {
+			return err
+		}
+		if strings.HasPrefix(m.ID, "waits") {
+			_, err := task.WaitFor[any](ctx, "approval", time.Hour)
+			return err
+		}
+		ctx = task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 100, Initial: 5 * time.Second, Max: 5 * time.Second})
+		_, err := task.Step(ctx, "ship", func(context.Context) (int, error) { return 0, errors.New("no stock") })
+		return err
+	}}, func(r *stepsRig) {
+		for _, id := range []string{"waits 1", "a", "b", "c"} {
+			r.send(id, "order")
+			wait(time.Second)
+		}
+		wait(time.Minute)
+		r.want("failing tasks", len(r.stats().FailingTasks), 1)
+		r.send("waits 2", "order")
+		wait(time.Minute)
+		r.want("failing tasks after a job has reached its wait", len(r.stats().FailingTasks), 0)
+	})
+}
+
+func anyTask(string) bool { return true }
+
+func (t *taskHistories) at(now time.Time) (s PoolStats) {
+	t.fill(&s, now)
+	return s
+}
+
+func TestFailingTaskAfterARestart(t *testing.T) {
+	var all taskHistories
+	now := time.Now()
+	for id := range uint32(3) {
+		all.note(&endedAttempt{task: "a", outcome: attemptFailed, ended: now, job: id, isRepeat: true, retryAfter: time.Hour}, anyTask)
+	}
+	if got := all.at(now.Add(time.Minute)).FailingTasks; got != nil {
+		t.Errorf("after the retries of old jobs: got %+v, want none", got)
+	}
+	for range 3 {
+		all.note(&endedAttempt{task: "a", outcome: attemptFailed, ended: now}, anyTask)
+	}
+	all.note(&endedAttempt{task: "a", outcome: attemptOther}, anyTask)
+	for after, want := range map[time.Duration]int{29 * time.Second: 0, 30 * time.Second: 1, 69 * time.Minute: 1, 70 * time.Minute: 0} {
+		if got := all.at(now.Add(after)).FailingTasks; len(got) != want || want == 1 && got[0].HasSucceeded {
+			t.Errorf("after %v: got %+v, want %d without a success", after, got, want)
+		}
+	}
+	all.note(&endedAttempt{task: "a", outcome: attemptSucceeded}, anyTask)
+	if got := all.at(now.Add(time.Minute)).FailingTasks; got != nil {
+		t.Errorf("after a success: got %+v, want none", got)
+	}
+}
+
+func TestTaskThatFailsAtRandom(t *testing.T) {
+	var all taskHistories
+	now := time.Now()
+	isFailingAfter := func(outcome attemptOutcome) bool {
+		all.note(&endedAttempt{task: "a", outcome: outcome, ended: now}, anyTask)
+		now = now.Add(time.Minute)
+		return all.at(now).FailingTasks != nil
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range 10_000 {
+		outcome := []attemptOutcome{attemptSucceeded, attemptFailed}[random.IntN(2)]
+		if isFailingAfter(outcome) && i >= 10 { // at first, the task's failure rate is unknown
+			t.Fatalf("the task is failing after job %d", i)
+		}
+	}
+	if !slices.ContainsFunc(slices.Repeat([]attemptOutcome{attemptFailed}, 18), isFailingAfter) {
+		t.Error("the task is not failing after 18 failures in a row")
+	}
+}
+
+func TestTaskStatsAreLimited(t *testing.T) {
+	var all taskHistories
+	for i := range 6000 {
+		all.note(&endedAttempt{task: fmt.Sprint(i % 3000), outcome: attemptFailed}, anyTask)
+	}
+	got := all.at(time.Now()).Tasks
+	if len(got) != 201 || got[0].Failed.Count != 2 || got[200].Failed.Count != 5600 || len(all.byName) > maxTrackedTasks {
+		t.Errorf("got %d histories and %+v, want 200 tasks and the sum of the others", len(all.byName), got)
+	}
+}
+
+func TestTaskStats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Timeout: 3 * time.Second, AbandonAfter: time.Second, Retry: Retry{MaxAttempts: 1}, Mux: handlers(map[string]task.HandlerFunc{
+			"good":  sleeper(2 * time.Second),
+			"later": func(context.Context, *task.Message) error { return task.Retry(errors.New("503"), time.Hour) },
+			"hangs": func(context.Context, *task.Message) error {
+				<-time.After(9 * time.Second)
+				return nil
+			},
+		})})
+		for _, name := range []string{"good", "unknown", "hangs", "later"} {
+			r.put(1, name)
+			wait(10 * time.Second)
+		}
+		want := []TaskStats{
+			{Name: "good", Succeeded: Attempts{1, 2}},
+			{Name: "hangs", Failed: Attempts{1, 4}},
+			{Name: "later", Snoozed: Attempts{1, 0}},
+			{Name: "(other)", Failed: Attempts{1, 0}},
+		}
+		if got := r.stats().Tasks; !slices.Equal(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		r.expect(r.finish())
+	})
+}

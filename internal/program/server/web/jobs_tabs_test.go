@@ -1,0 +1,72 @@
+package web
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func TestATabCountsWhatItsListShows(t *testing.T) {
+	s := newShop()
+	s.jobs.waiting["thumbnails"] = durable.WaitingRecords{durable.WaitingQueued: 100, durable.WaitingScheduled: 10, durable.WaitingSuspended: 4}
+	s.jobs.waiting["elsewhere"] = durable.WaitingRecords{durable.WaitingQueued: 3, durable.WaitingThrottled: 5}
+	s.jobs.counts[store.Waiting] = 124
+	p := s.page(t)
+	const queued, delayed = "in thumbnails", "jobs in the Delayed view"
+	for query, c := range map[string]struct{ has, lacks []string }{
+		"":                 {has: []string{"All Queued 1,637 Scheduled 27 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Queue "}},
+		"state=queued":     {[]string{"Cancel 103 queued jobs", "1,148 queued jobs in thumbnails", "386 queued jobs in invoices"}, []string{delayed}},
+		"state=scheduled":  {[]string{"Cancel 10 scheduled jobs", "17 " + delayed}, []string{queued}},
+		"state=retrying":   {[]string{"Cancel 2 retrying jobs", "receipt-4711"}, []string{queued, delayed, "export-17"}},
+		"state=waiting":    {has: []string{"Cancel 124 unfinished jobs", queued, "17 more " + delayed}},
+		"state=dropped":    {[]string{"Dropped 0"}, []string{"Expired"}},
+		"queue=thumbnails": {[]string{"Queued 1,248 Scheduled 10 ", queued}, []string{"in invoices", delayed}},
+		"queue=elsewhere":  {has: []string{"Queued 3+? "}},
+		"task=t":           {[]string{"Queued 103 Scheduled 10 "}, []string{queued, delayed}},
+	} {
+		got := text(p, "jobs?"+query)
+		instance.Contains(t, got, c.has...)
+		lacks(t, got, c.lacks...)
+	}
+
+	s.jobs.counts[store.Waiting] = store.MaxCount
+	instance.Contains(t, text(p, "jobs"), "Queued 1,637+ Scheduled 10+ Running 0 Retrying 2+")
+	s.jobs.waiting = nil
+	instance.Contains(t, text(p, "jobs"), "Queued ? Scheduled ? Running 0 Retrying ?", "Throttled ?")
+	s.Options.Source.Jobs = nil
+	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled 29 1,248 queued jobs in thumbnails")
+}
+
+func TestCancelTakesOnlyTheJobsOfItsTab(t *testing.T) {
+	s := newShop()
+	var got []string
+	s.Options.CancelAll = func(_ context.Context, ids []string) (int, error) {
+		got = ids
+		return len(ids), nil
+	}
+	ask(s.page(t), "POST jobs/cancel filter=state%3Dretrying&count=1")
+	if !slices.Equal(got, []string{"receipt-4711"}) {
+		t.Errorf("got %q, want only the retrying job", got)
+	}
+}
+
+func TestRetriesThatHaveStartedDoNotCountAsScheduled(t *testing.T) {
+	for _, firstView := range []string{"jobs", "delayed"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop()
+			s.Options.Lengths.Fresh = 15 * time.Second
+			p := s.page(t)
+			instance.Contains(t, text(p, firstView), "Delayed 29")
+			<-time.After(5 * time.Second)
+			s.retries = nil
+			s.jobs.counts[store.Waiting] = 0
+			instance.Contains(t, text(p, "jobs"), "Scheduled 27 Running 0 Retrying 0")
+		})
+	}
+}

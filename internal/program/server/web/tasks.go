@@ -1,0 +1,173 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+const (
+	// A task is failing when this many jobs have failed since its last success, the first at least this long ago.
+	failingJobs  = 3
+	failingAfter = time.Minute
+	// A task is slower when both the mean and the median of at least slowerJobs jobs have grown this much.
+	slowerJobs   = 5
+	slowerFactor = 3
+	slowerBy     = 100 * time.Millisecond
+)
+
+// taskRow is one row of the table of tasks.
+type taskRow struct {
+	durable.TaskSummary
+	Name         string
+	FailingSince time.Time // zero unless the task is failing
+	Takes, Took  string    // the means of Recent and Earlier, or ""
+	Slower       bool
+
+	Done, Failed         int64
+	DoneBars, FailedBars string // SVG paths
+	Hours                []taskHour
+}
+
+// taskHour is one bar of a task's chart.
+type taskHour struct {
+	X            int
+	From, To     time.Time
+	Done, Failed int64
+}
+
+func taskRowOf(name string, s durable.TaskSummary, now time.Time) taskRow {
+	row := taskRow{TaskSummary: s, Name: name, Takes: meanText(s.Recent), Took: meanText(s.Earlier)}
+	if s.FailedJobs >= failingJobs && now.Sub(s.FirstFailure) >= failingAfter {
+		row.FailingSince = s.FirstFailure
+	}
+	if len(s.Earlier) >= slowerJobs {
+		row.Slower = isSlower(mean(s.Recent), mean(s.Earlier)) && isSlower(median(s.Recent), median(s.Earlier))
+	}
+	return row
+}
+
+func isSlower(recent, earlier time.Duration) bool {
+	return recent >= slowerFactor*earlier && recent >= earlier+slowerBy
+}
+
+func mean(all []time.Duration) (sum time.Duration) {
+	for _, d := range all {
+		sum += d
+	}
+	return sum / time.Duration(len(all))
+}
+
+func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+func meanText(all []time.Duration) string {
+	if len(all) == 0 {
+		return ""
+	}
+	return display.Precise(mean(all))
+}
+
+// Failing reports whether several jobs have failed since the task's last success.
+func (r taskRow) Failing() bool { return !r.FailingSince.IsZero() }
+
+// MayHaveFailedEarlier reports whether FailingSince is uncertain. Records keep only their newest failures.
+func (r taskRow) MayHaveFailedEarlier() bool { return r.FailingSince.Sub(r.LastSuccess) > time.Minute }
+
+// Tone returns the CSS class of the row's icon.
+func (r taskRow) Tone() string {
+	switch {
+	case r.Failing():
+		return "bad"
+	case r.Slower:
+		return "warn"
+	case r.LastSuccess.After(r.LastFailure):
+		return "good"
+	}
+	return "idle"
+}
+
+// place returns the sort rank of a row.
+func (r taskRow) place() int {
+	switch {
+	case r.Failing():
+		return 0
+	case r.Slower:
+		return 1
+	case !r.LastFailure.IsZero():
+		return 2
+	}
+	return 3
+}
+
+func compareTasks(a, b taskRow) int { return cmp.Or(a.place()-b.place(), cmp.Compare(a.Name, b.Name)) }
+
+func (r *taskRow) setHours(from time.Time, done, failed []int64) {
+	var most int64
+	for i := range done {
+		most = max(most, done[i]+failed[i])
+	}
+	var doneBars, failedBars strings.Builder
+	for i := range done {
+		r.Done += done[i]
+		r.Failed += failed[i]
+		bar(&doneBars, i*step, done[i]+failed[i], most)
+		bar(&failedBars, i*step, failed[i], most)
+		if done[i]+failed[i] > 0 {
+			start := from.Add(time.Duration(i) * time.Hour)
+			r.Hours = append(r.Hours, taskHour{i * step, start, start.Add(time.Hour), done[i], failed[i]})
+		}
+	}
+	r.DoneBars = doneBars.String()
+	r.FailedBars = failedBars.String()
+}
+
+// TaskOf returns the row of the task that a warning is about, if the records show it as failing too.
+func (v *overview) TaskOf(w warning) *taskRow {
+	if v.Tasks == nil {
+		return nil
+	}
+	for i := range v.Tasks.Rows {
+		if row := &v.Tasks.Rows[i]; row.Name == w.Task && row.Failing() {
+			return row
+		}
+	}
+	return nil
+}
+
+// addTasks adds the table of tasks. Warnings begin anew after a restart, so the records may know of a failing
+// task while all pools seem healthy.
+func (v *overview) addTasks(r *taskReport) {
+	v.Tasks = r
+	var failing []string
+	for _, row := range r.Rows {
+		if row.Failing() && (row.Retrying > 0 || r.At.Sub(row.LastFailure) < time.Hour) {
+			failing = append(failing, clip.Text(row.Name, 60))
+		}
+	}
+	n := len(failing)
+	if n == 0 || v.Tone != "good" {
+		return
+	}
+	v.Tone = "warn"
+	v.Headline = display.Plural(n, "One task is", display.Number(n)+" tasks are") + " failing"
+	if n <= 3 {
+		v.Headline += ": " + strings.Join(failing, ", ")
+	}
+}
+
+// taskNames returns the suggestions for the filter Task. It blocks for up to tasksWait.
+func (p *Page) taskNames(ctx context.Context) []string {
+	if p.o.Tasks == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tasksWait)
+	defer cancel()
+	names, _ := p.o.Tasks.TaskNames(ctx, time.UnixMilli(0)) // the filter works without suggestions
+	return slices.Sorted(slices.Values(names[:min(len(names), maxTasksRead)]))
+}

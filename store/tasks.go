@@ -1,0 +1,195 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
+)
+
+// This file reads the figures of each task for the web UI. Every query reads ranges of the index magne_job_task.
+
+const (
+	// maxTaskKeys limits the pairs of a state and a task that are read, because senders choose the names.
+	maxTaskKeys = 5000
+	// durationSample and failureSample are how many records stand for the others.
+	durationSample = 50
+	failureSample  = 20
+)
+
+// taskKeys skips from each key of the index to the next.
+const taskKeys = `WITH RECURSIVE keys(name, n) AS (
+  SELECT CAST('' AS TEXT), 0 UNION ALL
+  SELECT (SELECT state || ':' || task FROM magne_job WHERE state || ':' || task > name ORDER BY state || ':' || task LIMIT 1), n + 1
+  FROM keys WHERE name IS NOT NULL AND n < %d)
+SELECT name, (SELECT updated FROM magne_job WHERE state || ':' || task = name || '' ORDER BY updated DESC LIMIT 1)
+FROM keys WHERE name > '' ORDER BY 2 DESC`
+
+// TaskNames returns the tasks that have unfinished jobs, or records that have changed since the given time. The
+// most recently changed come first.
+func (s runtime) TaskNames(ctx context.Context, since time.Time) (names []string, err error) {
+	seen := map[string]bool{}
+	err = s.read(ctx, statement{sql: fmt.Sprintf(taskKeys, maxTaskKeys), row: func(r *sql.Rows) error {
+		var key string
+		var updated int64
+		err := r.Scan(&key, &updated)
+		state, name, _ := strings.Cut(key, ":")
+		unfinished := !State(state).Final() && updated >= 0 // see Store.forgetRecord
+		if name != "" && !seen[name] && (unfinished || updated >= since.UnixMilli()) {
+			seen[name] = true
+			names = append(names, name)
+		}
+		return err
+	}})
+	if err != nil {
+		return nil, fmt.Errorf("store: list the tasks: %w", err)
+	}
+	return names, nil
+}
+
+// ofTask selects the records of the task $1 in one state.
+func ofTask(state State) string {
+	return fmt.Sprintf("FROM magne_job j WHERE state || ':' || task = '%s:' || $1", state)
+}
+
+// CountHour counts the records of each task in one state, for the hour that begins at from. One query has all
+// tasks and not all hours, because PostgreSQL reads the table too, and keeps the pages of one hour in its cache.
+func (s runtime) CountHour(ctx context.Context, tasks []string, state State, from time.Time) (map[string]int64, error) {
+	counts := map[string]int64{}
+	if len(tasks) == 0 {
+		return counts, nil
+	}
+	args := []any{from.UnixMilli(), from.Add(time.Hour).UnixMilli()}
+	var values []string
+	for _, task := range tasks {
+		args = append(args, task)
+		values = append(values, fmt.Sprintf("(CAST($%d AS TEXT))", len(args)))
+	}
+	query := fmt.Sprintf(`WITH tasks(name) AS (VALUES %s) SELECT name,
+  (SELECT COUNT(*) FROM magne_job WHERE state || ':' || task = '%s:' || name AND updated >= $1 AND updated < $2) FROM tasks`, strings.Join(values, ", "), state)
+	err := s.read(ctx, statement{query, args, func(r *sql.Rows) error {
+		var task string
+		var n int64
+		err := r.Scan(&task, &n)
+		counts[task] = n
+		return err
+	}})
+	if err != nil {
+		return nil, fmt.Errorf("store: count the jobs of each task: %w", err)
+	}
+	return counts, nil
+}
+
+// SummarizeTask reads the successes and failures of a task, for the period that begins at since.
+func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t durable.TaskSummary, err error) {
+	err = s.addSuccesses(ctx, &t, task, since)
+	if err == nil {
+		err = s.addLastFailure(ctx, &t, task, since)
+	}
+	if err == nil && t.LastFailure.After(t.LastSuccess) {
+		err = s.addFirstFailures(ctx, &t, task)
+	}
+	if err != nil {
+		return t, fmt.Errorf("store: read the jobs of task %q: %w", task, err)
+	}
+	return t, nil
+}
+
+func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) error {
+	query := fmt.Sprintf(`SELECT updated, started FROM (
+  SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= $2 ORDER BY updated LIMIT %[2]d) AS oldest UNION
+  SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= 0 ORDER BY updated DESC LIMIT %[2]d) AS newest
+) AS successes ORDER BY updated`, ofTask(Done), durationSample)
+	var took []time.Duration
+	err := s.read(ctx, statement{query, []any{task, since.UnixMilli()}, func(r *sql.Rows) error {
+		var started time.Time
+		err := r.Scan(fromMillis(&t.LastSuccess), fromMillis(&started))
+		if !started.IsZero() {
+			took = append(took, max(t.LastSuccess.Sub(started), 0))
+		}
+		return err
+	}})
+	t.Earlier = took[:len(took)/2]
+	t.Recent = took[len(took)/2:]
+	return err
+}
+
+// addLastFailure also counts the retries, because both need to read the waiting records.
+func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) error {
+	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN kind = 'retrying' THEN 1 END), COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0)
+FROM (SELECT updated, %s AS has_failed, CASE WHEN error IS NOT NULL THEN %s END AS kind %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
+		s.waitsAfterFailure(), s.waitingKind(), ofTask(Waiting), MaxCount)
+	var waiting, lastRetry int64
+	err := s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error { return r.Scan(&waiting, &t.Retrying, &lastRetry) }})
+	if err != nil {
+		return err
+	}
+	t.Capped = waiting >= MaxCount
+	newest := fmt.Sprintf(`SELECT * FROM (SELECT updated, error %s AND updated >= $2 ORDER BY updated DESC LIMIT 1) AS failed UNION ALL
+SELECT * FROM (SELECT updated, error %s AND updated >= 0 AND updated <= $3 AND %s ORDER BY updated DESC LIMIT 1) AS retried
+ORDER BY 1 DESC LIMIT 1`, ofTask(Failed), ofTask(Waiting), s.waitsAfterFailure())
+	return s.read(ctx, statement{newest, []any{task, since.UnixMilli(), lastRetry}, func(r *sql.Rows) error {
+		var f Failure
+		err := r.Scan(fromMillis(&t.LastFailure), fromJSON(&f))
+		t.LastError = f.Message
+		if f.Kind != "" && !strings.HasPrefix(f.Message, f.Kind) {
+			t.LastError = f.Kind + ": " + f.Message
+		}
+		return err
+	}})
+}
+
+// failuresColumn returns the column with the failed attempts, if the schema has it.
+func (s *Store) failuresColumn() string {
+	if s.has(jobschema.Failures) {
+		return "failures"
+	}
+	return "NULL"
+}
+
+// waitsAfterFailure is true for the retry of a job or a step. A snooze has an error too, but no failed attempt.
+func (s *Store) waitsAfterFailure() string {
+	return fmt.Sprintf("(error IS NOT NULL AND (%s IS NOT NULL OR until - updated >= %d))", s.failuresColumn(), suspendedFor.Milliseconds())
+}
+
+// addFirstFailures reads the oldest and the newest of the jobs that have failed, or that wait after a failure.
+func (s *Store) addFirstFailures(ctx context.Context, t *durable.TaskSummary, task string) error {
+	query := fmt.Sprintf(`WITH retried AS (SELECT * FROM (
+  SELECT id, attempt, updated, %[6]s AS has_failed %[3]s AND updated > $2 ORDER BY updated DESC LIMIT %[5]d) AS jobs WHERE has_failed)
+SELECT state, updated, %[1]s FROM magne_job WHERE id IN (
+  SELECT id FROM (SELECT id %[2]s AND updated > $2 ORDER BY updated LIMIT %[4]d) AS oldest UNION ALL
+  SELECT id FROM (SELECT id %[2]s AND updated > $2 ORDER BY updated DESC LIMIT %[4]d) AS newest UNION ALL
+  SELECT id FROM (SELECT id FROM retried ORDER BY attempt DESC, updated LIMIT %[4]d) AS most_attempts UNION ALL
+  SELECT id FROM (SELECT id FROM retried ORDER BY attempt, updated DESC LIMIT %[4]d) AS fewest_attempts)`,
+		s.failuresColumn(), ofTask(Failed), ofTask(Waiting), failureSample, MaxCount, s.waitsAfterFailure())
+	return s.read(ctx, statement{query, []any{task, max(t.LastSuccess.UnixMilli(), 0)}, func(rows *sql.Rows) error {
+		var r Record
+		err := rows.Scan(&r.State, fromMillis(&r.Updated), fromJSON(&r.Failures))
+		addFailedJob(t, &r)
+		return err
+	}})
+}
+
+// addFailedJob ignores a job that had failed before the last success, because the few bad jobs of a batch are
+// still retried when the others are done.
+func addFailedJob(t *durable.TaskSummary, r *Record) {
+	failed := r.Updated
+	isFirstFailure := r.State == Failed
+	if len(r.Failures) > 0 {
+		failed = r.Failures[0].Started
+		isFirstFailure = len(r.Failures) < maxFailures || r.Failures[0].Attempt == 1
+	}
+	if !failed.After(t.LastSuccess) {
+		return
+	}
+	if isFirstFailure || t.LastSuccess.IsZero() {
+		t.FailedJobs++
+	}
+	if t.FirstFailure.IsZero() || failed.Before(t.FirstFailure) {
+		t.FirstFailure = failed
+	}
+}
