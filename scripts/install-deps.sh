@@ -6,9 +6,9 @@
 # It also unpacks promtool, which tests the alerting rules, into that folder.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL, and in the
 # user's cache folder the npm packages of bench/apps, such as BullMQ, and Huey from tools/conda/bench.txt.
-# With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, and from
+# With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, PHP, and from
 # tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, nginx and bubblewrap.
-# With --lint also flake8 and mypy.
+# With --lint also flake8, mypy and phpcs.
 # With --format only ruff, which formats Python.
 # With --release only the tools that build and test the packages of a release.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
@@ -83,6 +83,7 @@ command -v chromedriver >/dev/null || need+=(chromium-driver)
 command -v systemd-analyze >/dev/null || need+=(systemd)
 if [ -n "$lint" ]; then
 	/usr/bin/python3 -c "import flake8, mypy" 2>/dev/null || need+=(python3-flake8 python3-mypy)
+	command -v phpcs >/dev/null || need+=(php-cli php-codesniffer)
 fi
 if [ -n "$race" ] && ! command -v gcc >/dev/null; then
 	need+=(gcc libc6-dev)
@@ -97,6 +98,7 @@ if [ -n "$databases" ]; then
 fi
 if [ "${1:-}" = --all ]; then
 	PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null || need+=(pgbouncer)
+	command -v php >/dev/null || need+=(php-cli)
 fi
 
 # Installing the package prometheus would start a service, so only promtool is unpacked from it.

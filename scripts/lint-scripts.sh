@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Runs linters and type checkers on all Python and JavaScript in the repository: Debian's flake8 and
 # mypy, and the versions of eslint and tsc that tools/node pins. The SDKs are checked strictly. On
-# other systems, set PYTHON to an interpreter that has flake8 and mypy. It also checks the formatting.
+# other systems, set PYTHON to an interpreter that has flake8 and mypy. It also checks the formatting,
+# and runs phpcs on the PHP example.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset PYTHONPATH # results must not depend on other installed packages
 
 python=${PYTHON:-/usr/bin/python3}
 "$python" -c "import flake8, mypy" 2>/dev/null || scripts/install-deps.sh --lint
+command -v phpcs >/dev/null || scripts/install-deps.sh --lint
 scripts/install-node-tools.sh
 node=tools/node
 
@@ -23,6 +25,7 @@ files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=
 files 'sdk/python/magne_*.py' 'sdk/source/*.py' "$templates/*.py" | types --config-file sdk/python/pyproject.toml --cache-dir .build/mypy/strict || status=1
 files '*.py' ":!$templates" | types --explicit-package-bases --ignore-missing-imports --cache-dir .build/mypy/rest || status=1
 files '*.js' '*.mjs' | xargs -0 $node/node_modules/.bin/eslint --config $node/eslint.config.js || status=1
+files '*.php' | xargs -0 phpcs --standard=PSR12 || status=1
 for project in "$node"/tsconfig*.json; do
 	$node/node_modules/.bin/tsc --project "$project" || status=1
 done

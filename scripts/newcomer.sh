@@ -88,6 +88,7 @@ readme() {
 		/^```python save:/ { saving = 1; saved = saved "cat >" substr($2, 6) " <<\\EOF\n"; next }
 		/^```/ { if (saving) saved = saved "EOF\n"; inside = saving = 0; next }
 		saving { saved = saved $0 "\n" }
+		$0 == "make test" { next } # CI runs it as a step of its own
 		inside && $0 == "magne-actors run tasks:worker" { print saved $0 >file; file = second; next }
 		inside { print >file }
 	' README.md

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Takes screenshots of the web UI. docs/page.png, which the README shows, has real jobs of the examples,
-# and needs pngquant and a python3 with pydantic. The pictures in .build/screenshots show each view with made-up
+# Takes screenshots of the web UI. docs/page.png, which the README shows, has real jobs and a sample history,
+# and needs pngquant and python3. The pictures in .build/screenshots show each view with made-up
 # data: light, dark and at phone size. The font is Inter if it is installed (Debian: fonts-inter).
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -115,6 +115,10 @@ func encodeJSON(m *amqp091.Publishing, j *job) {
 		m.Headers["x-magne-needs"], m.ContentType = "then", "application/vnd.magne.job"
 	}
 	m.MessageId, m.Body = j.Key, marshal(jsonBody(j))
+	m.Type = "run"
+	if j.event {
+		encodeEvent(m, j)
+	}
 	if j.gzip {
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
@@ -146,7 +150,7 @@ func keyOf(d *amqp091.Delivery) string {
 	if id, ok := d.Headers["id"].(string); ok {
 		return id
 	}
-	if d.MessageId != "" {
+	if d.MessageId != "" && d.MessageId != eventID {
 		return d.MessageId
 	}
 	return d.CorrelationId

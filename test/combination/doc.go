@@ -39,7 +39,7 @@
 //   - payload: bodies, headers and the results in a chain arrive complete.
 //   - start: no job starts before it is due, after it has expired, or after it was cancelled.
 //   - record: with a job store, each job ends with a final record that agrees with its outcome,
-//     and does not start again once the record says done.
+//     and does not start again once the record says done. An event has no record.
 //   - unique: jobs with one key do not overlap, and are dropped only after a later run.
 //   - concurrency, rate: the limits of processes, pools and throttles hold.
 //   - pause: a paused pool starts no new job.

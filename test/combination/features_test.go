@@ -140,6 +140,7 @@ func jobFeatures() []feature {
 			g.some(5, func(j *job) { j.gzip, j.Body = true, max(j.Body, 60<<10) })
 		}},
 		{name: viaOutbox, percent: 40, excludes: []string{celery}, apply: (*generator).useOutbox}, // after the features that it must see on a job
+		{name: "events", percent: 40, excludes: []string{celery}, apply: (*generator).useEvents},
 	}
 }
 

@@ -65,6 +65,7 @@ type job struct {
 	header   int // bytes of padding in a header
 	gzip     bool
 	outbox   bool // it is sent through the outbox
+	event    bool // it is sent as an event
 	tenant   string
 	priority int
 	call     bool

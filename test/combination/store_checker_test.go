@@ -43,6 +43,7 @@ func (a *analysis) checkRecord(h *history) string {
 	case h.doneAt > 0 && state != "done":
 		return fmt.Sprintf("had the record done, and now has %q", state)
 	case !a.has(jobStore), h.left > 0: // the other rules judge a message that is still on the broker
+	case h.event: // a record with eventID would break the rule outcome
 	case !h.sent() && state != "":
 		return fmt.Sprintf("was never sent, and has the record %q", state)
 	case !h.sent(), state == "" && h.parent != nil && a.delayed(h.parent):
@@ -91,6 +92,8 @@ func TestStoreChecker(t *testing.T) {
 		{"done", "", func(e *example) { e.succeed(e.a); e.recorded(e.a, "done") }},
 		{"no record", "record", func(e *example) { e.succeed(e.a, e.b); e.recorded(e.a, "done") }},
 		{"acked before the outcome was written", "record", func(e *example) { e.succeed(e.a); e.fault(killInstance); e.recorded(e.a, "running") }},
+		{"event without a record", "", func(e *example) { e.b.event = true; e.succeed(e.a, e.b); e.recorded(e.a, "done") }},
+		{"event with a record", "outcome", func(e *example) { e.a.event = true; e.succeed(e.a); e.recorded(&job{Key: eventID}, "failed") }},
 		{"wrong state", "record", func(e *example) { e.succeed(e.a); e.recorded(e.a, "failed") }},
 		{"done without a run", "record", func(e *example) { e.a.expires = -time.Second; e.publish(e.a); e.recorded(e.a, "done") }},
 		{"record of a job that was never sent", "record", func(e *example) { e.recorded(e.a, "expired") }},

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/eventmark"
 )
 
 // place is `path/file.go:name` in a document; the name is that of a function, a
@@ -163,8 +165,9 @@ func testFunctions(t *testing.T) map[string]bool {
 func TestTablesOfHeadersAndReasons(t *testing.T) {
 	doc := read(t, "docs/reference/dead-letters.md")
 	for section, want := range map[string][]string{
-		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header")),
-		"## Reasons": slices.Concat(constants(t, "actors/verdict_dead_letter.go", "reason"), constants(t, "internal/job/failure_headers.go", "Reason")),
+		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header"),
+			constants(t, "internal/job/origin.go", "Header"), []string{eventmark.Header}),
+		"## Reasons": slices.Concat(constants(t, "actors/disposition_dead_letter.go", "reason"), constants(t, "internal/job/failure_headers.go", "Reason")),
 	} {
 		slices.Sort(want)
 		if diff := cmp.Diff(want, firstColumn(t, doc, section)); diff != "" {

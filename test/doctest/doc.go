@@ -15,7 +15,8 @@
 //
 // scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md, and
 // `make packages` its block "js save:FILE". `make install-from-git` runs the block "sh from-git".
-// TestTutorial runs docs/tutorial.md, which has these kinds besides sh and "sh service":
+// TestTutorial runs docs/tutorial.md, and TestEventsDocument docs/events.md. They have these kinds
+// besides sh and "sh service":
 //
 //   - save:FILE after any language: the block is written to that file.
 //   - diff FILE: the change is applied to that file.
@@ -24,7 +25,7 @@
 //   - sh rabbitmq: sets MAGNE_BROKER_URL and MAGNE_STORE_URL. The test sets them to its own servers.
 //   - sh until-output: repeated until it succeeds and prints the output that follows.
 //
-// In every other place, a block of Python, TypeScript, JavaScript or Go must name a file that a test runs:
+// In every other place, a block of Python, TypeScript, JavaScript, PHP or Go must name a file that a test runs:
 //
 //   - a file in a folder of examples/guide, which TestGuideSamples runs as the README there describes;
 //   - a Go test file, if the lines are not in an Example without output, which is only compiled;

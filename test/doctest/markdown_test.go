@@ -20,7 +20,7 @@ type fence struct {
 
 // isCode reports whether the block is in a language that has an SDK.
 func (f fence) isCode() bool {
-	return slices.Contains([]string{"go", "python", "py", "ts", "typescript", "js", "javascript"}, f.lang)
+	return slices.Contains([]string{"go", "python", "py", "ts", "typescript", "js", "javascript", "php"}, f.lang)
 }
 
 // isExcerpt reports whether the block names a file whose lines it shows.

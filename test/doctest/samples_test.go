@@ -22,7 +22,8 @@ var runBy = map[string]struct{ file, test string }{
 	"examples/go-worker/main.go":                       {"examples/go-worker/main_test.go", "TestJobsAndRecordsSurviveARestart"},
 	"examples/nestjs/src/app.module.ts":                {"test/clienttest/frameworks_test.go", "TestNestJS"},
 	"examples/nestjs/src/worker.ts":                    {"test/clienttest/frameworks_test.go", "TestNestJS"},
-	"sdk/python/test_hooks.py":                         {"test/sdk/sdk_test.go", "TestPythonVersions"},
+	"examples/php/billing.php":                         {"test/doctest/events_test.go", "TestEventsDocument"},
+	"sdk/python/tests/test_hooks.py":                   {"test/sdk/sdk_test.go", "TestPythonVersions"},
 	"test/clienttest/testdata/store/store_settings.py": {"test/clienttest/python_store_test.go", "TestPythonStore"},
 }
 

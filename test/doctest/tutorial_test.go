@@ -19,30 +19,11 @@ func TestTutorial(t *testing.T) {
 	s := student{t: t, w: w, dir: w.tmp, web: instance.FreeAddress(t)}
 	blocks := fences(t, "docs/tutorial.md")
 	for i, f := range blocks {
-		switch kind := f.lang + " " + f.word; {
-		case kind == "sh ":
-			s.mustRun(f)
-		case kind == "sh until-output":
-			s.repeat(f, blocks[i+1])
-		case kind == "sh service":
-			s.serve(f)
-		case kind == "text output":
-			if !matches(s.output, f.text) {
-				t.Fatalf("%s:%d: got the output\n%s\nwant\n%s", f.file, f.line, s.output, f.text)
-			}
-		case kind == "text log":
-			testenv.Eventually(t, "the log has "+f.text, func() (bool, any) {
-				return matches(s.service.Stderr.String(), f.text), s.service.Stderr.Tail()
-			})
-		case strings.HasPrefix(f.word, savePrefix):
-			s.save(strings.TrimPrefix(f.word, savePrefix), f.text)
-		case f.lang == "diff":
-			s.edit(f)
-		case kind == "sh rabbitmq":
+		if f.word == "rabbitmq" {
 			w.broker = []string{"MAGNE_BROKER_URL=" + rabbit.url, "MAGNE_STORE_URL=sqlite:jobs.db"}
-		default:
-			t.Fatalf("%s:%d: no test handles a block of the kind %q", f.file, f.line, kind)
+			continue
 		}
+		s.step(blocks[i:])
 	}
 	s.awaitExit()
 	if ready(t, rabbit, "magne.v1.dead.shop") != 0 { // fails too if the shop never reached RabbitMQ
@@ -61,6 +42,33 @@ type student struct {
 	web     string // the address of the web UI
 	output  string // what the last commands printed
 	service *instance.Process
+}
+
+// step follows the first of the remaining blocks.
+func (s *student) step(blocks []fence) {
+	f := blocks[0]
+	switch kind := f.lang + " " + f.word; {
+	case kind == "sh ":
+		s.mustRun(f)
+	case kind == "sh until-output":
+		s.repeat(f, blocks[1])
+	case kind == "sh service":
+		s.serve(f)
+	case kind == "text output":
+		if !matches(s.output, f.text) {
+			s.t.Fatalf("%s:%d: got the output\n%s\nwant\n%s", f.file, f.line, s.output, f.text)
+		}
+	case kind == "text log":
+		testenv.Eventually(s.t, "the log has "+f.text, func() (bool, any) {
+			return matches(s.service.Stderr.String(), f.text), s.service.Stderr.Tail()
+		})
+	case strings.HasPrefix(f.word, savePrefix):
+		s.save(strings.TrimPrefix(f.word, savePrefix), f.text)
+	case f.lang == "diff":
+		s.edit(f)
+	default:
+		s.t.Fatalf("%s:%d: no test handles a block of the kind %q", f.file, f.line, kind)
+	}
 }
 
 // env has the python3 that can import Debian's pika first in PATH, after our programs.

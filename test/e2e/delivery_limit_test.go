@@ -270,6 +270,8 @@ func TestReadingWithoutWritePermission(t *testing.T) {
 	if row := instance.Decode[[]map[string]any](t, got.Stdout)[0]; row["ready"] != 1.0 || row["groups"] != nil {
 		t.Errorf("list: got %v, want the number of messages and no groups", row)
 	}
-	instance.Contains(t, instance.Command(t, nil, "dlq", "show", p.queue, "--in-place", "--url", url).Want(t, 0).Stdout, "timeout")
+	got = instance.Command(t, nil, "dlq", "show", p.queue, "--in-place", "--url", url).Want(t, 0)
+	instance.Contains(t, got.Stdout, "timeout")
+	instance.Contains(t, got.Stderr, "deletes a dead letter")
 	wantBodies(t, r, p.dead, dead)
 }

@@ -72,7 +72,7 @@ func TestTheComposeFileWorksOnTwoHosts(t *testing.T) {
 	}
 	d.env = append(d.env, env...)
 	hosts := instance.Follow(t, d.program("unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-c", twoHosts, instance.Program(t)))
-	code := hosts.Wait()
+	code := hosts.WaitUpTo(5 * testenv.Timeout) // the script runs over 20 commands
 	output := hosts.Stdout.String() + hosts.Stderr.String()
 	if code != 0 || strings.Contains(output, password) {
 		t.Fatalf("got exit status %d, or the password, with:\n%s", code, output)

@@ -42,6 +42,7 @@ func TestManagement(t *testing.T) {
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{Management: true, Config: "consumer_timeout = 60000"})
 	t.Run("doctor", func(t *testing.T) { doctorOfRabbitMQ(t, node) })
+	t.Run("existing queue", func(t *testing.T) { existingQueueWithPolicy(t, node) })
 	t.Run("topology", func(t *testing.T) { topologyByManagement(t, node) })
 }
 
@@ -122,6 +123,11 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 	d = look(1, nil, "--timeout", "20s")
 	d.says(t, "error", "alarm", "low on memory")
 	watermark("0.4")
+	testenv.Eventually(t, "the management API shows the end of the alarm", func() (bool, any) {
+		got := instance.CommandIn(t, a.Dir, nil, nil, "doctor", "-c", a.Config, "-o", "json", "--management", node.Management)
+		all := instance.Decode[diagnosis](t, got.Stdout).Findings
+		return !slices.ContainsFunc(all, func(f finding) bool { return f.Check == "alarm" }), all
+	})
 
 	if got := instance.CommandIn(t, a.Dir, nil, nil, "doctor", "-c", a.Config, "--environment", a.Config).Want(t, 2); !strings.Contains(got.Stderr, "environment of the broker") {
 		t.Errorf("an environment that is none: %s", got.Stderr)

@@ -31,7 +31,7 @@ func TestTheWebUIDoesWhatFlowerDoes(t *testing.T) {
 	v.Sees("celery/1", "celery/2", "nap", "In the queue")
 
 	v.Click("Jobs")
-	v.Sees("All\n6", "(2, 3)", "('pick', 'led')", "(<card>,)")
+	v.Sees("Scheduled\n2", "Done\n2", "(2, 3)", "('pick', 'led')", "(<card>,)")
 	v.filters("task", "charge", "job-payment")
 	v.filters("grep", "pick", "job-pickled")
 	v.Click("add")

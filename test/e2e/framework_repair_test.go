@@ -139,7 +139,8 @@ func (b brokenApp) diagnoseAndRepair() {
 	b.await("a", store.Done)
 	b.Click("Jobs")
 	b.does("Replay 2 failed jobs", "Replay 2 jobs", "Replayed 2 jobs.")
-	b.Eval(`document.querySelector("#states [href=delayed]").click()`)
+	b.Click("Scheduled")
+	b.Click("Start them early")
 	b.does("Change time", "Start now", "Rescheduled 1 job sent for later.")
 	for _, id := range []string{"a", "b", "c", "d", "soon-2"} {
 		b.await(id, store.Done)

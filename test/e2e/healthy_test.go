@@ -58,6 +58,24 @@ var healthyWorkloads = map[string]func(*scene){
 			s.staysHealthy(2 * time.Second)
 		}
 	},
+	"one bad job, snoozes and cancellations": func(s *scene) {
+		s.run(instance.Setup{}, "retry: {max_attempts: 5, initial: 10ms}")
+		s.send(20, "quick")
+		s.send(1, "call_service")
+		s.Settled("work", 25)
+		s.send(1, "quick")
+		s.send(3, "later")
+		for _, id := range []string{"nap-1", "nap-2", "nap-3"} {
+			s.Look(0, "publish", "--id", id, "nap", "600")
+			testenv.Eventually(s.t, "the job runs", func() (bool, any) {
+				running := s.Look(0, "tasks")
+				return strings.Contains(running, id), running
+			})
+			s.Look(0, "cancel", id)
+		}
+		s.metrics(`magne_task_attempts_total{outcome="other",pool="work",task="nap"} 3`)
+		s.staysHealthy(32 * time.Second)
+	},
 	"a rolling deployment": func(s *scene) {
 		setup := instance.Setup{URL: instance.StartBroker(s.t).URL, Top: "throttles: {api: {rate: 10/s}}"}
 		s.run(setup, "throttle: api")

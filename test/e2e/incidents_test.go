@@ -185,7 +185,30 @@ const refused = "ConnectionError: the billing service refuses connections"
 
 var impatient = instance.Setup{Env: []string{"MAGNE_CONTROL_STUCK_AFTER=1s"}}
 
+// namesCharge checks the warning and the counter for the failing task of a Celery or Dramatiq application.
+func (s *scene) namesCharge() {
+	s.reported(incident{kind: "task_keeps_failing", says: []string{`All 5 attempts of the task "charge"`, refused}})
+	_, text := s.Get("/metrics")
+	instance.Contains(s.t, text, `task="charge"} 5`+"\n")
+}
+
 var incidents = []incident{
+	{"two tasks fail among many good jobs", func(s *scene) {
+		s.run(instance.Setup{}, "retry: {max_attempts: 3, initial: 10ms, tasks: {divide: {max_attempts: 1}}}")
+		s.send(50, "quick")
+		s.send(3, "call_service")
+		s.Settled("work", 59)
+		s.send(3, "divide", "0")
+		s.Settled("work", 62)
+		s.send(1, "quick")
+	}, "task_keeps_failing", []string{`All 9 attempts of the task "call_service"`, "may have begun earlier", refused}, func(s *scene) {
+		s.Says(`"warning raised","kind":"task_keeps_failing","name":"work","task":"divide"`)
+		instance.Contains(s.t, s.Look(0, "status"), "2 WARNINGS", "ZeroDivisionError")
+		s.Ready(200, `"ready":true`)
+		s.metrics(`magne_pool_condition{condition="failing",pool="work"} 0`, `magne_task_attempts_total{outcome="failed",pool="work",task="divide"} 3`)
+		s.send(1, "divide", "1")
+		s.Says(`"warning cleared","kind":"task_keeps_failing","name":"work","task":"divide"`)
+	}},
 	{"a service is down, with long retry delays", func(s *scene) {
 		s.run(instance.Setup{}, "retry: {initial: 10m, max: 1h}")
 		s.send(200, "call_service")
@@ -200,13 +223,13 @@ var incidents = []incident{
 	}, "tasks_failing", []string{"All of its jobs have failed", refused}, func(s *scene) { s.metrics(`magne_dead_letters{pool="work"} 7`) }},
 	{"Celery retries by itself", func(s *scene) {
 		s.framework("celery", "celery", "-A", "celery_down", "-c", "1")
-	}, "tasks_failing", []string{"5 retries are waiting", refused}, nil},
+	}, "tasks_failing", []string{"5 retries are waiting", refused}, (*scene).namesCharge},
 	{"Dramatiq retries by itself", func(s *scene) {
 		if exec.Command(python, "-c", "import dramatiq").Run() != nil {
 			s.t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
 		}
 		s.framework("dramatiq", "dramatiq", "dramatiq_down", "--embedded", "-p", "1")
-	}, "tasks_failing", []string{"5 retries are waiting", refused}, nil},
+	}, "tasks_failing", []string{"5 retries are waiting", refused}, (*scene).namesCharge},
 	{"workers crash between good tasks", func(s *scene) {
 		s.run(instance.Setup{}, "retry: {initial: 1h, max: 1h}")
 		s.Look(0, "scale", "work", "1")

@@ -68,6 +68,46 @@ func TestPageJobs(t *testing.T) {
 	ui.Stop()
 }
 
+// TestPageRetries finds the retries of a Python task, cancels one, and starts the others with one action.
+func TestPageRetries(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{
+		Pools: fmt.Sprintf("shop: {store: true, mode: process, workers: 1, retry: {initial: 10h, max: 10h}, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q}}}",
+			testenv.Program(t, "python3"), testenv.File(t, "test/e2e/testdata/page_worker.py"), testenv.File(t, "sdk/python")),
+	})
+	v := visit{Browser: browser.Start(t), t: t, app: a}
+	stock := filepath.Join(t.TempDir(), "stock")
+	ids := []string{"milk", "sku-1", "sku-2", "tea"}
+	for _, id := range ids {
+		v.sendAndAwait(id, store.Waiting, "reserve", strconv.Quote(id), strconv.Quote(stock))
+	}
+	a.Settled("shop", 4)
+	instance.Contains(t, instance.Command(t, nil, "job", "status", "tea", "--socket", a.Socket).Stdout, "in reserve")
+	ui := v.openUI()
+	v.openView("job?id=tea")
+	v.Sees("Retrying.", "Traceback (most recent call last)", "in reserve")
+
+	v.openView("jobs?state=retrying")
+	v.Sees("Scheduled\n0", "Retrying\n4", "Cancel 4 retrying jobs")
+	testenv.Eventually(t, "the filter suggests the task", func() (bool, any) {
+		names := v.Eval(`[...document.querySelector("[name=task]").list.options].map((option) => option.value)`)
+		return names == "reserve", names
+	})
+	v.filters("grep", `"tea", "/`, "job-tea")
+	v.openView("jobs?state=retrying&grep=KeyError:+'milk'")
+	v.does("Cancel 1 retrying job", "Cancel 1 job", "Cancelled 1 job.")
+
+	v.touch(stock)
+	v.openView("jobs?state=retrying")
+	v.Click("Start them early")
+	v.does("Start all 3 retries", "Start 3 retries", "Rescheduled 3 retries.")
+	for _, id := range ids[1:] {
+		v.await(id, store.Done)
+	}
+	ui.Stop()
+}
+
 // openUI starts `magne-actors ui`, and opens the address that it prints.
 func (v visit) openUI() *instance.Process {
 	ui := instance.Spawn(v.t, v.app.Dir, nil, nil, "ui", "--print")
@@ -112,7 +152,7 @@ func (v visit) failedJob() {
 	v.sendAndAwait("order-1", store.Done, "report")
 	v.sendAndAwait("order-2", store.Failed, "reserve", `"sku-18"`, strconv.Quote(stock), strconv.Quote(markup))
 	v.Click("Jobs")
-	v.Sees("All\n2", "Done\n1", "Failed\n1", `reserve "sku-18", `, "KeyError: 'sku-18'")
+	v.Sees("Done\n1", "Failed\n1", `reserve "sku-18", `, "KeyError: 'sku-18'")
 	v.wants(`/^[\d.]+ m?s$/.test(document.querySelector("#job-order-1 .figure").innerText.trim())`, "true")
 	v.Click("Failed")
 	testenv.Eventually(v.t, "only the failed job is listed", func() (bool, any) {
@@ -124,7 +164,7 @@ func (v visit) failedJob() {
 	v.wants(`document.querySelectorAll("main img, main script").length`, "0")
 	v.touch(stock)
 	v.does("Replay job", "Replay the job", "The job is back in its queue.", "Done.", "Result")
-	v.lacks("Replay job", "Traceback (most")
+	v.lacks("Replay job", "Copy: Traceback")
 }
 
 func (v visit) unfinishedJobs() {
@@ -169,12 +209,12 @@ func (v visit) jobWithSteps() {
 	v.sendAndAwait("steps", store.Waiting, "order", strconv.Quote(signal))
 	v.Click("Jobs")
 	v.Click("order")
-	v.Sees("It waits for the signal "+signal+", until", `"payment-17"`, "cooling-off", "Times out in")
+	v.Sees("Suspended. It waits for the signal "+signal+", until", `"payment-17"`, "cooling-off", "Times out in")
 	v.wants(`document.querySelectorAll("main img").length`, "0")
 	v.app.Look(0, "job", "signal", "steps", signal, `"by ada"`)
 	v.Sees("It waits for the jobs of parcels", "Received", `"by ada"`, "1 of 2 jobs ended")
 	v.Click("1 of 2 jobs ended")
-	v.Sees("All\n2", "steps/parcels/1", "steps/parcels/2")
+	v.Sees("Done\n1", "steps/parcels/1", "steps/parcels/2")
 	v.Click("Pools")
 	v.Click("shop")
 	v.Sees("Waiting for a signal or jobs")

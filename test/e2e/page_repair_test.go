@@ -54,11 +54,11 @@ func (v visit) panickedJobs() {
 	v.sendAndAwait("child", store.Failed, "--queue", "child", "third", "1")
 	for _, c := range []struct{ pool, id, place string }{{"shop", "own", "/builtin."}, {"child", "child", "main.thirdLine"}} {
 		v.openView("job?id=" + c.id)
-		v.Sees(c.place, "Delete job")
+		v.Sees(c.place, "Delete dead letter")
 		instance.Contains(v.t, v.app.Look(0, "dlq", "show", c.pool, c.id), c.place)
 		instance.Contains(v.t, instance.Command(v.t, nil, "job", "status", c.id, "--socket", v.app.Socket).Stdout, c.place)
 		v.sendAndAwait(c.id+"-other", store.Failed, "--queue", c.pool, "unknown")
-		v.does("Delete job", "Delete the job", "The job's dead letter is deleted.", "Its dead letter was not found.", c.place)
+		v.does("Delete dead letter", "Delete the dead letter", "The job's dead letter is deleted.", "Its dead letter was not found.", c.place)
 		v.queues.Holds(instance.Dead(c.pool), 1)
 	}
 }
@@ -86,12 +86,12 @@ func (v visit) jobsThatHaveNotStarted() {
 	v.openView("job?id=unrecorded")
 	v.Sees("Delayed, as of", "publish --queue shop echo")
 	v.Click("Jobs")
-	v.Sees("Waiting\n0", "Queued\n2", "Delayed\n2", "not started yet", "delayed, due in")
+	v.Sees("Queued\n2", "Scheduled\n2", "1 more queued job in shop", "1 more job in the Delayed view", "not started yet", "delayed, due in")
 	if got, err := magne.Counts(v.t.Context(), m, "shop"); err != nil || got.Queued != 2 || got.Waiting != 2 {
 		v.t.Errorf("counts: got %+v, %v, want 2 queued and 2 waiting", got, err)
 	}
 	v.openView("job?id=queued")
-	v.Sees("It is queued")
+	v.Sees("Queued. It is queued")
 	v.lacks("Start now")
 
 	v.app.Look(0, "resume", "shop")

@@ -1,62 +1,85 @@
 package e2e_test
 
 import (
+	"database/sql"
 	"flag"
 	"fmt"
 	"os/exec"
-	"regexp"
-	"strings"
+	"path/filepath"
+	"strconv"
 	"testing"
+	"time"
 
+	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 var screenshot = flag.String("screenshot", "", "the `file` for the README's picture of the web UI")
 
-// TestPageScreenshot runs the workers of two examples, and takes a picture of their jobs.
+const screenshotWorker = `
+import time
+from magne_worker import Worker
+worker = Worker(concurrency=20)
+
+@worker.task
+def render_invoice(): time.sleep(4)
+
+@worker.task
+def sync_crm(): {}["vat_id"]
+
+@worker.task
+def send_receipt(): time.sleep(0.06)
+
+@worker.task
+def resize_image(): time.sleep(0.8)
+
+worker.run()
+`
+
+// addSampleDay writes the done jobs of a task for the last 24 hours, with fewer of them at night.
+func addSampleDay(t *testing.T, db *sql.DB, task string, jobs int, takes time.Duration) {
+	t.Helper()
+	_, err := db.Exec(`WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < ?2)
+		INSERT INTO magne_job (id, state, version, claim, queue, task, attempt, started, updated)
+		SELECT ?1 || i, 'done', 2, i, 'shop', ?1, 1, t - ?3, t FROM (SELECT i, ?4 - i * 86400000 / ?2 AS t FROM n)
+		WHERE abs(random() % 100) < 58 + 42 * cos(6.28 * i / ?2)`, task, jobs, takes.Milliseconds(), time.Now().UnixMilli())
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestPageScreenshot takes a picture of the first page. The past is sample data, and the newest jobs really run.
 func TestPageScreenshot(t *testing.T) {
 	if *screenshot == "" {
 		t.Skip("scripts/screenshot.sh runs it")
 	}
-	pool := func(name, dir, worker string) string {
-		return fmt.Sprintf("%s: {store: true, mode: process, workers: 1, concurrency: 1, shutdown: 1s, "+
-			"process: {command: [%q, -B, -m, magne_actors, %q], cwd: %q, env: {PYTHONPATH: %q}}}\n",
-			name, testenv.Program(t, "python3"), worker, testenv.File(t, dir), testenv.File(t, "sdk/python"))
+	pool := fmt.Sprintf("{store: true, mode: process, workers: 2, shutdown: 1s, retry: {max_attempts: 20, initial: 10m, max: 1h}, process: {command: [%q, -B, -c, %q], env: {PYTHONPATH: %q}}}",
+		testenv.Program(t, "python3"), screenshotWorker, testenv.File(t, "sdk/python"))
+	a := instance.Start(t, instance.Setup{Pools: "shop: " + pool, Top: "shutdown: 1s\nfleet: {name: worker-1}", Env: []string{"TZ=UTC"}})
+	db, err := database.Open("sqlite:"+filepath.Join(a.Data(), "jobs.db"), database.Options{})
+	if err != nil {
+		t.Fatal(err)
 	}
-	a := instance.Start(t, instance.Setup{
-		Pools: pool("shop", "examples/shop/python", "worker:worker") + pool("exports", "examples/fastapi", "tasks:worker"),
-		Top:   "shutdown: 1s\nfleet: {name: worker-1}", Env: []string{"TZ=UTC"},
-	})
+	defer db.Close()
+	addSampleDay(t, db, "render_invoice", 3000, 213*time.Millisecond)
+	addSampleDay(t, db, "sync_crm", 1500, 95*time.Millisecond)
+	addSampleDay(t, db, "send_receipt", 9000, 62*time.Millisecond)
+	addSampleDay(t, db, "resize_image", 600, 810*time.Millisecond)
+	a.Look(0, "publish", "-n", "50", "render_invoice")
+	a.Look(0, "publish", "-n", "37", "sync_crm")
 	v := visit{Browser: browser.Start(t), t: t, app: a}
 	ui := v.openUI()
-	export := func(since string, days int) string {
-		return fmt.Sprintf(`export {"since":%q,"days":%d,"rate":"0.10","account":"7d444840-9dc0-11d1-b245-5ffdce74fad2"}`, since, days)
+	v.Screen(1300, 600, "light")
+	for range 25 { // a warning needs over a minute
+		a.Look(0, "publish", "-n", "20", "send_receipt")
+		a.Look(0, "publish", "resize_image")
+		a.Look(0, "publish", "--wait", "render_invoice")
 	}
-	for _, job := range []struct {
-		queue, id, call string
-		state           store.State
-	}{
-		{"shop", "price-1041", `price ["tea","cup"]`, store.Done},
-		{"shop", "charge-1041", `charge ada 1150`, store.Done},
-		{"shop", "price-1042", `price ["tea","cake"]`, store.Failed},
-		{"shop", "ship-1041", `ship ada`, store.Done},
-		{"exports", "export-2030", export("2030-01-01", 365), store.Running},
-	} {
-		v.sendAndAwait(job.id, job.state, append([]string{"--queue", job.queue}, strings.Fields(job.call)...)...)
-	}
-	// These exports stay queued, because the pool's only worker is busy.
-	a.Look(0, append([]string{"publish", "--queue", "exports", "-n", "12"}, strings.Fields(export("2031-01-01", 90))...)...)
-	a.Look(0, "publish", "--queue", "shop", "-n", "3", "--in", "1h", "ship", "bob")
-	v.Screen(1300, 636, "light")
-	v.Click("Jobs")
-	v.Sees("Queued\n12", "Delayed\n3")
-	testenv.Eventually(t, "the export is half done", func() (bool, any) {
-		text := v.Eval("document.body.innerText")
-		return regexp.MustCompile(`day 2\d\d`).MatchString(text), text
-	})
+	v.Sees("Failing since", "Slower than earlier")
+	height, _ := strconv.Atoi(v.Eval("document.querySelector('footer').offsetTop"))
+	v.Screen(1300, height, "light")
 	v.Screenshot(*screenshot)
 	ui.Stop()
 	// A palette makes the file less than half as large.

@@ -50,10 +50,12 @@ func removeWithCopies(t *testing.T, node *testenv.Node) {
 		return dead >= n && r.Ready(queue) == 0, dead
 	})
 	a.Empty("p")
-	a.Stop()
-	total := r.Ready(instance.Dead(queue))
+	a.Stop() // an instance may read dead letters that its pools have not counted
+	instance.AllReturned(t, node, instance.Dead(queue))
+	letters := r.Drain(instance.Dead(queue))
+	total := len(letters)
 	ids := map[string]bool{}
-	for _, d := range r.Take(instance.Dead(queue), total) {
+	for _, d := range letters {
 		ids[d.MessageId] = true
 	}
 	if len(ids) != n || total > n+slots {

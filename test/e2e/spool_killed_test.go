@@ -36,7 +36,7 @@ func spoolKilled(t *testing.T, node *testenv.Node) {
 	instance.AllAcked(t, node, queue) // an unacked job may not have its dead letter yet
 	a.UntilNode("broker", "the spool is empty", func(b *supervisor.Node) bool { return b.Spool != nil && b.Spool.Messages == 0 })
 	a.Stop() // an instance may read dead letters that its pools have not counted
-	r.Returned(instance.Dead(queue), n)
+	instance.AllReturned(t, node, instance.Dead(queue))
 	letters := r.Drain(instance.Dead(queue))
 	total, ids := len(letters), map[string]bool{}
 	for _, d := range letters {

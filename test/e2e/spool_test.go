@@ -107,16 +107,17 @@ func spoolDuringAlarm(t *testing.T, node *testenv.Node) {
 	a.Again(t, s)
 	a.UntilNode("broker", "the spool is empty", func(b *supervisor.Node) bool { return b.Spool != nil && b.Spool.Messages == 0 })
 	a.Stop() // an instance may read dead letters that its pools have not counted
-	r.Returned(instance.Dead(queue), n)
+	instance.AllReturned(t, node, instance.Dead(queue))
 	// What the broker had read before it blocked may be there twice: the instance
 	// was killed before it could see the confirms.
 	const twice = 4
-	total := r.Ready(instance.Dead(queue))
+	letters := r.Drain(instance.Dead(queue))
+	total := len(letters)
 	if total < n || total > n+twice {
 		t.Errorf("%d dead letters, want %d, and at most %d twice", total, n, twice)
 	}
 	ids := map[string]bool{}
-	for _, d := range r.Take(instance.Dead(queue), total) {
+	for _, d := range letters {
 		ids[d.MessageId] = true
 	}
 	if len(ids) != n {

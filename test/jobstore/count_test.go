@@ -65,15 +65,40 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	}
 	replacement(t, s, "queued")
 	started("running")
-	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour})
+	failure := &store.Failure{Message: "failed"}
+	finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
+	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
+	finish(s, started("retry-due"), store.Outcome{State: store.Waiting, Error: failure})
 	suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
 	suspend(s, started("resumed"), store.StepSleep, "short", 0)
 	want(t, "resumed", resume(t, s, func() {}), "short")
 	limitedJob := durable.NewBacklogJob{Partition: durable.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
 	want(t, "the error", r.AddToBacklog(t.Context(), "q", []durable.NewBacklogJob{limitedJob}), nil)
 
-	all := must(r.SplitWaiting(t.Context(), ""))(t)
-	want(t, "work", all["work"], durable.WaitingRecords{All: 4, Queued: 2, Delayed: 1})
-	want(t, "q", all["q"], durable.WaitingRecords{All: 1, Delayed: 1})
-	want(t, "queues with a filter", len(must(r.SplitWaiting(t.Context(), "q"))(t)), 1)
+	kindOf := map[string]durable.WaitingKind{
+		"queued": durable.WaitingQueued, "resumed": durable.WaitingQueued, "retry-due": durable.WaitingQueued, "later": durable.WaitingScheduled,
+		"retry": durable.WaitingRetrying, "sleeping": durable.WaitingSuspended, "limited": durable.WaitingThrottled, "running": "", "unknown": "",
+	}
+	for id, kind := range kindOf {
+		want(t, "the kind of "+id, must(r.WaitingKind(t.Context(), id))(t), kind)
+	}
+	for f, total := range map[store.Filter]int64{{}: 7, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
+		counts := durable.WaitingRecords{}
+		for _, kinds := range must(r.SplitWaiting(t.Context(), f))(t) {
+			for kind, n := range kinds {
+				counts[kind] += n
+				total -= n
+			}
+		}
+		want(t, fmt.Sprintf("%+v: the records that were not counted", f), total, 0)
+		for kind, n := range counts {
+			page, kinds, err := r.ListWithKinds(t.Context(), f, kind)
+			want(t, "the error", err, nil)
+			want(t, fmt.Sprintf("%+v: the length of the list %s", f, kind), int64(len(page.Jobs)), n)
+			for i, j := range page.Jobs {
+				want(t, "the list of "+j.ID, kind, kindOf[j.ID])
+				want(t, "the listed kind of "+j.ID, kinds[i], kind)
+			}
+		}
+	}
 }

@@ -92,3 +92,19 @@ func testRuntimeRecordsFailedAttempts(t *testing.T, db *sql.DB) {
 		want(t, "history", got, c.want)
 	}
 }
+
+func testLatestTraceback(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	r := s.Runtime(durable.Access{})
+	for i, kind := range []string{task.KindPanic, "KeyError", "ValueError"} {
+		c := claim(t, s, store.Job{ID: "a", Task: "t", Digest: 1, Attempt: i + 1}, store.Run)
+		r.NoteFailure(c, &store.Failure{Kind: kind}, time.Now())
+		r.NoteTraceback(c, kind)
+		finish(s, c, store.Outcome{State: store.Waiting})
+	}
+	var got []string
+	for _, f := range must(s.Get(t.Context(), "a"))(t).Failures {
+		got = append(got, f.Traceback)
+	}
+	want(t, "tracebacks", strings.Join(got, ","), "panic,,ValueError")
+}

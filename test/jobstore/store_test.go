@@ -17,6 +17,7 @@ import (
 func storeCases() []testCase {
 	return []testCase{
 		{"schema", testSchema},
+		{"each task has its figures", testTaskFigures},
 		{"several instances migrate at once", testConcurrentMigrations},
 		{"a column that has disappeared is added again", testRestoreOfAnOlderSchema},
 		{"claims", testClaims},
@@ -37,7 +38,9 @@ func storeCases() []testCase {
 		{"the history of failed attempts", testHistoryOfAttempts},
 		{"many calls wait at once", testManyWaiters},
 		{"the count of waiting jobs skips old records", testCountWaiting},
-		{"waiting records are split into queued, delayed and others", testSplitWaiting},
+		{"counts and lists agree on the kinds of waiting records", testSplitWaiting},
+		{"the search finds the text that a list shows", testGrepFindsDisplayedText},
+		{"a record keeps the latest traceback", testLatestTraceback},
 		{"many jobs are cancelled at once", testCancelAll},
 		{"the sweep finishes an interrupted cancellation", testSweepFinishesCancellation},
 		{"the own dead letter of a record", testOwnLetters},

@@ -14,6 +14,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
+	internal "github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
@@ -66,7 +67,7 @@ func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
 	for _, m := range instances {
 		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))
 	}
-	v.web = web.New(web.Options{Source: source, Messages: service, CountJobs: system.Store().Count})
+	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: system.Store().Runtime(internal.Access{}).WaitingKind})
 	return v
 }
 
@@ -86,6 +87,8 @@ func (v *views) expect(ok bool, format string, args ...any) {
 	}
 }
 
+var waitingWords = regexp.MustCompile("Queued|Scheduled|Retrying|Throttled|Suspended")
+
 func (v *views) compareJob(ctx context.Context, id string) {
 	r := must(magne.Status(ctx, v.m, id))
 	if r.State == store.Unknown {
@@ -102,6 +105,7 @@ func (v *views) compareJob(ctx context.Context, id string) {
 
 	_, lead, _ := strings.Cut(get(ctx, v.web, control.PagePath+"job?id="+id), `<p class="lead">`)
 	lead, _, _ = strings.Cut(lead, "</p>")
+	lead = waitingWords.ReplaceAllString(lead, "Waiting")
 	v.expect(strings.Contains(strings.ToLower(lead), string(r.State)), "%s is %s, but the web UI says %q", id, r.State, lead)
 
 	upcoming := filter(v.delayed, func(m message) bool { return m.id == id && m.reason == "" })

@@ -2,6 +2,9 @@ package main
 
 import (
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"io"
 	"io/fs"
 	"maps"
@@ -42,7 +45,7 @@ func checkNewNames(treeDir, releaseDir string, now snapshot, out io.Writer) (boo
 }
 
 // documentedWords returns the words of the examples, and of the code in the manual. The manual's prose
-// is left out, because many names are also ordinary words.
+// is left out, because many names are also ordinary words. It adds the commented fields of public packages.
 func documentedWords(tree fs.FS) (map[string]bool, error) {
 	words := map[string]bool{}
 	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -51,6 +54,8 @@ func documentedWords(tree fs.FS) (map[string]bool, error) {
 			return err
 		case notForUsers.MatchString(name) && entry.IsDir():
 			return fs.SkipDir
+		case path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") && !exampleFile.MatchString(name):
+			return addCommentedFields(tree, name, words)
 		case notForUsers.MatchString(name), !manualFile.MatchString(name) && !exampleFile.MatchString(name):
 			return nil
 		}
@@ -65,6 +70,41 @@ func documentedWords(tree fs.FS) (map[string]bool, error) {
 		return err
 	})
 	return words, err
+}
+
+// addCommentedFields adds Type.Field for each field with a comment in a Go file. Users of magne.yaml and of JSON
+// output do not read `go doc`, so a field with such a key still belongs in the manual.
+func addCommentedFields(tree fs.FS, name string, words map[string]bool) error {
+	source, err := fs.ReadFile(tree, name)
+	if err != nil {
+		return err
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.ParseComments)
+	if err != nil {
+		return err
+	}
+	for node := range ast.Preorder(file) {
+		if spec, ok := node.(*ast.TypeSpec); ok {
+			for _, field := range commentedFields(spec) {
+				words[spec.Name.Name+"."+field.Name] = true
+			}
+		}
+	}
+	return nil
+}
+
+func commentedFields(spec *ast.TypeSpec) (names []*ast.Ident) {
+	structure, ok := spec.Type.(*ast.StructType)
+	if !ok {
+		return nil
+	}
+	for _, field := range structure.Fields.List {
+		hasKey := field.Tag != nil && keyInTag.MatchString(field.Tag.Value)
+		if !hasKey && (field.Doc != nil || field.Comment != nil) {
+			names = append(names, field.Names...)
+		}
+	}
+	return names
 }
 
 // listNewNames prints the exported Go names that the release does not have, and reports whether all of
@@ -92,17 +132,17 @@ func listNewNames(released, now snapshot, words map[string]bool, out io.Writer) 
 	return undocumented == 0
 }
 
-// documentedNames returns the names whose last part is among the words. Users know a field of
-// magne.yaml or of JSON output by its key, so that key documents both the field and its struct.
+// documentedNames returns the names that are among the words, or whose last part is. Users know a field
+// of magne.yaml or of JSON output by its key, so that key documents both the field and its struct.
 func documentedNames(facts []fact, words map[string]bool) map[string]bool {
 	documented := map[string]bool{}
 	for _, f := range facts {
-		owner, member, isMember := strings.Cut(f.name, ".")
+		owner, member, _ := strings.Cut(f.name, ".")
 		if key := keyInTag.FindStringSubmatch(f.typ); key != nil && words[key[1]] {
 			documented[f.name] = true
 			documented[owner] = true
 		}
-		if !isMember && words[f.name] || words[member] || slices.Contains(standardMethods, member) {
+		if words[f.name] || words[member] || slices.Contains(standardMethods, member) {
 			documented[f.name] = true
 		}
 	}

@@ -9,6 +9,9 @@ import (
 func TestNewNamesMustBeDocumented(t *testing.T) {
 	const old = "package mail; type Options struct{ Undocumented int }"
 	const send = old + "; func Send() {}"
+	const fields = "package mail; type Options struct{ Undocumented int\n"
+	const commented = fields + "Size int // in bytes\n}"
+	const withKey = fields + "Size int `json:\"size\"` // in bytes\n}"
 	const refused = "new in mail: Send is neither in the manual nor in an example\n"
 	for _, c := range []struct {
 		name, source, file, text, want string
@@ -25,6 +28,9 @@ func TestNewNamesMustBeDocumented(t *testing.T) {
 		{"internal example", send, "mail/internal/smtp/example_test.go", "mail.Send()", refused, false},
 		{"test", send, "mail/mail_test.go", "mail.Send()", refused, false},
 		{"method of a released type", old + "; func (Options) Check() {}", "docs/go.md", "`Options`", "new in mail: Options.Check is neither", false},
+		{"field with a comment", commented, "mail/mail.go", commented, "new in mail: Options.Size\n", true},
+		{"field without a comment", fields + "Size int}", "mail/mail.go", fields + "Size int}", "new in mail: Options.Size is neither", false},
+		{"key with a comment", withKey, "mail/mail.go", withKey, "new in mail: Options.Size is neither", false},
 		{"standard method", old + `; func (Options) String() string { return "" }`, "README.md", "", "new in mail: Options.String\n", true},
 		{
 			"key of a field", old + "; type Limits struct{ MaxSize int `mapstructure:\"max_size\"` }", "docs/reference/configuration.md", "`max_size`",

@@ -1,5 +1,5 @@
 'use strict'
-// Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/node/test-durable.js runs them
+// Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/node/test/test-durable.js runs them
 // with the fake.
 // call(name, failures, error) stands for a request to another service, which fails that often before it succeeds.
 // programs.py has the same tasks.

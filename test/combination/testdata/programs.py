@@ -1,4 +1,4 @@
-"""Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/python/test_durable.py with the
+"""Five programs with durable tasks. TestDurableSteps runs them under faults, and sdk/python/tests/test_durable.py with the
 fake.
 
 call(name, failures, error) stands for a request to another service, which fails that often before it succeeds.

@@ -83,4 +83,5 @@ async function run(spec, padding, input) {
 
 const worker = new Worker({ concurrency: Number(process.env.CONCURRENCY) })
 worker.task('run', run)
+worker.task('on_event', (/** @type {any} */ event) => run(event.arguments[0], event.arguments[1], null))
 worker.run()

@@ -49,9 +49,19 @@ async def run_async(spec: Any, padding: str, previous: Any, **_: Any) -> str:
     return finish(run)
 
 
+def on_event_sync(event: Any) -> str:
+    return run_sync(*event["arguments"])
+
+
+async def on_event_async(event: Any) -> str:
+    return await run_async(*event["arguments"])
+
+
 worker = Worker(concurrency=int(os.environ["CONCURRENCY"]))
 if os.path.exists(os.path.join(DIRECTORY, "async")):
     worker.add(run_async, "run")
+    worker.add(on_event_async, "on_event")
 else:
     worker.add(run_sync, "run")
+    worker.add(on_event_sync, "on_event")
 worker.run()

@@ -31,6 +31,11 @@ def call_service(*args):
 
 
 @worker.task
+def divide(divisor: int) -> float:
+    return 1 / divisor
+
+
+@worker.task
 def later(*args):
     raise Retry("not yet", after=3600)
 

@@ -1,0 +1,62 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testTaskFigures(t *testing.T, db *sql.DB) {
+	const task = "shop:it's $1 {now}"
+	s := running(t, db, store.Options{Keep: 100 * time.Hour})
+	r := s.Runtime(durable.Access{})
+	from := time.Now().Truncate(time.Second).Add(-3 * time.Hour)
+	at := func(minute int) time.Time { return from.Add(time.Duration(minute) * time.Minute) }
+	// record ends a job at the given minute, after an attempt of the given minutes.
+	record := func(task string, state store.State, minute, minutes int) {
+		id := fmt.Sprint("job", minute)
+		c := claim(t, s, store.Job{ID: id, Queue: "work", Task: task}, store.Run)
+		outcome := store.Outcome{State: state, After: time.Hour}
+		if state != store.Done {
+			outcome.Error = &store.Failure{Kind: "KeyError", Message: id}
+			r.NoteFailure(c, outcome.Error, at(minute-minutes))
+		}
+		finish(s, c, outcome)
+		must(db.Exec(fmt.Sprintf("UPDATE magne_job SET started = %d, updated = %d WHERE id = '%s'", at(minute-minutes).UnixMilli(), at(minute).UnixMilli(), id)))(t)
+	}
+	record("old", store.Done, -20, 1)
+	record("unfinished", store.Waiting, -10, 1)
+	record(task, store.Done, 0, 1)
+	record(task, store.Failed, 5, 1)
+	record(task, store.Done, 59, 2)
+	record(task, store.Done, 60, 9)
+	record(task, store.Failed, 130, 10)
+	record(task, store.Waiting, 135, 100) // it failed before the last success
+	record(task, store.Waiting, 140, 70)
+
+	want(t, "names", fmt.Sprint(must(r.TaskNames(t.Context(), from))(t)), "["+task+" unfinished]")
+	count := func(state store.State, minute int) string {
+		counts := must(r.CountHour(t.Context(), []string{"old", task}, state, at(minute)))(t)
+		return fmt.Sprint(counts["old"], counts[task])
+	}
+	want(t, "done before the period", count(store.Done, -60), "1 0")
+	want(t, "done in the first hour", count(store.Done, 0), "0 2")
+	want(t, "done in the second hour", count(store.Done, 60), "0 1")
+	want(t, "failed", count(store.Failed, 0), "0 1")
+	got := must(r.SummarizeTask(t.Context(), task, from))(t)
+	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(durable.TaskSummary{
+		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{2 * time.Minute, 9 * time.Minute},
+		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FirstFailure: at(70).UTC(),
+	}))
+
+	record(task, store.Done, 150, 1)
+	want(t, "failures after a new success", must(r.SummarizeTask(t.Context(), task, from))(t).FailedJobs, 0)
+
+	snooze := store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not ready"}}
+	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
+	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(durable.TaskSummary{Retrying: 1}))
+}
