@@ -48,7 +48,7 @@ func ratios() []report.Ratio {
 	features := featureTargets()
 	for _, c := range features[1:] {
 		r := rate(report.Features, c.Name, features[0].Name)
-		r.Summary = c.Name == "tracing"
+		r.Summary = c.Name == "tracing" || c.Name == "events"
 		all = append(all, r)
 	}
 	return slices.Concat(summaryRatios(), requestRatios(), mainRatios(report.Latency, report.P50()), all, optionRatios())

@@ -77,7 +77,7 @@ func targets() []*target {
 func goTargets() []*target {
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go, high concurrency", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
+			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go, no records", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
 			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
 			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, single: true, shortSlots: 1000, command: goCommand("bench worker magne"),
 		},
@@ -146,7 +146,7 @@ func pythonTargets() []*target {
 	celery := celeryStore()
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-python", Label: "magne-actors, Python", About: "The Python SDK on a quorum queue: defaults for short tasks, `async def` for those that sleep."},
+			Target:        report.Target{Name: "magne-python", Label: "magne-actors, Python, no records", About: "The Python SDK on a quorum queue: defaults for short tasks, `async def` for those that sleep."},
 			estimatedRate: 20_000, most: maxTasks, modules: []string{"python"}, store: quorumStore(), manySleepers: true, command: magnePython,
 		},
 		{

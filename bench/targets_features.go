@@ -16,6 +16,8 @@ func featureTargets() []*target {
 			target{estimatedRate: 40_000}),
 		feature("plain-live", "plain", "Plain jobs, sent while they run", "The queue starts empty, and 1,000 goroutines in another process send the jobs.",
 			target{estimatedRate: 15_000, live: true}),
+		feature("events", "events", "Events", "Messages that are not jobs, with bodies of the same size, in a pool with `Events`.",
+			target{estimatedRate: 40_000}),
 		feature("calls", "calls", "Calls", "1,000 goroutines in another process run `Func.Call`. A call is done when the caller has the reply, and counts as two messages.",
 			target{Target: report.Target{Messages: 2}, estimatedRate: 8000, live: true}),
 		feature("chains", "chains", "Chains", "Chains of three steps. Each step counts as one message. The first steps are in the queue, and the worker publishes the others.",

@@ -72,14 +72,14 @@ func ioPythonTargets() []*target {
 			tuned:    setup{"CONCURRENCY=8 magne-actors run tasks:worker --workers 2", 2, 8},
 		},
 		{
-			Target: report.Target{Name: "distant-python", Label: "magne-actors, Python, RabbitMQ and PostgreSQL", About: "A quorum queue, a record of each job, and threads."},
-			works:  []string{report.Distant}, modules: []string{"python"}, uses: serverPostgres, store: recordedStore(),
-			tuned: setup{onRabbit + "records.yaml", 2, 8},
-		},
-		{
-			Target: report.Target{Name: "distant-python-no-records", Label: "magne-actors, Python, RabbitMQ, no records", About: "The same without a job store."},
+			Target: report.Target{Name: "distant-python-no-records", Label: "magne-actors, Python, RabbitMQ, no records", About: "A quorum queue and threads."},
 			works:  []string{report.Distant}, modules: []string{"python"}, store: quorumStore(),
 			tuned: setup{onRabbit + "default.yaml", 2, 8},
+		},
+		{
+			Target: report.Target{Name: "distant-python", Label: "magne-actors, Python, RabbitMQ and PostgreSQL", About: "The same with a record of each job."},
+			works:  []string{report.Distant}, modules: []string{"python"}, uses: serverPostgres, store: recordedStore(),
+			tuned: setup{onRabbit + "records.yaml", 2, 8},
 		},
 		{
 			Target:  report.Target{Name: "io-huey", Label: "Huey, SQLite without fsync", Against: ours, About: "Its default storage settings: no fsync, and no record of a job that returns nothing."},

@@ -5,7 +5,7 @@
 //	features NAME work CONCURRENCY
 //	features NAME feed
 //
-// NAME is plain, calls, chains, priorities, fair, throttle, tracing, store or no-store.
+// NAME is plain, events, calls, chains, priorities, fair, throttle, tracing, store or no-store.
 // work runs jobs until it is killed.
 // feed reads batches of jobs from stdin, as ../feed.go describes. The environment variables
 // BENCH_URL, BENCH_QUEUE and BENCH_TALLY name the broker, the queue and the file of completion times,

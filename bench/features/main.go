@@ -19,6 +19,8 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/bench/internal/tally"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -50,6 +52,7 @@ type program struct {
 	job     magne.Job[args]
 	call    magne.Func[args, int]
 	tally   *tally.Tally
+	events  *publisher.Publisher
 }
 
 func main() {
@@ -119,6 +122,8 @@ func (p *program) work(ctx context.Context, o magne.Options) error {
 // configure turns the feature on in a worker.
 func (p *program) configure(ctx context.Context, o *magne.Options) error {
 	switch p.feature {
+	case "events":
+		o.Configure = func(o *actors.Options) { o.Pools[0].Events.Task = p.job.Name }
 	case "fair":
 		o.Configure = func(o *actors.Options) { o.Pools[0].Fair = "kwarg:tenant" }
 	case "throttle":
@@ -152,6 +157,11 @@ func (p *program) feed(ctx context.Context, o magne.Options) error {
 	m, err := magne.Start(ctx, o, p.job)
 	if err != nil {
 		return err
+	}
+	if p.feature == "events" {
+		if p.events, err = publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: o.URL}}); err != nil {
+			return err
+		}
 	}
 	for in := json.NewDecoder(os.Stdin); ; {
 		var b batch
@@ -203,6 +213,8 @@ func (p *program) send(ctx context.Context, m *magne.Runtime, b *batch, i int) (
 			chain = magne.Then(chain, p.job.With(argsOf(step)))
 		}
 		_, err = chain.Send(ctx, m)
+	case "events":
+		err = p.sendEvent(ctx, argsOf(i))
 	case "priorities":
 		_, err = p.job.Send(ctx, m, argsOf(i), magne.Priority(uint8(i%(priorities+1))))
 	default:

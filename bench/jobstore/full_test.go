@@ -104,6 +104,10 @@ func fillEvenly(b *testing.B, db *sql.DB) {
 		SELECT (i * 2654435761 %% 4294967296) || '%s', 'done', 2, i, 'work', 'work', i, 1, 'worker-1', %[3]d + i * %[4]d, %[3]d + i * %[4]d,
 		  '{"args":[' || i || '],"kwargs":{"to":"customer@example.com"}}', '{"sent":true}' FROM n`,
 		n, idSuffix, time.Now().Add(-time.Hour-time.Duration(n)*steadyEvery).UnixMilli(), steadyEvery.Milliseconds())
+	bulkInsert(b, db, insert)
+}
+
+func bulkInsert(b *testing.B, db *sql.DB, insert string) {
 	if _, err := db.ExecContext(b.Context(), "SELECT version()"); err == nil { // only PostgreSQL has autovacuum
 		exec(b, db, insert, "VACUUM ANALYZE", "CHECKPOINT")
 		return
@@ -134,17 +138,28 @@ func startPool(b *testing.B, db *sql.DB, keep time.Duration, role magne.Role) *m
 	return m
 }
 
-// jobRate returns the jobs per second of 20 callers, each of which waits for its job's result.
+var echo = magne.Func[int, int]{Name: "work"}
+
+func echoRole() magne.Role {
+	return echo.Do(func(_ context.Context, n int) (int, error) { return n, nil })
+}
+
 func jobRate(b *testing.B, db *sql.DB, keep time.Duration) float64 {
-	work := magne.Func[int, int]{Name: "work"}
-	m := startPool(b, db, keep, work.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
+	m := startPool(b, db, keep, echoRole())
+	rate := callRate(b, m)
+	check(b, m.Stop(b.Context()))
+	return rate
+}
+
+// callRate returns the jobs per second of 20 callers, each of which waits for its job's result.
+func callRate(b *testing.B, m *magne.Runtime) float64 {
 	ctx, cancel := context.WithCancel(b.Context())
 	var callers sync.WaitGroup
 	var done atomic.Int64
 	for range 20 {
 		callers.Go(func() {
 			for ctx.Err() == nil {
-				if _, err := work.Call(ctx, m, 1); err == nil {
+				if _, err := echo.Call(ctx, m, 1); err == nil {
 					done.Add(1)
 				}
 			}
@@ -157,7 +172,6 @@ func jobRate(b *testing.B, db *sql.DB, keep time.Duration) float64 {
 	rate := float64(done.Load()) / time.Since(began).Seconds()
 	cancel()
 	callers.Wait()
-	check(b, m.Stop(b.Context()))
 	return rate
 }
 

@@ -50,7 +50,7 @@ func (p asynqPeer) remove(ctx context.Context) error {
 }
 
 // asynqServers share the concurrency. A server fetches one job at a time, so a single one waits for an fsync of
-// Redis for each job, and runs a third as many.
+// Redis for each job.
 const asynqServers = 10
 
 func (p asynqPeer) work(_ context.Context, concurrency int, do func(taskArgs)) error {

@@ -188,7 +188,7 @@ func (r *Report) details(files map[string]string, omitted string) string {
 		if s.about != "" {
 			b.WriteString(s.about + "\n\n")
 		}
-		if s.plot != "" {
+		if s.plot != "" && !r.mixesMachines(s.columns) { // bars of different machines cannot be compared
 			plot := "plots/" + s.plot + ".svg"
 			files[path.Join(path.Dir(detailsFile), plot)] = r.plot(s.title, s.panels)
 			fmt.Fprintf(&b, "![%s, as a bar chart](%s)\n\n", s.title, plot)

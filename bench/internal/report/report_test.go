@@ -232,3 +232,16 @@ func TestRedisWithFsyncIsPublishedOnlyBesideItsDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestATableOfSeveralMachinesNamesTheMachineOfEachRow(t *testing.T) {
+	r := invented()
+	for i, run := range r.Runs {
+		r.Runs[i].Machine = "machine of " + run.System
+	}
+	got := r.Tables()
+	for _, want := range []string{"| runs | machine |", "| 30.0 | 2 | machine of a |", "| 40.0 | 1 | machine of b |"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got tables without %q:\n%s", want, got)
+		}
+	}
+}

@@ -145,7 +145,14 @@ func (r *Report) table(columns []series) string {
 	for _, s := range columns {
 		b.WriteString(" " + s.title + " |")
 	}
-	b.WriteString(" runs |\n|---|" + strings.Repeat("--:|", len(columns)+1) + "\n")
+	b.WriteString(" runs |")
+	alignment := "|---|" + strings.Repeat("--:|", len(columns)+1)
+	mixed := r.mixesMachines(columns)
+	if mixed {
+		b.WriteString(" machine |")
+		alignment += "---|"
+	}
+	b.WriteString("\n" + alignment + "\n")
 	for _, target := range r.present(columns) {
 		cells := []string{target.rowLabel()}
 		counts := []string{}
@@ -157,9 +164,26 @@ func (r *Report) table(columns []series) string {
 		if slices.Min(counts) == slices.Max(counts) {
 			counts = counts[:1]
 		}
-		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), strings.Join(counts, ", "))
+		cells = append(cells, strings.Join(counts, ", "))
+		if mixed {
+			cells = append(cells, r.machineOf(columns[0].work, target))
+		}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
 	return withNotes(b.String()) + r.ahead(columns)
+}
+
+func (r *Report) machineOf(work string, target Target) string {
+	return r.of(work).distinct(func(run Run) []string { return only(run.System == target.Name && run.Done > 0, run.Machine) })
+}
+
+// mixesMachines reports whether the rows of a table ran on different machines.
+func (r *Report) mixesMachines(columns []series) bool {
+	work := columns[0].work
+	return slices.ContainsFunc(r.present(columns), func(target Target) bool {
+		machine := r.machineOf(work, target)
+		return machine != "" && machine != r.of(work).machines()
+	})
 }
 
 // withNotes ends a table with an empty line, and with the explanation of its marks.
