@@ -407,6 +407,7 @@ components:
         name: {type: string, description: "The pool, schedule, throttle or outbox that it is about."}
         cause: {type: string, description: What is wrong.}
         remedy: {type: string, description: What to do.}
+        task: {type: string, description: Set if the pool has one warning of this kind for each affected task.}
     Minute:
       type: object
       required: [start, finished, failed, retried, waiting]
@@ -467,7 +468,7 @@ components:
               node: {type: string}
               kind: {type: string}
               message: {type: string}
-              traceback: {type: string, description: "Only for a panic in Go, and for a job of Celery or Dramatiq."}
+              traceback: {type: string, description: "Kept for the latest attempt that has one, for each panic in Go, and for each attempt of a Celery or Dramatiq job."}
         steps:
           type: array
           description: The durable steps, oldest first. Only status and signal return them.
@@ -517,6 +518,7 @@ components:
         blocked: {type: string, description: The broker's reason for blocking publishers.}
         tls_failed: {type: boolean, description: The instance cannot connect to the broker because of a certificate or the TLS settings.}
         held_by: {enum: [operator, fleet, parked, no_workers], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, parked, or has no worker up yet."}
+        oneshot: {type: boolean, description: "The worker starts a new process for each job."}
         crash_signal: {type: string, description: "For a router, the signal that caused the last crash of a worker process of its pool, such as SIGKILL. Absent if magne-actors sent it, or the process is known to have run out of memory."}
         fleet_pause: {type: string, description: "Who paused the pool on all instances, until when and why."}
         queued: {type: integer, description: "Jobs that wait for a worker in this process, without the broker's queue."}
