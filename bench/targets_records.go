@@ -65,12 +65,15 @@ func smallPools() []*target {
 	ours := recordedStore()
 	return []*target{
 		{
-			Target:        report.Target{Name: "magne-postgres-10", Label: "magne-actors, Go, PostgreSQL, concurrency 10", About: "As above, with a concurrency of 10."},
+			Target: report.Target{
+				Name: "magne-postgres-10", Label: "magne-actors, Go, RabbitMQ and PostgreSQL, concurrency 10",
+				About: "`magne.Start` on a quorum queue, with the job store on River's server.",
+			},
 			works:         []string{report.Empty},
 			estimatedRate: 6000, uses: serverPostgres, store: ours, shortSlots: 10, command: goCommand("features store work"),
 		},
 		{
-			Target:        report.Target{Name: "river-10", Label: "River, concurrency 10", Against: "magne-postgres-10", About: "As above, with 10 workers."},
+			Target:        report.Target{Name: "river-10", Label: "River, concurrency 10", Against: "magne-postgres-10", About: "The same settings as River's other row, with 10 workers."},
 			works:         []string{report.Empty},
 			estimatedRate: 3000, store: riverStore(), single: true, shortSlots: 10, command: goCommand("peers river work"),
 		},

@@ -35,6 +35,20 @@ func TestStore(t *testing.T) {
 	}
 }
 
+func TestRecordsRaiseOnlyTheAutomaticLowWatermark(t *testing.T) {
+	for keys, want := range map[string]config.Watermarks{
+		"store: true":                          {High: 200, Low: 150},
+		"store: true, watermarks: {high: 200}": {High: 200, Low: 100},
+		"store: true, watermarks: {low: 20}":   {High: 200, Low: 20},
+		"store: false":                         {High: 100, Low: 99},
+	} {
+		f := parsed(t, "pools: {p: {workers: 100, "+keys+", tasks: {hello: {builtin: echo}}}}")
+		if got := f.Pools[0].Watermarks; got != want {
+			t.Errorf("%s: got %+v, want %+v", keys, got, want)
+		}
+	}
+}
+
 func TestStoreErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"broker: {url: 'amqp://h/'}" + recordingPool:                                         "store.url: missing",
