@@ -110,6 +110,21 @@ func TestTheRouteOfAnEvent(t *testing.T) {
 	}
 }
 
+func TestARetriedJobKeepsItsRoute(t *testing.T) {
+	p := &pool{poolConfig: poolConfig{Pool: withQueue(Pool{})}}
+	failed := &disposition{attempt: 1, err: errFlaky}
+	for exchange, want := range map[string]job.Route{"shop": {Exchange: "shop", Key: "order.paid"}, "": {}} {
+		d := orderPaid(nil)
+		d.Exchange = exchange
+		for range 2 {
+			d = &broker.Delivery{RoutingKey: "work", Properties: nextAttempt(d, p, failed, time.Now()).Properties}
+		}
+		if got, _ := job.Origin(d.Headers); got != want {
+			t.Errorf("exchange %q: got the origin %+v, want %+v", exchange, got, want)
+		}
+	}
+}
+
 func TestANewEventKeepsTheHeadersOfCommandsAndTheConsumer(t *testing.T) {
 	d := orderPaid(map[string]any{job.HeaderReplays: int64(1), job.HeaderReplayedAt: "then", broker.HeaderDropped: "why", broker.HeaderReturns: int64(0)})
 	d.Exchange = ""

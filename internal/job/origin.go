@@ -6,8 +6,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// HeaderOrigin lists the exchange and the routing key with which a dead letter or a moved message was first
-// published. A pool with events needs them if the message is replayed.
+// HeaderOrigin lists the exchange and the routing key with which a retry, a dead letter or a moved message was
+// first published. A pool with events needs them if the message is replayed.
 const HeaderOrigin = "x-magne-origin"
 
 // Route is the exchange and the routing key of a message.

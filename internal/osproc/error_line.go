@@ -13,7 +13,7 @@ var (
 	namesError = regexp.MustCompile(`^(Caused by: |Exception in thread |panic: |fatal error: |FATAL ERROR: |Fatal Python error: |[\w.$\\]*(Error|Exception)\b)|` +
 		phpFatal.String() + "|" + phpChained + "|" + rubyError)
 	// phpFatal allows for the time, which PHP adds if error_log names a file such as /dev/stderr.
-	phpFatal = regexp.MustCompile(`^(\[[^]]+\] )?(PHP )?(Fatal|Parse) error: |^Could not open input file: `)
+	phpFatal = regexp.MustCompile(`^(\[[^]]+\] )?(PHP )?(Fatal|Parse) error: +(Uncaught |.* on line \d+\s*$)|^Could not open input file: `)
 )
 
 const (

@@ -509,8 +509,10 @@ func TestOneshotErrorMayComeFromStdout(t *testing.T) {
 	for _, c := range []struct{ script, message, traceback string }{
 		{"echo Could not open input file: x; echo >&2", "Could not open input file: x", "Could not open input file: x"},
 		{"echo ada@example.com", "nothing on stderr", ""},
-		{"echo started >&2; echo Fatal error: x; echo '  thrown in'", "Fatal error: x", "Fatal error: x\n  thrown in"},
-		{"echo PHP Fatal error: x >&2; echo Fatal error: x", "PHP Fatal error: x", "PHP Fatal error: x"},
+		{"echo started >&2; echo Fatal error: Uncaught x; echo '  thrown in'", "Fatal error: Uncaught x", "Fatal error: Uncaught x\n  thrown in"},
+		{"echo Parse error: x in a.php on line 1", "Parse error: x in a.php on line 1", "Parse error: x in a.php on line 1"},
+		{"echo PHP Fatal error: Uncaught x >&2; echo Fatal error: Uncaught x", "PHP Fatal error: Uncaught x", "PHP Fatal error: Uncaught x"},
+		{"echo no such table >&2; echo Fatal error: import failed", "no such table", "no such table"},
 	} {
 		t.Run(c.script, func(t *testing.T) {
 			s, _ := oneshot(t, c.script+"; exit 255")

@@ -22,20 +22,21 @@ import (
 type shop struct {
 	*instance.Queues
 	t       *testing.T
+	sdk     string   // the directory of the workers' Python SDK
 	journal string   // see testdata/events.py
 	runs    []string // the lines that the journal must have by now
 }
 
 func newShop(t *testing.T, r *instance.Queues) *shop {
 	testenv.Program(t, "python3")
-	return &shop{Queues: r, t: t, journal: filepath.Join(t.TempDir(), "journal")}
+	return &shop{Queues: r, t: t, sdk: testenv.File(t, "sdk/python"), journal: filepath.Join(t.TempDir(), "journal")}
 }
 
 // pool returns a pool that runs testdata/events.py, and is bound with the keys NAME.* and all.
 func (s *shop) pool(name, more string) string {
 	return fmt.Sprintf(`%[1]s: {store: true, mode: process, workers: 1, exchange: {name: shop, type: topic, keys: [%[1]s.*, all]},
   retry: {max_attempts: 2, initial: 10ms}, process: {command: [python3, %q], env: {PYTHONPATH: %q, JOURNAL: %q}}, %s}
-`, name, testenv.File(s.t, "test/jobstore/testdata/events.py"), testenv.File(s.t, "sdk/python"), s.journal, more)
+`, name, testenv.File(s.t, "test/jobstore/testdata/events.py"), s.sdk, s.journal, more)
 }
 
 // emit publishes an event. All events have the same message id and timestamp.
@@ -188,6 +189,35 @@ func TestDeadLettersBecomeEventsAfterAReload(t *testing.T) {
 		s.ran("job <a>")
 		awaitRecords(t, a, store.Filter{State: store.Waiting}, 0)
 	})
+}
+
+func TestEventsWithRelease070(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	release := instance.Release(t, "4fb3c83a")
+	released := filepath.Join(release, "magne-actors")
+	_, url := testenv.SharedNode(t).VirtualHost(t)
+	s := newShop(t, instance.Dial(t, url))
+	s.sdk = filepath.Join(release, "sdk/python")
+	setup := instance.Setup{URL: url, Top: sqliteStore(t, ""), Pools: s.pool("billing", "events: on_event")}
+	a := instance.Start(t, setup)
+	s.emit("billing.retry", "1", do("retry"))
+	s.ran("billing.retry 1")
+	a.Empty("billing")
+	a.Stop()
+
+	instance.Follow(t, instance.Prepare(a.Dir, released, "run", "-c", a.Config)).Says("pools.billing.events")
+	old := instance.Setup{URL: url, Pools: "billing: {tasks: {echo: {builtin: echo}}}"}.Write(t)
+	old.Process = instance.Follow(t, instance.Prepare(old.Dir, released, "run", "-c", old.Config))
+	old.Healthy()
+	s.emit("billing.paid", "2", nil)
+	s.Holds(instance.Dead("billing"), 1)
+	old.Empty("billing")
+	old.Stop()
+
+	a = instance.Start(t, setup)
+	a.Look(0, "dlq", "replay", "billing", "--all")
+	s.ran("unknown 2") // that release does not keep the routing key
 }
 
 func TestEventsInAnExistingQueueSurviveAKill(t *testing.T) {

@@ -35,7 +35,7 @@ def on_event(event: Any) -> None:
         task.options(queue="billing").send("job", "child")
     if action == "durable":
         task.options(id=f"invoice-{event}").send("invoice", event)
-    note(task.headers["amqp-routing-key"], event)
+    note(task.headers.get("amqp-routing-key", "unknown"), event)
 
 
 @worker.on_failure(on_event)
