@@ -185,7 +185,7 @@ func TestDeadLettersBecomeEventsAfterAReload(t *testing.T) {
 		}
 		repair(3, "set events: TASK", "codec: json", "events: on_event")
 		s.ran("job PHP", "old.dropped 1", "billing.paid {}")
-		repair(1, "set events.body: text", "events: on_event", "events: {task: job, body: text}")
+		repair(1, "set events: {task: on_event, body: text}", "events: on_event", "events: {task: job, body: text}")
 		s.ran("job <a>")
 		awaitRecords(t, a, store.Filter{State: store.Waiting}, 0)
 	})

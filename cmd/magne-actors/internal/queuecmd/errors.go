@@ -14,7 +14,7 @@ import (
 func explainScan(err error) error {
 	switch {
 	case errors.Is(err, amqp.ErrNoQueue):
-		return exit.Failed(exit.CodeError, err, "`magne-actors run` declares the dead-letter queues of its pools; or check the name")
+		return exit.Failed(exit.CodeError, err, "`magne-actors run` declares the dead-letter queues of its pools, and `magne-actors topology apply` those of pools with declare: passive; or check the name")
 	case errors.Is(err, amqp.ErrCannotRepublish):
 		return explainRepublish(err)
 	case errors.Is(err, context.Canceled):
