@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"hash/crc32"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
@@ -23,11 +23,8 @@ const (
 	// otherTasks is the name under which the tasks without their own counters are added up.
 	otherTasks = "(other)"
 
-	// A task is failing after a number of failed jobs between these two; see jobsNeeded.
-	minFailedJobs = 3
+	// maxFailedJobs in a row make any task count as failing; see durable.FailuresNeeded.
 	maxFailedJobs = 50
-	// falseAlarmRate is the accepted probability that so many jobs in a row fail by chance.
-	falseAlarmRate = 1e-5
 	// failingGrace gives retries and running jobs the time to succeed.
 	failingGrace = 30 * time.Second
 	// failingLasts is how long a task stays failing after its last failure, or after its last retry was due.
@@ -66,7 +63,7 @@ const (
 	attemptSucceeded
 	attemptFailed
 	attemptSnoozed
-	attemptSuspended // a durable job has reached a wait without an error
+	attemptHealthy // a durable job has reached a wait without an error, or the application expects the error
 )
 
 // endedAttempt is what the statistics need to know about an attempt.
@@ -120,7 +117,7 @@ func (s *TaskStats) add(a *endedAttempt) {
 		sum = &s.Failed
 	case attemptSnoozed:
 		sum = &s.Snoozed
-	case attemptOther, attemptSuspended:
+	case attemptOther, attemptHealthy:
 	}
 	sum.Count++
 	sum.Seconds += max(a.took, 0).Seconds()
@@ -162,7 +159,7 @@ func (h *taskHistory) addFailure(a *endedAttempt) {
 		return
 	}
 	f.jobs = append(f.jobs, a.job)
-	if len(f.jobs) >= h.jobsNeeded() {
+	if len(f.jobs) >= durable.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs) {
 		f.from = a.ended.Add(failingGrace)
 	}
 }
@@ -176,17 +173,6 @@ func (f *taskFailures) isNewJob(a *endedAttempt) bool {
 		return true
 	}
 	return !slices.Contains(f.jobs, a.job)
-}
-
-// jobsNeeded returns how many jobs in a row must fail before chance is no explanation. If jobs fail at random, the
-// share of successes that follow a failure equals the failure rate. Unlike that rate, an outage hardly raises it.
-func (h *taskHistory) jobsNeeded() int {
-	if h.recoveries == 0 {
-		return minFailedJobs
-	}
-	rate := float64(h.recoveries+1) / float64(h.successes+2) // stays below 1
-	needed := math.Ceil(math.Log(falseAlarmRate) / math.Log(rate))
-	return int(min(max(needed, minFailedJobs), maxFailedJobs))
 }
 
 // taskHistories holds the history of each task of a pool. The router writes it, and any goroutine may read it.
@@ -210,7 +196,7 @@ func (t *taskHistories) note(a *endedAttempt, isDeclared func(name string) bool)
 	}
 	cmp.Or(h.counters, &t.others).add(a)
 	switch a.outcome {
-	case attemptSucceeded, attemptSuspended: // a healthy durable job may take days to finish
+	case attemptSucceeded, attemptHealthy: // a healthy durable job may take days to finish
 		h.addSuccess()
 	case attemptFailed:
 		h.addFailure(a)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -203,4 +204,14 @@ func TestTaskStats(t *testing.T) {
 		}
 		r.expect(r.finish())
 	})
+}
+
+func TestAnExpectedErrorIsNoSuccess(t *testing.T) {
+	v := deadLetter(1, reasonDiscarded, errFlaky)
+	v.expect(process.Expected)
+	var got TaskStats
+	got.add(&endedAttempt{outcome: v.outcomeOfAck()})
+	if want := (TaskStats{Other: Attempts{Count: 1}}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }

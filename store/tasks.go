@@ -86,12 +86,12 @@ func (s runtime) CountHour(ctx context.Context, tasks []string, state State, fro
 
 // SummarizeTask reads the successes and failures of a task, for the period that begins at since.
 func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t durable.TaskSummary, err error) {
-	err = s.addSuccesses(ctx, &t, task, since)
+	successes, err := s.addSuccesses(ctx, &t, task, since)
 	if err == nil {
 		err = s.addLastFailure(ctx, &t, task, since)
 	}
 	if err == nil && t.LastFailure.After(t.LastSuccess) {
-		err = s.addFirstFailures(ctx, &t, task)
+		err = s.addFailureSeries(ctx, &t, task, successes[max(len(successes)-failureSample, 0):])
 	}
 	if err != nil {
 		return t, fmt.Errorf("store: read the jobs of task %q: %w", task, err)
@@ -99,15 +99,17 @@ func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time
 	return t, nil
 }
 
-func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) error {
+// addSuccesses also returns when the successes that it has read have ended, in order.
+func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (ends []time.Time, err error) {
 	query := fmt.Sprintf(`SELECT updated, started FROM (
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= $2 ORDER BY updated LIMIT %[2]d) AS oldest UNION
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= 0 ORDER BY updated DESC LIMIT %[2]d) AS newest
 ) AS successes ORDER BY updated`, ofTask(Done), durationSample)
 	var took []time.Duration
-	err := s.read(ctx, statement{query, []any{task, since.UnixMilli()}, func(r *sql.Rows) error {
+	err = s.read(ctx, statement{query, []any{task, since.UnixMilli()}, func(r *sql.Rows) error {
 		var started time.Time
 		err := r.Scan(fromMillis(&t.LastSuccess), fromMillis(&started))
+		ends = append(ends, t.LastSuccess)
 		if !started.IsZero() {
 			took = append(took, max(t.LastSuccess.Sub(started), 0))
 		}
@@ -115,7 +117,7 @@ func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task s
 	}})
 	t.Earlier = took[:len(took)/2]
 	t.Recent = took[len(took)/2:]
-	return err
+	return ends, err
 }
 
 // addLastFailure also counts the retries, because both need to read the waiting records.
@@ -154,42 +156,4 @@ func (s *Store) failuresColumn() string {
 // waitsAfterFailure is true for the retry of a job or a step. A snooze has an error too, but no failed attempt.
 func (s *Store) waitsAfterFailure() string {
 	return fmt.Sprintf("(error IS NOT NULL AND (%s IS NOT NULL OR until - updated >= %d))", s.failuresColumn(), suspendedFor.Milliseconds())
-}
-
-// addFirstFailures reads the oldest and the newest of the jobs that have failed, or that wait after a failure.
-func (s *Store) addFirstFailures(ctx context.Context, t *durable.TaskSummary, task string) error {
-	query := fmt.Sprintf(`WITH retried AS (SELECT * FROM (
-  SELECT id, attempt, updated, %[6]s AS has_failed %[3]s AND updated > $2 ORDER BY updated DESC LIMIT %[5]d) AS jobs WHERE has_failed)
-SELECT state, updated, %[1]s FROM magne_job WHERE id IN (
-  SELECT id FROM (SELECT id %[2]s AND updated > $2 ORDER BY updated LIMIT %[4]d) AS oldest UNION ALL
-  SELECT id FROM (SELECT id %[2]s AND updated > $2 ORDER BY updated DESC LIMIT %[4]d) AS newest UNION ALL
-  SELECT id FROM (SELECT id FROM retried ORDER BY attempt DESC, updated LIMIT %[4]d) AS most_attempts UNION ALL
-  SELECT id FROM (SELECT id FROM retried ORDER BY attempt, updated DESC LIMIT %[4]d) AS fewest_attempts)`,
-		s.failuresColumn(), ofTask(Failed), ofTask(Waiting), failureSample, MaxCount, s.waitsAfterFailure())
-	return s.read(ctx, statement{query, []any{task, max(t.LastSuccess.UnixMilli(), 0)}, func(rows *sql.Rows) error {
-		var r Record
-		err := rows.Scan(&r.State, fromMillis(&r.Updated), fromJSON(&r.Failures))
-		addFailedJob(t, &r)
-		return err
-	}})
-}
-
-// addFailedJob ignores a job that had failed before the last success, because the few bad jobs of a batch are
-// still retried when the others are done.
-func addFailedJob(t *durable.TaskSummary, r *Record) {
-	failed := r.Updated
-	isFirstFailure := r.State == Failed
-	if len(r.Failures) > 0 {
-		failed = r.Failures[0].Started
-		isFirstFailure = len(r.Failures) < maxFailures || r.Failures[0].Attempt == 1
-	}
-	if !failed.After(t.LastSuccess) {
-		return
-	}
-	if isFirstFailure || t.LastSuccess.IsZero() {
-		t.FailedJobs++
-	}
-	if t.FirstFailure.IsZero() || failed.Before(t.FirstFailure) {
-		t.FirstFailure = failed
-	}
 }

@@ -24,6 +24,9 @@ type Observation struct {
 	OnlyIfWaiting bool
 }
 
+// ReasonExpected is the reason of a job whose task has declared its error as expected.
+const ReasonExpected = "expected"
+
 // ReasonDependency is the reason of a Celery job that was never sent, because a job before it has failed.
 const ReasonDependency = "dependency_failed"
 

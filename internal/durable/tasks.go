@@ -12,7 +12,8 @@ type TaskSummary struct {
 
 	LastFailure time.Time // of the jobs that have failed in the period, or wait after a failure
 	LastError   string
-	// These two come from a sample of the jobs.
+	// The rest comes from a sample of the jobs.
 	FailedJobs   int       // jobs that are known to have first failed after LastSuccess
+	FailedNeeded int       // so many of them are too many for chance, given how often the task usually fails
 	FirstFailure time.Time // the earliest known failure after LastSuccess, without jobs that had failed before it
 }

@@ -1,5 +1,7 @@
 package job
 
+import "github.com/magne-actors/magne-actors/internal/durable"
+
 // The headers that a pool adds to retries and dead letters. docs/reference/dead-letters.md describes them.
 const (
 	HeaderAttempt     = "x-attempt"          // number of the next attempt; absent means 1
@@ -41,7 +43,7 @@ const HeaderFirstReason = "x-first-reason"
 const HeaderRepeats = "x-magne-repeats"
 
 // ReasonExpected is the reason of a dead letter whose task has declared its error as expected.
-const ReasonExpected = "expected"
+const ReasonExpected = durable.ReasonExpected
 
 // IsFailure reports whether a dead letter with this reason is a failed job. The other dead letters do
 // not make a pool Failing, and are replayed only if they are selected by their id or their reason.

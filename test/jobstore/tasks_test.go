@@ -50,11 +50,22 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	got := must(r.SummarizeTask(t.Context(), task, from))(t)
 	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(durable.TaskSummary{
 		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{2 * time.Minute, 9 * time.Minute},
-		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FirstFailure: at(70).UTC(),
+		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FailedNeeded: 13, FirstFailure: at(70).UTC(),
 	}))
 
 	record(task, store.Done, 150, 1)
 	want(t, "failures after a new success", must(r.SummarizeTask(t.Context(), task, from))(t).FailedJobs, 0)
+
+	for day := range 3 {
+		record("weekly", store.Failed, 160-day*7*24*60, 1)
+	}
+	want(t, "failures among which successes may have expired", must(r.SummarizeTask(t.Context(), "weekly", from))(t).FailedJobs, 1)
+
+	for minute := 161; minute < 167; minute += 2 {
+		record("uneven", store.Done, minute, 0)
+		record("uneven", store.Waiting, minute+1, 0)
+	}
+	want(t, "the series for a task whose bad jobs wait", must(r.SummarizeTask(t.Context(), "uneven", from))(t).FailedNeeded, 20)
 
 	snooze := store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not ready"}}
 	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)

@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// A task is failing when this many jobs have failed since its last success, the first at least this long ago.
-	failingJobs  = 3
+	// A task is failing when enough jobs have failed since its last success, the first at least this long ago.
 	failingAfter = time.Minute
 	// A task is slower when both the mean and the median of at least slowerJobs jobs have grown this much.
 	slowerJobs   = 5
@@ -44,7 +43,7 @@ type taskHour struct {
 
 func taskRowOf(name string, s durable.TaskSummary, now time.Time) taskRow {
 	row := taskRow{TaskSummary: s, Name: name, Takes: meanText(s.Recent), Took: meanText(s.Earlier)}
-	if s.FailedJobs >= failingJobs && now.Sub(s.FirstFailure) >= failingAfter {
+	if s.FailedJobs > 0 && s.FailedJobs >= s.FailedNeeded && now.Sub(s.FirstFailure) >= failingAfter {
 		row.FailingSince = s.FirstFailure
 	}
 	if len(s.Earlier) >= slowerJobs {

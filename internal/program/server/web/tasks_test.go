@@ -37,7 +37,7 @@ func newShopTasks() *shopTasks {
 		"render":  {LastSuccess: afternoon, Recent: jobsOf(50, 4*time.Second), Earlier: quick},
 		"sync_crm": {
 			Retrying: 562, LastSuccess: afternoon.Add(-21 * time.Minute), Recent: quick, Earlier: quick,
-			LastFailure: afternoon, LastError: "KeyError: 'vat_id'", FailedJobs: 3, FirstFailure: afternoon.Add(-20 * time.Minute),
+			LastFailure: afternoon, LastError: "KeyError: 'vat_id'", FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-20 * time.Minute),
 		},
 	}}
 }
@@ -105,9 +105,10 @@ func TestOnlyEvidenceMarksATask(t *testing.T) {
 		summary         durable.TaskSummary
 		failing, slower bool
 	}{
-		"three jobs":         {summary: durable.TaskSummary{FailedJobs: 3, FirstFailure: afternoon.Add(-time.Minute)}, failing: true},
-		"two bad jobs":       {summary: durable.TaskSummary{FailedJobs: 2, FirstFailure: afternoon.Add(-time.Hour)}},
-		"a short series":     {summary: durable.TaskSummary{FailedJobs: 9, FirstFailure: afternoon.Add(-time.Second)}},
+		"three jobs":         {summary: durable.TaskSummary{FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Minute)}, failing: true},
+		"two bad jobs":       {summary: durable.TaskSummary{FailedJobs: 2, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Hour)}},
+		"it fails sometimes": {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 17, FirstFailure: afternoon.Add(-time.Hour)}},
+		"a short series":     {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Second)}},
 		"three times slower": {summary: durable.TaskSummary{Earlier: second, Recent: jobsOf(50, 3*time.Second)}, slower: true},
 		"one long job":       {summary: durable.TaskSummary{Earlier: second, Recent: append(jobsOf(49, time.Second), time.Hour)}},
 		"few jobs":           {summary: durable.TaskSummary{Earlier: second[:2], Recent: jobsOf(2, time.Minute)}},
@@ -120,7 +121,7 @@ func TestOnlyEvidenceMarksATask(t *testing.T) {
 }
 
 func TestOldFailuresOfATaskLeaveTheHeadlineAlone(t *testing.T) {
-	old := durable.TaskSummary{LastFailure: afternoon.Add(-2 * time.Hour), FailedJobs: 3, FirstFailure: afternoon.Add(-3 * time.Hour)}
+	old := durable.TaskSummary{LastFailure: afternoon.Add(-2 * time.Hour), FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-3 * time.Hour)}
 	withTasks(t, &shopTasks{summaries: map[string]durable.TaskSummary{"old": old}}, func(t *testing.T, p *Page) {
 		instance.Contains(t, text(p, ""), "The pool mail is healthy", "Failing since 11:32 or earlier.")
 	})
