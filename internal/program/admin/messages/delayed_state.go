@@ -56,14 +56,20 @@ func (s *stateReader) flush(ctx context.Context) {
 		if i < len(states) && states[i] != "" {
 			s.messages[i].State = states[i]
 		}
-		if m := &s.messages[i]; m.In == InStore && m.State == durable.StateDuplicate {
-			m.State = "" // a listing does not hold stored jobs, so this one may have run since it was read
+		if m := &s.messages[i]; m.State == durable.StateDuplicate && m.mayHaveRun(time.Now()) {
+			m.State = "" // its own run would make it look like a duplicate
 		}
 		s.see(d, &s.messages[i])
 	}
 	s.deliveries = nil
 	s.messages = nil
 	s.bytes = 0
+}
+
+// mayHaveRun reports whether a job can have started since it was read. A listing holds neither stored jobs nor
+// those that wait in an instance.
+func (m *DelayedMessage) mayHaveRun(now time.Time) bool {
+	return m.In == InStore || m.Due != nil && !m.Due.After(now)
 }
 
 func (s *stateReader) close(ctx context.Context) {
