@@ -4,18 +4,18 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
-	"github.com/magne-actors/magne-actors/actors/internal/trial"
+	"github.com/magne-actors/magne-actors/actors/internal/poison"
 )
 
 // dispositionDetails are the fields of a disposition that only one feature sets and reads.
 type dispositionDetails struct {
-	crashedAgain bool       // the worker process has died while it ran only this job, and not for the first time
-	hasETA       bool       // for retryIt: the job of an application is not due yet; see router_eta.go
-	excess       bool       // for reasonTurn: the job is republished for another instance; see router_eta_excess.go
-	repeats      bool       // for reasonBusy: see job.HeaderRepeats
-	body         []byte     // for reasonBusy: if not nil, the body of the deferred copy
-	mark         trial.Mark // for reasonSuspect
-	unknownSince int64      // see job.HeaderUnknownSince; 0 unless the job waits for its task
+	crashedAgain bool        // the worker process has died while it ran only this job, and not for the first time
+	hasETA       bool        // for retryIt: the job of an application is not due yet; see router_eta.go
+	excess       bool        // for reasonTurn: the job is republished for another instance; see router_eta_excess.go
+	repeats      bool        // for reasonBusy: see job.HeaderRepeats
+	body         []byte      // for reasonBusy: if not nil, the body of the deferred copy
+	mark         poison.Mark // for reasonSuspect
+	unknownSince int64       // see job.HeaderUnknownSince; 0 unless the job waits for its task
 
 	suspension *suspension     // for reasonSuspended: what the job waits for
 	wait       *backlog.Wait   // for retryIt: the store has said that the job cannot start yet

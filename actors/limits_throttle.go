@@ -237,7 +237,7 @@ func (t *poolThrottle) delay() throttle.Delay {
 
 // inspectWarnings adds the warnings about the pool's suspects, throttle and key to its router's node.
 func (t *poolThrottle) inspectWarnings(n *supervisor.Node) {
-	if t.pool.crashes.trials.Alone(time.Now()) == t.pool.Name {
+	if t.pool.crashes.checks.Alone(time.Now()) == t.pool.Name {
 		n.Warnings = append(n.Warnings, t.pool.aloneWarning())
 	}
 	n.Warnings = append(n.Warnings, t.warnings()...)

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/poison"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
-	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
@@ -20,7 +20,7 @@ type redeliveryCache struct {
 	memory      *redelivery.Memory[*jobCompletion, *subscription] // a nil completion needs only an ack
 	timeouts    map[uint64]int                                    // how often a message has outlasted the consumer timeout, by the hash of its content
 	cancelledAt map[uint64]time.Duration                          // the age of a message when the broker last cancelled its consumer, by the same hash
-	marks       map[uint64]trial.Mark                             // the last mark that this process has given to a job, by its crashKey
+	marks       map[uint64]poison.Mark                            // the last mark that this process has given to a job, by its crashKey
 	latest      *subscription                                     // the subscription that delivered most recently
 	seed        maphash.Seed                                      // seed for hashing message contents
 }
@@ -29,7 +29,7 @@ func newRedeliveryCache(high int) *redeliveryCache {
 	return &redeliveryCache{
 		memory:   redelivery.NewMemory[*jobCompletion, *subscription](redelivery.RecentFor(high), nil),
 		timeouts: map[uint64]int{}, cancelledAt: map[uint64]time.Duration{},
-		marks: map[uint64]trial.Mark{},
+		marks: map[uint64]poison.Mark{},
 		seed:  maphash.MakeSeed(),
 	}
 }

@@ -6,18 +6,18 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/poison"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
-	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// This file finds a poison message without the crash log, by a mark in the message. Package trial makes
+// This file finds a poison message without the crash log, by a mark in the message. Package poison makes
 // the decisions. The mark is the value of broker.HeaderSuspect, so a consumer that returns the message
 // on purpose republishes it.
 
-// reasonSuspect marks a run that is republished with a trial.Mark before it has started.
+// reasonSuspect marks a run that is republished with a poison.Mark before it has started.
 const reasonSuspect = "suspect"
 
 // ownReturnsWithin is how soon a new consumer receives the messages that its instance has returned.
@@ -28,8 +28,8 @@ const maxMarks = 10_000
 
 var errInstanceLost = errors.New("the instance crashed repeatedly while it ran this job apart from other suspects; the job may need more memory than the instance has")
 
-func markOf(d *broker.Delivery) trial.Mark {
-	if m := trial.Mark(count(d.Headers[broker.HeaderSuspect], 0)); m.Valid() {
+func markOf(d *broker.Delivery) poison.Mark {
+	if m := poison.Mark(count(d.Headers[broker.HeaderSuspect], 0)); m.Valid() {
 		return m
 	}
 	return 0
@@ -67,10 +67,10 @@ func (p *pool) mayMark(d *broker.Delivery) bool {
 }
 
 // evidenceOn returns what the instance knows about the returns of x, which has that crashKey.
-func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) trial.Delivery {
+func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) poison.Delivery {
 	p := r.pool
 	justReturned := p.crashes.returned.Load() && x.deliveries[0].arrived < ownReturnsWithin
-	return trial.Delivery{
+	return poison.Delivery{
 		Mark: markOf(x.message), Returns: returnsOf(x.message), Limit: p.deliveryLimit(), Crashes: int(h.Crashes),
 		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[awaitingETA],
 		ReturnedHere: justReturned, MarkedHere: p.redeliveries.marks[key], HasCrashLog: p.crashes.log.Lasting(),
@@ -78,25 +78,25 @@ func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) trial.Delive
 }
 
 // judgeReturn gives x a disposition if its redelivery may be due to a crash, and reports whether it did.
-func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
+func (r *router) judgeReturn(x *run, evidence poison.Delivery) bool {
 	p := r.pool
 	if !x.message.Redelivered || !p.mayMark(x.message) {
 		return false
 	}
 	decision, mark := evidence.Decide()
 	switch decision {
-	case trial.Keep:
+	case poison.Keep:
 		return false
-	case trial.DeadLetter:
+	case poison.DeadLetter:
 		x.convict(errInstanceLost)
-	case trial.Republish:
+	case poison.Republish:
 		var wait time.Duration
 		if evidence.Mark.IsSuspect() { // in a random order, so that the same suspects do not meet again
 			wait = time.Second + rand.N(time.Second)
 		}
 		r.republishWith(x, mark, wait)
 		p.redeliveries.noteMark(p.crashKey(x.message), mark)
-		if mark == trial.Watched {
+		if mark == poison.Watched {
 			p.log.Info("a job keeps returning to its queue: it moves to the end of the queue, with a header that tells crashes from graceful shutdowns",
 				p.logAttrs(x, "returns", evidence.Returns)...)
 			break
@@ -108,7 +108,7 @@ func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
 }
 
 // noteMark remembers that this process has given the job a new mark.
-func (r *redeliveryCache) noteMark(key uint64, mark trial.Mark) {
+func (r *redeliveryCache) noteMark(key uint64, mark poison.Mark) {
 	if len(r.marks) >= maxMarks {
 		clear(r.marks)
 	}
@@ -117,7 +117,7 @@ func (r *redeliveryCache) noteMark(key uint64, mark trial.Mark) {
 
 // admit adds x to the instance's group of suspects, and reports whether it did. Otherwise it gives x
 // the disposition that defers it.
-func (r *router) admit(x *run, mark trial.Mark) bool {
+func (r *router) admit(x *run, mark poison.Mark) bool {
 	p := r.pool
 	mayBePoison := markOf(x.message) != 0 || x.message.Redelivered
 	if !mayBePoison || !p.mayMark(x.message) {
@@ -134,7 +134,7 @@ func (r *router) admit(x *run, mark trial.Mark) bool {
 
 // republishWith gives x the disposition that replaces its message with a marked copy. The copy has the same
 // key, so x gives up its own. Otherwise the copy could be acked as a duplicate of x, which never ran.
-func (r *router) republishWith(x *run, mark trial.Mark, wait time.Duration) {
+func (r *router) republishWith(x *run, mark poison.Mark, wait time.Duration) {
 	delete(r.ledger.keys, x.key)
 	x.key = redelivery.Key{}
 	x.suspectEntry = r.pool.crashes.group.Move()

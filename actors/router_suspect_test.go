@@ -190,7 +190,7 @@ func TestASuspectRunsAloneOnlyWhenTheOtherSuspectsHaveLeftTheInstance(t *testing
 	})
 }
 
-// The poison message needs longer than a trial can last, and other jobs are running at each crash.
+// The poison message needs longer than a check can last, and other jobs are running at each crash.
 func TestASlowPoisonMessageIsFoundOnABusyInstance(t *testing.T) {
 	for name, queue := range map[string]broker.Queue{"classic": {}, "quorum": quorumQueue(100)} {
 		t.Run(name, func(t *testing.T) {

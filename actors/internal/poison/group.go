@@ -1,4 +1,4 @@
-package trial
+package poison
 
 import (
 	"sync"

@@ -1,16 +1,16 @@
-package trial_test
+package poison_test
 
 import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/actors/internal/trial"
+	"github.com/magne-actors/magne-actors/actors/internal/poison"
 )
 
 // The suspect that had started last runs alone. Other jobs wait for a limited time, however long it runs.
 func Example() {
-	var s trial.Schedule
-	early, late, start := &trial.Trial{Pool: "a", Started: 1}, &trial.Trial{Pool: "b", Started: 2}, time.Unix(1, 0)
+	var s poison.Checks
+	early, late, start := &poison.Check{Pool: "a", Started: 1}, &poison.Check{Pool: "b", Started: 2}, time.Unix(1, 0)
 	s.Add(late, start)
 	s.Add(early, start)
 	for _, seconds := range []int{0, 1, 6} {

@@ -1,4 +1,4 @@
-package trial
+package poison
 
 import (
 	"cmp"
@@ -15,8 +15,8 @@ const (
 	gather = 500 * time.Millisecond
 )
 
-// Trial is one poison message.
-type Trial struct {
+// Check is the run of one suspected poison message.
+type Check struct {
 	Pool    string
 	Crashes int   // crashes that it has been running in, beyond those that made it a poison message
 	Started int64 // when it last started
@@ -25,39 +25,39 @@ type Trial struct {
 	admitted time.Time // when it was allowed to start; zero until then
 }
 
-// Limit returns how long the poison message waits for other jobs to end, and how long its trial lasts.
-func (t *Trial) Limit() time.Duration { return min(firstLimit<<min(t.Crashes, 10), maxLimit) }
+// Limit returns how long the poison message waits for other jobs to end, and how long its check lasts.
+func (t *Check) Limit() time.Duration { return min(firstLimit<<min(t.Crashes, 10), maxLimit) }
 
-// Schedule holds the poison messages of an instance. The zero value is empty.
-type Schedule struct {
+// Checks holds the poison messages of an instance. The zero value is empty.
+type Checks struct {
 	active atomic.Bool // there is a poison message that has not passed
 
-	// Mutex: the routers share the schedule. It is held only to compute.
+	// Mutex: the routers share the checks. It is held only to compute.
 	mu      sync.Mutex
-	waiting []*Trial // in the order of their starts, so the next one is last
-	running []*Trial
+	waiting []*Check // in the order of their starts, so the next one is last
+	running []*Check
 	passed  int
 	since   time.Time // when the next poison message began to wait for the instance
 }
 
 // Active reports whether there is any poison message that has not passed.
-func (s *Schedule) Active() bool { return s.active.Load() }
+func (s *Checks) Active() bool { return s.active.Load() }
 
 // Add adds a poison message that has arrived.
-func (s *Schedule) Add(t *Trial, now time.Time) {
+func (s *Checks) Add(t *Check, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.active.Swap(true) {
 		s.passed = 0
 		s.since = now
 	}
-	i, _ := slices.BinarySearchFunc(s.waiting, t, func(a, b *Trial) int { return cmp.Compare(a.Started, b.Started) })
+	i, _ := slices.BinarySearchFunc(s.waiting, t, func(a, b *Check) int { return cmp.Compare(a.Started, b.Started) })
 	s.waiting = slices.Insert(s.waiting, i, t)
 	t.listed = true
 }
 
 // Remove takes out a poison message whose job has ended or has left the instance. t may be nil.
-func (s *Schedule) Remove(t *Trial) {
+func (s *Checks) Remove(t *Check) {
 	if t == nil {
 		return
 	}
@@ -66,7 +66,7 @@ func (s *Schedule) Remove(t *Trial) {
 	s.remove(t)
 }
 
-func (s *Schedule) remove(t *Trial) {
+func (s *Checks) remove(t *Check) {
 	if !t.listed {
 		return
 	}
@@ -77,13 +77,13 @@ func (s *Schedule) remove(t *Trial) {
 		s.since = time.Time{}
 		s.passed++
 	}
-	*list = slices.DeleteFunc(*list, func(other *Trial) bool { return other == t })
+	*list = slices.DeleteFunc(*list, func(other *Check) bool { return other == t })
 	s.active.Store(len(s.waiting)+len(s.running) > 0)
 }
 
-// Advance ends the trials whose time is over, and admits the next poison messages. busy says that a job is
+// Advance ends the checks whose time is over, and admits the next poison messages. busy says that a job is
 // running in the instance, or that a suspect has not left it yet.
-func (s *Schedule) Advance(now time.Time, busy bool) {
+func (s *Checks) Advance(now time.Time, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range slices.Clone(s.running) {
@@ -109,14 +109,14 @@ func (s *Schedule) Advance(now time.Time, busy bool) {
 }
 
 // Admitted reports whether a poison message may start.
-func (s *Schedule) Admitted(t *Trial) bool {
+func (s *Checks) Admitted(t *Check) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !t.listed || !t.admitted.IsZero()
 }
 
 // Alone returns the pool of the poison message that has the instance to itself, or "" if other jobs may start.
-func (s *Schedule) Alone(now time.Time) string {
+func (s *Checks) Alone(now time.Time) string {
 	if !s.Active() {
 		return ""
 	}

@@ -1,4 +1,4 @@
-package trial
+package poison
 
 import (
 	"fmt"
@@ -21,30 +21,30 @@ func duration(t *testing.T, text string) time.Duration {
 }
 
 // Each line of a case is a time and an event: "add NAME STARTED CRASHES", "remove NAME", or "idle" or
-// "busy", which advance the schedule. The output says which jobs may start, and which one is alone.
-func TestSchedule(t *testing.T) {
-	datadriven.RunTest(t, "testdata/golden/schedule", func(t *testing.T, d *datadriven.TestData) string {
-		var s Schedule
+// "busy", which advance the checks. The output says which jobs may start, and which one is alone.
+func TestChecks(t *testing.T) {
+	datadriven.RunTest(t, "testdata/golden/checks", func(t *testing.T, d *datadriven.TestData) string {
+		var s Checks
 		var out strings.Builder
-		trials := map[string]*Trial{}
+		checks := map[string]*Check{}
 		for line := range strings.Lines(d.Input) {
 			words := strings.Fields(line)
 			now := time.Unix(1, 0).Add(duration(t, words[0]))
 			switch words[1] {
 			case "add":
-				trial := &Trial{Pool: words[2]}
-				if _, err := fmt.Sscan(strings.Join(words[3:], " "), &trial.Started, &trial.Crashes); err != nil {
+				check := &Check{Pool: words[2]}
+				if _, err := fmt.Sscan(strings.Join(words[3:], " "), &check.Started, &check.Crashes); err != nil {
 					t.Fatal(err)
 				}
-				trials[words[2]] = trial
-				s.Add(trial, now)
+				checks[words[2]] = check
+				s.Add(check, now)
 			case "remove":
-				s.Remove(trials[words[2]])
-				delete(trials, words[2])
+				s.Remove(checks[words[2]])
+				delete(checks, words[2])
 			default:
 				s.Advance(now, words[1] == "busy")
 			}
-			admitted := slices.DeleteFunc(slices.Sorted(maps.Keys(trials)), func(name string) bool { return !s.Admitted(trials[name]) })
+			admitted := slices.DeleteFunc(slices.Sorted(maps.Keys(checks)), func(name string) bool { return !s.Admitted(checks[name]) })
 			fmt.Fprintf(&out, "%-18s may start %v, alone %q, active %v\n", strings.TrimSpace(line), admitted, s.Alone(now), s.Active())
 		}
 		return out.String()
@@ -100,7 +100,7 @@ func TestDecide(t *testing.T) {
 		case next == Watched:
 			return "watched"
 		case next.Alone():
-			return fmt.Sprintf("mark %d, alone for %v", next, (&Trial{Crashes: next.Crashes()}).Limit())
+			return fmt.Sprintf("mark %d, alone for %v", next, (&Check{Crashes: next.Crashes()}).Limit())
 		default:
 			return fmt.Sprintf("mark %d, in a group of %d", next, next.GroupSize())
 		}

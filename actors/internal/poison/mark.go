@@ -1,4 +1,4 @@
-package trial
+package poison
 
 import "math/bits"
 
@@ -23,7 +23,7 @@ const (
 	manyReturns      = 16
 	// lastReturns is how close to its delivery limit any message is marked.
 	lastReturns = 2
-	// manyCrashes is how many crashes in the crash log show that trials do not isolate the cause.
+	// manyCrashes is how many crashes in the crash log show that checks do not isolate the cause.
 	manyCrashes = 6
 )
 
@@ -39,7 +39,7 @@ func (m Mark) Alone() bool { return m.Valid() && m <= aloneMarks }
 // GroupSize returns how many suspects an instance may hold together with this one, including itself.
 func (m Mark) GroupSize() int { return 1 << max(m-aloneMarks, 0) }
 
-// Crashes returns the value of Trial.Crashes for a suspect that is alone. Its last trial is the longest
+// Crashes returns the value of Check.Crashes for a suspect that is alone. Its last check is the longest
 // that there is.
 func (m Mark) Crashes() int { return 1 + 3*int(aloneMarks-m) }
 
