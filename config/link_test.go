@@ -53,6 +53,14 @@ func TestLinkTakesMissingTLSKeysFromTheURL(t *testing.T) {
 	}
 }
 
+func TestAMissingFileInTheURLIsReportedThere(t *testing.T) {
+	t.Parallel()
+	_, err := fileWithWorkers(t, "broker: {url: 'amqps://h/?cacertfile=/missing', tls: {min_version: '1.2'}}").AMQP(nil)
+	if err == nil || !strings.Contains(err.Error(), "broker.url: ") {
+		t.Errorf("got %v, want an error at broker.url", err)
+	}
+}
+
 func TestLinkKnowsTheUserOfACertificate(t *testing.T) {
 	t.Parallel()
 	for keys, want := range map[string]string{

@@ -35,6 +35,8 @@ type BrokerFlags struct {
 	// TaskQueues is set if the configuration came from `run PROGRAM`.
 	TaskQueues map[string]string
 
+	usesManagement bool // the command can read details from the management API
+
 	mayAsk bool // the configuration may be fetched from a running instance
 	given  func(flag string) bool
 	asked  bool   // the configuration came from the instance at Socket
@@ -75,6 +77,7 @@ func (f *BrokerFlags) Add(cmd *cobra.Command, url string, timeout time.Duration)
 
 // AddDetailFlags adds the flags that name a source for queue details that AMQP does not report.
 func (f *BrokerFlags) AddDetailFlags(cmd *cobra.Command) {
+	f.usesManagement = true
 	cmd.Flags().StringVar(&f.management, "management", "", "`url` of RabbitMQ's management API (default: broker.management)")
 	if !f.mayAsk {
 		cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker to use (default: the one that run or broker uses with the same -c)")
@@ -156,7 +159,13 @@ const connectionName = "magne-actors queue"
 // brokerFromVariables is for a command that has neither a configuration file nor an instance. It reads the
 // variables for the connection as run does, except for those that the URL contradicts.
 func brokerFromVariables(e *term.Env, f *BrokerFlags, url string) (*Broker, error) {
-	prefixes := []string{"REQUIRE_TLS=", "MANAGEMENT="}
+	if scheme, rest, ok := strings.Cut(url, "://"); ok {
+		url = strings.ToLower(scheme) + "://" + rest
+	}
+	prefixes := []string{"REQUIRE_TLS="}
+	if f.usesManagement { // it may name a secret file that senders cannot read
+		prefixes = append(prefixes, "MANAGEMENT=")
+	}
 	if !HasPassword(url) {
 		prefixes = append(prefixes, "AUTH_")
 	}

@@ -32,7 +32,7 @@ func brokerWithoutFile(t *testing.T) (*Broker, error) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	t.Setenv("XDG_RUNTIME_DIR", "")
-	flags := &BrokerFlags{File: DefaultConfig, mayAsk: true, given: func(string) bool { return false }}
+	flags := &BrokerFlags{File: DefaultConfig, mayAsk: true, usesManagement: true, given: func(string) bool { return false }}
 	return BrokerOf(t.Context(), &term.Env{Stderr: io.Discard}, flags)
 }
 
@@ -86,6 +86,13 @@ func TestACompleteURLNeedsNoOtherVariables(t *testing.T) {
 	t.Setenv("MAGNE_BROKER_TLS_CA_FILE", "missing.pem")
 	if q, err := brokerWithoutFile(t); err != nil || q.Dialer.Login != nil {
 		t.Errorf("got the error %v, or another login than that of the URL", err)
+	}
+}
+
+func TestASenderNeedsOnlyTheURL(t *testing.T) {
+	t.Setenv("MAGNE_BROKER_MANAGEMENT", "file:/missing")
+	if _, err := brokerFromVariables(&term.Env{}, &BrokerFlags{}, "AMQP://mq.test/"); err != nil {
+		t.Error(err)
 	}
 }
 

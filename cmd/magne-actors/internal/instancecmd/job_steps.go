@@ -87,7 +87,8 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 		}
 	}
 	taken := hasTaken(r, name, value)
-	if got.State == durable.StateUnread || got.State == "" && (r.State != store.Done || taken) {
+	isUnread := got.State == durable.StateUnread
+	if isUnread || got.State == "" && (r.State != store.Done || taken) {
 		got = store.Step{State: store.StepDone} // a durable task has the signal, or has already taken it
 	}
 	var awaited string
@@ -105,6 +106,8 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 	case got.Value != nil && display.JSON(got.Value) != display.JSON(value):
 		// Until a job has used a step, its record does not show whether the task is durable.
 		return "an earlier signal of that name has the value " + valueText(got.Value) + "; only a durable task gets later ones too, one for each key", nil
+	case r.State == store.Done && isUnread && !taken:
+		return "the job has succeeded without reading this signal", nil
 	case r.State == store.Done:
 		return "the job has received such a signal, and has succeeded", nil
 	case r.State == store.Failed && r.Error != nil && r.Error.Kind == task.KindWaitTimeout:

@@ -26,6 +26,7 @@ func TestSignalNotes(t *testing.T) {
 		"not durable":      {store.Waiting, "s", "2", store.StepDone, both, "--expires applies only"},
 		"before the start": {store.Waiting, "s", "1", store.StepDone, durable.SignalOptions{}, "a durable task gets later ones"},
 		"after the end":    {store.Done, "s#1", "2", store.StepDone, both, "and has succeeded"},
+		"never read":       {store.Done, "s", "2", durable.StateUnread, both, "without reading"},
 	} {
 		step := store.Step{StepKey: store.StepKey{Name: c.step, Kind: store.StepSignal}, State: c.state, Value: json.RawMessage(c.value)}
 		r := &store.Record{Task: "order", State: c.job, Steps: []store.Step{step}}
