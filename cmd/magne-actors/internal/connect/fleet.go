@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,9 +45,16 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	} else if !errors.Is(err, fleet.ErrNobody) && !errors.Is(err, broker.ErrForbidden) {
 		return Unreachable(b.File, err)
 	}
+	return explainFleet(err)
+}
+
+// explainFleet adds an exit status and advice to the error of a command for the fleet.
+func explainFleet(err error) error {
 	switch _, explained := errors.AsType[*exit.StatusError](err); {
 	case explained:
 		return err
+	case err != nil && strings.Contains(err.Error(), "user_id property set to"): // AMQP has no code for it
+		return exit.Failed(exit.CodeError, err, "set broker.auth.user, or the user in the URL, to the user as which the broker has logged you in")
 	case errors.Is(err, fleet.ErrUncertain):
 		return exit.Failed(exit.CodeTemporary, err, "it is safe to run the command again")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, broker.ErrUnknown):

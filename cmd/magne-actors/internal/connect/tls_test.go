@@ -3,6 +3,7 @@ package connect
 import (
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
@@ -141,4 +143,10 @@ func TestTLSErrorsNameTheirSetting(t *testing.T) {
 		_, err := amqp.Dialer{URL: "amqps://" + address + "/?" + query}.Dial(t.Context())
 		wantHint(t, Unreachable(nil, err), want)
 	}
+}
+
+func TestAWrongUserForACertificateIsNotTemporary(t *testing.T) {
+	t.Parallel()
+	wantHint(t, explainFleet(fmt.Errorf("%w: user_id property set to 'a' but authenticated user was 'b'", broker.ErrUnknown)), "broker.auth.user")
+	wantHint(t, explainFleet(broker.ErrUnknown), "try again")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 )
 
 func examineBroker(t *testing.T, keys, urlFlag string) *examination {
@@ -73,5 +74,13 @@ func TestTheURLFlagReplacesTheConfiguredQuery(t *testing.T) {
 	d := examineBroker(t, keys, "amqps://other.test/?server_name_indication=new").Dialer
 	if d.External || d.TLS.ServerName != "new" {
 		t.Errorf("got external %v and the server name %q, want those of --url", d.External, d.TLS.ServerName)
+	}
+}
+
+func TestAPolicyThatCannotBeReadIsNotCalledMissing(t *testing.T) {
+	for state, want := range map[topology.State]string{topology.Unknown: "could not be checked", topology.Create: "was not set"} {
+		if got := (&plannedPolicy{State: state, Error: "refused"}).text(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -93,6 +93,8 @@ func (p *plannedPolicy) text() string {
 		return ""
 	case p.Set:
 		return fmt.Sprintf("The policy %s was set. It %s, and replaces them for magne.v1.*.\n", p.Name, purpose)
+	case p.Error != "" && p.State == topology.Unknown:
+		return fmt.Sprintf("The policy that %s could not be checked (%s). If it is missing, set it:\n  %s\n", purpose, p.Error, p.Command)
 	case p.Error != "":
 		return fmt.Sprintf("The policy that %s was not set (%s). To set it:\n  %s\n", purpose, p.Error, p.Command)
 	case p.State == topology.Create:
