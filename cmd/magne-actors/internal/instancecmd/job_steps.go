@@ -27,8 +27,9 @@ func newJobSignalCmd(e *term.Env) *cobra.Command {
 		Long: "signal gives a value to the job that waits for NAME, or that will wait for it later; see docs/steps.md.\n" +
 			"The value is null unless JSON is given. For a durable task, the signals of a name form a queue.\n" +
 			"For any other task, only the first one counts.\n\n" +
-			"Exit status: 0 the job has a signal of that name; 1 the job has succeeded without it, its wait has timed out, or the instance\n" +
-			"has no job store; 2 the id, name or value is invalid; 3 the instance or its database does not answer.",
+			"Exit status: 0 the job has a signal of that name, but may not have read it; 1 the job had succeeded before the signal\n" +
+			"arrived, its wait has timed out, or the instance has no job store; 2 the id, name or value is invalid; 3 the instance\n" +
+			"or its database does not answer.",
 		Example: "  magne-actors job signal order-17 approved '{\"by\": \"ada\"}'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 3 {
