@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/eventmark"
 )
 
@@ -167,7 +168,8 @@ func TestTablesOfHeadersAndReasons(t *testing.T) {
 	for section, want := range map[string][]string{
 		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header"),
 			constants(t, "internal/job/origin.go", "Header"), []string{eventmark.Header}),
-		"## Reasons": slices.Concat(constants(t, "actors/disposition_dead_letter.go", "reason"), constants(t, "internal/job/failure_headers.go", "Reason")),
+		"## Reasons": slices.Concat(constants(t, "actors/disposition_dead_letter.go", "reason"), constants(t, "internal/job/failure_headers.go", "Reason"),
+			[]string{durable.ReasonExpected}),
 	} {
 		slices.Sort(want)
 		if diff := cmp.Diff(want, firstColumn(t, doc, section)); diff != "" {
