@@ -62,7 +62,8 @@ var healthyWorkloads = map[string]func(*scene){
 		s.run(instance.Setup{}, "retry: {max_attempts: 5, initial: 10ms}")
 		s.send(20, "quick")
 		s.send(1, "call_service")
-		s.Settled("work", 25)
+		s.attempted("quick", "succeeded", 20)
+		s.attempted("call_service", "failed", 5)
 		s.send(1, "quick")
 		s.send(3, "later")
 		for _, id := range []string{"nap-1", "nap-2", "nap-3"} {
@@ -73,7 +74,7 @@ var healthyWorkloads = map[string]func(*scene){
 			})
 			s.Look(0, "cancel", id)
 		}
-		s.metrics(`magne_task_attempts_total{outcome="other",pool="work",task="nap"} 3`)
+		s.attempted("nap", "other", 3)
 		s.staysHealthy(32 * time.Second)
 	},
 	"a rolling deployment": func(s *scene) {

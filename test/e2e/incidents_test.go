@@ -103,6 +103,13 @@ func (s *scene) metrics(lines ...string) {
 	})
 }
 
+// attempted waits for the number of a task's attempts. The number of settlements would not be exact, because a pool
+// with short jobs changes its prefetch, and can then requeue a delivery.
+func (s *scene) attempted(task, outcome string, n int) {
+	s.t.Helper()
+	s.metrics(fmt.Sprintf(`magne_task_attempts_total{outcome=%q,pool="work",task=%q} %d`, outcome, task, n))
+}
+
 func (s *scene) warnings() []supervisor.Warning {
 	s.t.Helper()
 	status, err := control.Client{Socket: s.Socket}.Status(s.t.Context())
@@ -197,15 +204,16 @@ var incidents = []incident{
 		s.run(instance.Setup{}, "retry: {max_attempts: 3, initial: 10ms, tasks: {divide: {max_attempts: 1}}}")
 		s.send(50, "quick")
 		s.send(3, "call_service")
-		s.Settled("work", 59)
+		s.attempted("quick", "succeeded", 50)
+		s.attempted("call_service", "failed", 9)
 		s.send(3, "divide", "0")
-		s.Settled("work", 62)
+		s.attempted("divide", "failed", 3)
 		s.send(1, "quick")
 	}, "task_keeps_failing", []string{`All 9 attempts of the task "call_service"`, "may have begun earlier", refused}, func(s *scene) {
 		s.Says(`"warning raised","kind":"task_keeps_failing","name":"work","task":"divide"`)
 		instance.Contains(s.t, s.Look(0, "status"), "2 WARNINGS", "ZeroDivisionError")
 		s.Ready(200, `"ready":true`)
-		s.metrics(`magne_pool_condition{condition="failing",pool="work"} 0`, `magne_task_attempts_total{outcome="failed",pool="work",task="divide"} 3`)
+		s.metrics(`magne_pool_condition{condition="failing",pool="work"} 0`)
 		s.send(1, "divide", "1")
 		s.Says(`"warning cleared","kind":"task_keeps_failing","name":"work","task":"divide"`)
 	}},
