@@ -128,6 +128,13 @@ var changedByPriorities = regexp.MustCompile(`'x-max-priority'.*received (the va
 
 func isQueueLimit(reply *amqp091.Error) bool { return brokerlimit.Queues(toReplyError(reply)) }
 
+// mayBeClusterNotFormed reports whether RabbitMQ may have failed to start a quorum queue's replicas.
+// RabbitMQ truncates a reply to 255 bytes, so with long names of nodes or queues the cause is missing.
+func mayBeClusterNotFormed(reply *amqp091.Error) bool {
+	causeIsMissing := strings.Contains(reply.Reason, "Cannot declare quorum queue") && strings.HasSuffix(reply.Reason, "...")
+	return causeIsMissing || strings.Contains(reply.Reason, "cluster_not_formed")
+}
+
 // notCreated returns the error for a missing queue that the broker does not create, although the
 // declaration is valid and permitted.
 func notCreated(what string, reply *amqp091.Error) error {
@@ -135,7 +142,7 @@ func notCreated(what string, reply *amqp091.Error) error {
 	switch {
 	case isQueueLimit(reply):
 		advice = "raise the limit on queues (max-queues), or delete queues that are not needed"
-	case strings.Contains(reply.Reason, "cluster_not_formed"):
+	case mayBeClusterNotFormed(reply):
 		advice = "check that most nodes of the cluster are up; if RabbitMQ's log mentions rabbit_fifo_dlx_sup, its dead-lettering has stopped: restart that node"
 	}
 	return &taggedError{fmt.Errorf("amqp: %s: the broker does not create it: %w; %s", what, toReplyError(reply), advice), broker.ErrTopology}

@@ -158,3 +158,18 @@ func TestIsDisconnect(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForAQuorumQueueThatIsNotCreated(t *testing.T) {
+	const start = "INTERNAL_ERROR - Cannot declare quorum queue 'q' in vhost '/' on node 'rabbit@a' with leader on node 'rabbit@"
+	for reason, want := range map[string]string{
+		start + "a': cluster_not_formed":     "restart that node",
+		start + "...":                        "restart that node",
+		start + "a': {erpc,noconnection}":    "see the broker's log",
+		"INTERNAL_ERROR - another reason...": "see the broker's log",
+	} {
+		err := notCreated(`declare queue "q"`, &amqp091.Error{Code: 541, Reason: reason, Server: true})
+		if !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("got %q, want the advice %q", err, want)
+		}
+	}
+}
