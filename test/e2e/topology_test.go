@@ -211,7 +211,7 @@ func TestPermissions(t *testing.T) {
 	// A user who may not create the queues is told in advance.
 	by("worker", 1, "may not be created", "topology", "apply")
 	by("producer", 1, "topology permissions", "topology", "plan")
-	by("deployer", 0, "0 differ", "topology", "apply", "--delays")
+	by("deployer", 0, "objects declared", "topology", "apply", "--delays")
 	by("worker", 0, "If a queue lacks that binding", "topology", "plan", "--delays")
 	exit := delayqueue.Exit("work").Bindings[0]
 	if err := instance.Dial(t, address).Channel().QueueUnbind("work", exit.Key, exit.Exchange, nil); err != nil {

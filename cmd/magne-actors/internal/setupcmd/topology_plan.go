@@ -89,11 +89,10 @@ func (s *comparison) apply(ctx context.Context, all, withPolicy bool) error {
 	}
 	out.Declared = &n
 	out.Policy.apply(ctx, s.Broker)
-	text := out.text(all) + display.Count(n, "object") + " declared\n"
 	if err != nil {
 		err = connect.Refused(err)
 	}
-	return errors.Join(s.Env.Print(out, text), err)
+	return errors.Join(s.Env.Print(out, out.text(all)), err)
 }
 
 // checkEventQueues refuses to create a queue that should already exist. Nothing would be bound to it, so a pool
@@ -196,6 +195,24 @@ func (o *planned) text(all bool) string {
 			"end in the queue %s. This concerns: %s.\n", delayqueue.DeliverExchange, delayqueue.UndeliveredQueue, strings.Join(exits, ", "))
 	}
 	b.WriteString(o.Policy.text())
+	if o.Declared != nil {
+		return b.String() + o.applyTotals()
+	}
+	return b.String() + o.planTotals()
+}
+
+// applyTotals returns the last line of the text after apply.
+func (o *planned) applyTotals() string {
+	before := fmt.Sprintf("%d missing, %d existing", o.Create, o.Same+o.Accepted)
+	if o.Unknown > 0 {
+		before += fmt.Sprintf(", %d that could not be checked", o.Unknown)
+	}
+	return fmt.Sprintf("%s declared (before: %s)\n", display.Count(*o.Declared, "object"), before)
+}
+
+// planTotals returns the last line of the text of a plan.
+func (o *planned) planTotals() string {
+	var b strings.Builder
 	fmt.Fprintf(&b, "%d to create, %d unchanged, %d differ", o.Create, o.Same, o.Differs)
 	for _, more := range []struct {
 		n    int
