@@ -21,6 +21,7 @@ step() { # COMMAND...
 failures() {
 	if grep -aqE '^(--- FAIL|panic:|fatal error:)' "$1"; then
 		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |SKIPPED:|FAILED:)'
+		grep -a -A 8 '^testenv: the shared RabbitMQ' "$1"
 		grep -a '^FAILED:' "$1"
 	else
 		grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 40

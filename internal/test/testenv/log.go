@@ -12,8 +12,6 @@ import (
 // quorum queues), and the next lines of the same severity, which give the reason.
 var internalError = regexp.MustCompile(`(?m)^.* \[error\] \S+ +(?:crasher:|ra: ).*\n(?:.* \[error\] .*\n){0,12}`)
 
-var deadLetteringStopped = regexp.MustCompile(`supervisor: \{local,rabbit_fifo_dlx_sup\}.*\n.*\n.*reached_max_restart_intensity`)
-
 // Log returns the node's log.
 func (n *Node) Log() (string, error) {
 	log, err := os.ReadFile(filepath.Join(n.Dir, "log", n.Name+".log"))
@@ -31,10 +29,5 @@ func (n *Node) InternalErrors() string {
 		return fmt.Sprintf("cannot read the log: %v\n", err)
 	}
 	const most = 3 // later errors are usually consequences of the first
-	text := strings.Join(internalError.FindAllString(log, most), "\n")
-	if deadLetteringStopped.MatchString(log) {
-		text += "rabbit_fifo_dlx_sup gave up, so dead-lettering has stopped on this node. " +
-			"A test has probably deleted a quorum queue just after it was declared.\n"
-	}
-	return text
+	return strings.Join(internalError.FindAllString(log, most), "\n")
 }

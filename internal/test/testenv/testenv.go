@@ -103,7 +103,7 @@ func sharedNode(t testing.TB, o Options) *Node {
 		o.tempParent = memoryDir()
 	}
 	start, _ := shared.LoadOrStore(sharedKey{install, o.Config, benchmark},
-		sync.OnceValues(func() (*Node, error) { return Start(context.Background(), o) }))
+		sync.OnceValues(func() (*Node, error) { return startShared(context.Background(), o) }))
 	n, err := start.(func() (*Node, error))()
 	check(t, err)
 	return n
