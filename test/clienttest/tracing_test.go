@@ -166,7 +166,7 @@ func TestBrokenCollector(t *testing.T) {
 			t.Parallel()
 			env := append(otlp("http://"+c.address, c.protocol, c.headers), "OTEL_EXPORTER_OTLP_TIMEOUT="+c.timeout, "OTEL_BSP_EXPORT_TIMEOUT="+c.timeout,
 				"OTEL_BSP_MAX_QUEUE_SIZE=4", "OTEL_BSP_MAX_EXPORT_BATCH_SIZE=2")
-			a := instance.Start(t, instance.Setup{Top: "tracing: true", Env: env, Pools: "p: {tasks: {echo: {builtin: echo}}}\n"})
+			a := instance.Start(t, instance.Setup{Top: "tracing: true", Env: env, Pools: "p: {watermarks: {high: 50}, tasks: {echo: {builtin: echo}}}\n"})
 			instance.PublishNumbers(t, a, "echo", 0, 50)
 			a.Settled("p", 50)
 			if c.timeout != hour {

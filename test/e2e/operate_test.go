@@ -20,7 +20,7 @@ func TestOperateUnderLoad(t *testing.T) {
 	e := instance.NewEndpoint(t)
 	const published = 400
 	a := instance.Start(t, instance.Setup{Pools: strings.Replace(instance.Hook("mail", e.URL, "workers: 2\nslots: 2\nwatermarks: {high: 20, low: 10}"), "p:", "mail:", 1) +
-		"sms: {queue: sms, tasks: {fine: {builtin: echo}}}\n"})
+		"sms: {queue: sms, watermarks: {high: 50}, tasks: {fine: {builtin: echo}}}\n"})
 	watch := instance.Spawn(t, a.Dir, nil, nil, "events", "mail", "-w", "-o", "json", "--socket", a.Socket)
 
 	e.Hold()

@@ -42,7 +42,7 @@ func TestProcessReloadWait(t *testing.T) {
 	if err := os.WriteFile(end, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a.Settled("p", len(before)+len(during)+1)
+	a.Empty("p")
 	if n := b.Ready(instance.Dead("p")); n != 0 {
 		t.Errorf("%d dead letters: the long task was lost", n)
 	}

@@ -255,7 +255,7 @@ func TestTopSignal(t *testing.T) {
 // Each rate of -o json, multiplied by its interval, gives the number of settled jobs.
 func TestTopSamples(t *testing.T) {
 	t.Parallel()
-	a := instance.Start(t, instance.Setup{Pools: "p:\n  queue: work\n  workers: 3\n  tasks: {nap: {builtin: sleep}}\n"})
+	a := instance.Start(t, instance.Setup{Pools: "p:\n  queue: work\n  workers: 3\n  watermarks: {high: 3}\n  tasks: {nap: {builtin: sleep}}\n"})
 	w := instance.Spawn(t, a.Dir, nil, nil, "top", "-o", "json", "--interval", "50ms", "--socket", a.Socket)
 	testenv.Eventually(t, "there is a first sample", func() (bool, any) { return w.Stdout.String() != "", nil })
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "200", "nap", "0.01").Want(t, 0)
