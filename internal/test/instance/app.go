@@ -161,7 +161,7 @@ func (a *App) UntilNode(id, what string, ok func(n *supervisor.Node) bool) {
 // Settled waits until the pool's router has settled n deliveries and has none in flight.
 //
 // For more than 32 jobs, the pool needs configured watermarks. Otherwise it can raise its prefetch,
-// lower it again and requeue the excess, and those deliveries are settled twice.
+// lower it again and requeue the excess, which makes more deliveries than jobs.
 func (a *App) Settled(pool string, n int) {
 	a.T.Helper()
 	a.UntilNode("router:"+pool, fmt.Sprintf("%d settled", n), func(r *supervisor.Node) bool {
