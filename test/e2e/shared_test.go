@@ -79,12 +79,13 @@ func (p *project) heldJobsAreDone(n int) {
 }
 
 // byDefaultAndShared runs a test on the program with eleven queues, without and with shared processes.
+//
+// These tests are not parallel, because each starts a dozen or more workers at once. Several of them
+// together leave almost no CPU time to other tests; see [testenv.OwnSession].
 func byDefaultAndShared(t *testing.T, test func(t *testing.T, p *project, shared bool)) {
-	t.Parallel()
 	testenv.Program(t, "python3")
 	for name, shared := range map[string]bool{"default": false, "shared": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			p := newProject(t, sourceProgram{file: "tasks.py", text: elevenQueues}, "MAGNE_SUPERVISION_DEFAULTS_SHUTDOWN=1m")
 			p.Socket = filepath.Join(p.Dir, "magne-actors/magne.sock")
 			for n := 0; shared && n < 10; n++ {
