@@ -3,10 +3,15 @@ package instance
 import (
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
+
+// releaseBuild lets one release build at a time. Releases share most of their dependencies, and with an
+// empty build cache, concurrent builds would each compile them.
+var releaseBuild sync.Mutex
 
 // Release builds the program of an earlier commit from the history of this clone. It returns the
 // directory of that commit's source, which also has the program magne-actors.
@@ -17,6 +22,8 @@ func Release(t testing.TB, commit string) (dir string) {
 	if exec.CommandContext(t.Context(), "git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		t.Skipf("this clone lacks the commit %s; `git fetch --unshallow` gets it", commit)
 	}
+	releaseBuild.Lock()
+	defer releaseBuild.Unlock()
 	archive := filepath.Join(dir, "source.tar")
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "-o", archive, commit},
