@@ -79,7 +79,7 @@ func (s *student) env() []string {
 
 // run runs the commands of a block, and keeps their output and the directory that they end in.
 func (s *student) run(f fence) error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), testenv.Timeout)
+	ctx, cancel := context.WithTimeout(s.t.Context(), testenv.CommandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", f.text+"pwd >~/cwd")
 	cmd.Dir, cmd.Env = s.dir, s.env()

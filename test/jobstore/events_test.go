@@ -233,7 +233,7 @@ func TestEventsInAnExistingQueueSurviveAKill(t *testing.T) {
 		a := instance.Setup{URL: r.URL, Pools: fmt.Sprintf(
 			"orders: {events: hook, declare: passive, tasks: {hook: {http: {url: %q}}}}", endpoint.URL,
 		)}.Write(t)
-		instance.Command(t, nil, "topology", "apply", "-c", a.Config).Want(t, 0)
+		instance.Command(t, nil, "topology", "apply", "--max-delay", "1s", "-c", a.Config).Want(t, 0)
 		a.Again(t, instance.Setup{})
 		endpoint.HasBegun(t, 1)
 		a.Kill()

@@ -18,5 +18,6 @@
 //
 // The first test that needs the binary builds it, with -race if the tests use it. Every process is
 // killed when its test ends, and on Linux also if the test binary dies. Every wait times out after
-// [testenv.Timeout] and fails the test with the last state that it saw.
+// [testenv.Timeout] and fails the test with the last state that it saw. The time limit of [Command] is
+// [testenv.CommandTimeout].
 package instance

@@ -215,10 +215,10 @@ func CommandIn(t testing.TB, dir string, env []string, stdin io.Reader, args ...
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	late := time.AfterFunc(testenv.Timeout, func() { _ = cmd.Process.Kill() })
+	late := time.AfterFunc(testenv.CommandTimeout, func() { _ = cmd.Process.Kill() })
 	err := cmd.Wait()
 	if !late.Stop() {
-		t.Fatalf("magne-actors %v has not ended after %v\n%s", args, testenv.Timeout, stderr.String())
+		t.Fatalf("magne-actors %v has not ended after %v\n%s", args, testenv.CommandTimeout, stderr.String())
 	}
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatalf("magne-actors %v: %v", args, err)

@@ -6,9 +6,13 @@ import (
 )
 
 const (
-	// Timeout is how long a test waits for anything before it fails. It is long enough for a busy
+	// Timeout is how long a test waits for a condition before it fails. It is long enough for a busy
 	// machine, and a passing test never reaches it.
 	Timeout = time.Minute
+
+	// CommandTimeout is how long a test waits for a command to end. Some commands declare or read over
+	// a hundred delay queues, which can take minutes on a busy machine.
+	CommandTimeout = 5 * time.Minute
 
 	// PollInterval is the usual time between two checks of a condition.
 	PollInterval = 20 * time.Millisecond
