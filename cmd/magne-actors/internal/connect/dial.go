@@ -79,11 +79,11 @@ func TimeoutError(timeout fmt.Stringer, flag string) error {
 }
 
 // Within calls f, and explains its error with --timeout if the deadline of ctx has passed. It keeps an error
-// that reports an unreachable broker.
+// that reports an unreachable broker. The deadline can pass although the broker has answered every request.
 func Within(ctx context.Context, timeout fmt.Stringer, f func(context.Context) error) error {
 	err := f(ctx)
 	if err != nil && exit.Status(err) != exit.CodeUnreachable && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker did not respond within %v: %w", timeout, err),
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("the command did not finish within %v: %w", timeout, err),
 			"any change that was already sent may still take effect; run the command again, and raise --timeout to wait longer")
 	}
 	return err

@@ -1,16 +1,31 @@
 package connect
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
+
+func TestATimeoutNamesTheCommandAndItsLastStep(t *testing.T) {
+	declare := func(context.Context) error { return errors.New("declare queue work") }
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	const want = "the command did not finish within 1m0s: declare queue work"
+	if err := Within(expired, time.Minute, declare); exit.Status(err) != exit.CodeTemporary || err.Error() != want {
+		t.Errorf("got status %d and %v, want status 75 and %s", exit.Status(err), err, want)
+	}
+	if err := Within(t.Context(), time.Minute, declare); exit.Status(err) != exit.CodeError {
+		t.Errorf("before the deadline: got status %d and %v, want status 1", exit.Status(err), err)
+	}
+}
 
 func TestTLSToAPlainPortGetsAHint(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
