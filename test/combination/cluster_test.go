@@ -22,9 +22,8 @@ import (
 )
 
 const (
-	pool           = "work"
-	commandTimeout = 10 * testenv.Timeout // a busy machine needs minutes to declare the delay queues
-	debianPython   = "/usr/bin/python3"   // the one that Debian's python3-celery is for
+	pool         = "work"
+	debianPython = "/usr/bin/python3" // the one that Debian's python3-celery is for
 )
 
 // settings are the parts of the configuration that steps change.
@@ -78,7 +77,7 @@ func newCluster(t *testing.T, s *scenario, hosts *virtualHosts) *cluster {
 		c.writeConfig(i)
 	}
 	if s.has(rabbitMQ) { // declaring the delay queues takes seconds, in which workers would be idle
-		c.mustRun(0, "topology", "apply", "--delays", "--timeout", commandTimeout.String())
+		c.mustRun(0, "topology", "apply", "--delays", "--timeout", "5m")
 	}
 	for i := range c.members {
 		c.start(i)
@@ -262,7 +261,7 @@ func (c *cluster) start(i int) {
 // run runs a command of the program with the configuration of instance i.
 func (c *cluster) run(i int, args ...string) error {
 	m := c.members[i]
-	ctx, cancel := context.WithTimeout(c.t.Context(), commandTimeout)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.CommandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, c.program, append(args, "-c", m.Config)...)
 	cmd.Dir, cmd.Env = m.Dir, instance.Environment("XDG_CACHE_HOME="+m.Dir, "GORACE=atexit_sleep_ms=0")

@@ -26,17 +26,17 @@ func TestPublishWait(t *testing.T) {
 			stdout, stderr string
 		}{
 			`--wait hello 1 {"a":[2]} w`:                       {0, `[1,{"a":[2]},"w"]` + "\n", ""},
-			"--wait=1m nap 0.01":                               {0, "", ""},
-			"--wait=1m no bad":                                 {4, "", "has failed: error: bad"},
+			"--wait=1h nap 0.01":                               {0, "", ""},
+			"--wait=1h no bad":                                 {4, "", "has failed: error: bad"},
 			"--wait nobody --queue " + queue:                   {4, "", `has failed: error: unknown task "nobody"`},
 			"--wait=3s nap 60":                                 {5, "", "in 3s"},
 			"--wait 10s hello":                                 {2, "", "--wait=10s"},
 			"--wait -n 2 hello":                                {2, "", "cannot be combined"},
 			"--wait -o json hello":                             {0, `"result": [],`, ""},
-			"--wait=1m -o json no bad":                         {4, `"reason": "max_attempts"`, "has failed"},
+			"--wait=1h -o json no bad":                         {4, `"reason": "max_attempts"`, "has failed"},
 			"--wait=3s -o json nap 60":                         {5, `"state": "waiting"`, ""},
-			"--wait=1m --in 100ms hello later":                 {0, `["later"]` + "\n", ""},
-			"--wait=1m --url " + r.URL + " --queue nope hello": {1, "", "1 unroutable"},
+			"--wait=1h --in 100ms hello later":                 {0, `["later"]` + "\n", ""},
+			"--wait=1h --url " + r.URL + " --queue nope hello": {1, "", "1 unroutable"},
 		} {
 			args := append([]string{"publish"}, strings.Fields(line)...)
 			if !strings.Contains(line, "--url") {

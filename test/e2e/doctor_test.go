@@ -101,7 +101,7 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 	for _, name := range []string{"other", "taken"} {
 		instance.CommandIn(t, a.Dir, nil, nil, "queue", "delete", "--yes", "-c", a.Config, name).Want(t, 0)
 	}
-	instance.CommandIn(t, a.Dir, nil, nil, "topology", "apply", "-c", a.Config).Want(t, 0)
+	instance.CommandIn(t, a.Dir, nil, nil, "topology", "apply", "--timeout", "5m", "-c", a.Config).Want(t, 0)
 	healthy := strings.Replace(environment, `"consumer_timeout":60000`, `"consumer_timeout":1800000`, 1)
 	if err := os.WriteFile(file, []byte(healthy), 0o600); err != nil {
 		t.Fatal(err)

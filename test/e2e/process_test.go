@@ -166,7 +166,6 @@ func TestProcessCrashLoop(t *testing.T) {
 // TestProcessMany: 200 processes cost descriptors, but no threads. Of the daemons that they
 // start, and that end at once, none remains as a zombie.
 func TestProcessMany(t *testing.T) {
-	t.Parallel()
 	mark := newMark(t)
 	pool := fmt.Sprintf("p:\n  queue: p\n  mode: process\n  workers: 200\n  process:\n    command: [sh, -c, %q]\n    env: {%s}\n",
 		`(setsid true &); echo '{"t":"hello","proto":1,"concurrency":1}' >&4; read -r welcome <&3; read -r drain <&3`, mark)

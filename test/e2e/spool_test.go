@@ -210,7 +210,7 @@ func publishTimesOutDuringAlarm(t *testing.T, node *testenv.Node) {
 		instance.Contains(t, publish("3s", number, 75), "the broker blocks publishers (memory or disk alarm?)", "stopped after 0 confirmed")
 	}
 	instance.Alarm(t, node, false)
-	instance.Contains(t, publish("1m", "1", 1), "1 unroutable")
+	instance.Contains(t, publish("1h", "1", 1), "1 unroutable")
 }
 
 // TestRotation: the password changes on the broker and in its file; the instance

@@ -82,7 +82,7 @@ func testTopology(t *testing.T, r *instance.Queues) {
 	a := s.Write(t)
 	command := func(code int, args ...string) planned {
 		t.Helper()
-		args = append(append([]string{"topology"}, args...), "-c", a.Config, "-o", "json")
+		args = append(append([]string{"topology"}, args...), "-c", a.Config, "-o", "json", "--timeout", "5m")
 		return instance.Decode[planned](t, instance.CommandIn(t, a.Dir, nil, nil, args...).Want(t, code).Stdout)
 	}
 	for range 2 { // a plan makes nothing
@@ -211,8 +211,8 @@ func TestPermissions(t *testing.T) {
 	// A user who may not create the queues is told in advance.
 	by("worker", 1, "may not be created", "topology", "apply")
 	by("producer", 1, "topology permissions", "topology", "plan")
-	by("deployer", 0, "objects declared", "topology", "apply", "--delays")
-	by("worker", 0, "If a queue lacks that binding", "topology", "plan", "--delays")
+	by("deployer", 0, "objects declared", "topology", "apply", "--delays", "--timeout", "5m")
+	by("worker", 0, "If a queue lacks that binding", "topology", "plan", "--delays", "--timeout", "5m")
 	exit := delayqueue.Exit("work").Bindings[0]
 	if err := instance.Dial(t, address).Channel().QueueUnbind("work", exit.Key, exit.Exchange, nil); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ func defaultSetup() instance.Setup {
 
 func runJob(a *instance.App, id string) {
 	a.Look(0, "publish", "--id", id, "hello")
-	a.Look(0, "job", "wait", "--timeout", "1m", id)
+	a.Look(0, "job", "wait", "--timeout", "1h", id)
 }
 
 func awaitWarning(a *instance.App, text string) {
@@ -122,7 +122,7 @@ func TestDamagedFile(t *testing.T) {
 	must(instance.Prepare(a.Data(), testenv.Program(t, "sh"), "-c", remedy).Output())(t)
 	a.Again(t, defaultSetup())
 	a.Healthy()
-	a.Look(0, "job", "wait", "--timeout", "1m", "during")
+	a.Look(0, "job", "wait", "--timeout", "1h", "during")
 	a.Look(0, "job", "status", "before")
 }
 

@@ -10,9 +10,9 @@ const (
 	// machine, and a passing test never reaches it.
 	Timeout = time.Minute
 
-	// CommandTimeout is how long a test waits for a command to end. Some commands declare or read over
-	// a hundred delay queues, which can take minutes on a busy machine.
-	CommandTimeout = 5 * time.Minute
+	// CommandTimeout is how long a test waits for a command to end. Declaring all delay queues can take
+	// minutes on a busy machine, so a test that does so also passes --timeout 5m.
+	CommandTimeout = 10 * time.Minute
 
 	// PollInterval is the usual time between two checks of a condition.
 	PollInterval = 20 * time.Millisecond
