@@ -77,7 +77,7 @@ func newCluster(t *testing.T, s *scenario, hosts *virtualHosts) *cluster {
 		c.writeConfig(i)
 	}
 	if s.has(rabbitMQ) { // declaring the delay queues takes seconds, in which workers would be idle
-		c.mustRun(0, "topology", "apply", "--delays", "--timeout", "5m")
+		c.mustRun(0, "topology", "apply", "--delays", "--timeout", testenv.CommandTimeout.String())
 	}
 	for i := range c.members {
 		c.start(i)

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// releaseBuild lets one release build at a time. Releases share most of their dependencies, and with an
+// releaseBuild serializes the builds of releases. They share most of their dependencies, and with an
 // empty build cache, concurrent builds would each compile them.
 var releaseBuild sync.Mutex
 

@@ -10,8 +10,8 @@ const (
 	// machine, and a passing test never reaches it.
 	Timeout = time.Minute
 
-	// CommandTimeout is how long a test waits for a command to end. Declaring all delay queues can take
-	// minutes on a busy machine, so a test that does so also passes --timeout 5m.
+	// CommandTimeout is how long instance.Command waits. Declaring all delay queues on a busy RabbitMQ
+	// can take minutes. Such a command also needs a longer --timeout than its default.
 	CommandTimeout = 10 * time.Minute
 
 	// PollInterval is the usual time between two checks of a condition.

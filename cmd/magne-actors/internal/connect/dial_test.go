@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-func TestATimeoutNamesTheCommandAndItsLastStep(t *testing.T) {
+func TestATimeoutSaysThatTheCommandDidNotFinish(t *testing.T) {
 	declare := func(context.Context) error { return errors.New("declare queue work") }
 	expired, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()

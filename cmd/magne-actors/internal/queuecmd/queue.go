@@ -22,7 +22,7 @@ func NewQueueCmd(e *term.Env) *cobra.Command {
 		Long: "queue inspects and changes the queues of a broker. It uses AMQP, so it works on both RabbitMQ and\n" +
 			"the embedded broker. The broker is that of the configuration, or the one that --url names.\n\n" +
 			"Exit status: 0 ok, 1 no such queue, locked, in use or otherwise refused, 2 usage,\n" +
-			"3 the broker cannot be reached, 75 the broker did not respond in time.",
+			"3 the broker cannot be reached, 75 the command did not finish in time.",
 		Example: "  magne-actors queue list\n  magne-actors queue peek work -n 3",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

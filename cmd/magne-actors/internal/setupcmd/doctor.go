@@ -44,7 +44,7 @@ func NewDoctorCmd(e *term.Env) *cobra.Command {
 			"If neither AMQP nor the management API can answer a check,\n" +
 			"doctor reports it as unknown and says how to check by hand.\n\n" +
 			"Exit status: 0 no errors (warnings are allowed), 1 errors, 2 usage or configuration, 3 the broker cannot be reached,\n" +
-			"75 the broker did not respond in time.",
+			"75 the command did not finish in time.",
 		Example: "  magne-actors doctor\n" +
 			"  magne-actors doctor --management http://monitor:secret@mq:15672/\n" +
 			"  rabbitmqctl -q environment --formatter json >env.json\n" +

@@ -28,7 +28,7 @@ func NewTopologyCmd(e *term.Env) *cobra.Command {
 			"broker, and creates the missing ones. Workers can then use declare: passive, and their broker user\n" +
 			"needs no configure permission.\n\n" +
 			"Exit status: 0 ok, 1 something differs or was refused, 2 usage or configuration,\n" +
-			"3 the broker cannot be reached, 75 the broker did not respond in time.",
+			"3 the broker cannot be reached, 75 the command did not finish in time.",
 		Example: "  magne-actors topology plan\n  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology permissions",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

@@ -27,7 +27,7 @@ func newTopologyPlanCmd(e *term.Env) *cobra.Command {
 			"management API it also lists each differing argument. Without that API, bindings are unknown.\n\n" +
 			"Exit status: 0 the plan can be applied, 1 something differs or may not be created; with --exit-code\n" +
 			"also 1 when there is something to create, 2 usage or configuration, 3 the broker cannot be reached,\n" +
-			"75 the broker did not respond in time.",
+			"75 the command did not finish in time.",
 		Example: "  magne-actors topology plan\n  magne-actors topology plan --exit-code -o json mail",
 	}
 	f := addTopologyFlags(cmd)
@@ -59,7 +59,7 @@ func newTopologyApplyCmd(e *term.Env) *cobra.Command {
 			"something differs or may not be created, it does nothing at all. It is safe to repeat. With the management\n" +
 			"API, it also sets the policy that `topology policy` prints.\n\n" +
 			"Exit status: 0 everything exists, 1 something differs, may not be created or was refused, 2 usage or configuration,\n" +
-			"3 the broker cannot be reached, 75 the broker did not respond in time.",
+			"3 the broker cannot be reached, 75 the command did not finish in time.",
 		Example: "  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology apply --delays -o json",
 	}
 	f := addTopologyFlags(cmd)
