@@ -23,9 +23,6 @@ type Options struct {
 	// Version asks for a release series, such as "4" or "3.10". Default: the RabbitMQ
 	// that MAGNE_TEST_RABBITMQ names, or else 4.2 if it is installed, or else any.
 	Version string
-	// Dir holds the node's data, logs and configuration, and stays after Stop.
-	// Default: a temporary directory that Stop removes.
-	Dir string
 	// Config is appended to the node's rabbitmq.conf.
 	Config string
 	// Management enables the plugin rabbitmq_management, which adds a few seconds to the boot.
@@ -41,7 +38,7 @@ type Options struct {
 // Node is a private RabbitMQ node. Its methods are not safe for concurrent use.
 type Node struct {
 	URL  string // amqp URL with the user guest; the same after a Restart
-	Dir  string // data, logs and configuration
+	Dir  string // data, logs and configuration; Stop removes it
 	Name string // Erlang node name
 
 	Version Version // the RabbitMQ version that the node runs
@@ -52,7 +49,6 @@ type Node struct {
 
 	opts    Options
 	install installation
-	temp    bool // Dir is temporary, and Stop removes it
 	ports   ports
 	run     *run         // nil while the node is down
 	calls   atomic.Int64 // number of erl_call invocations, used to give each a unique name
@@ -68,20 +64,26 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{Dir: o.Dir, Version: install.version, opts: o, install: install, temp: o.Dir == ""}
-	if n.temp {
-		if n.Dir, err = os.MkdirTemp(o.tempParent, "magne-rabbitmq-"); err != nil {
-			return nil, fmt.Errorf("testenv: %w", err)
+	// A program that does not use FreePort may take a port before the node binds it.
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		n, err := startOnce(ctx, o, install)
+		if attempt == attempts || ctx.Err() != nil || !errors.Is(err, errDied) {
+			return n, err
 		}
+		fmt.Fprintf(os.Stderr, "%v\ntestenv: starting another node on new ports\n", err)
 	}
-	// Another process may take a port between choosing and binding it, so retry with new ports.
-	for range 3 {
-		if err = n.configure(); err != nil {
-			break
-		}
-		if err = n.boot(ctx); err == nil || ctx.Err() != nil || !errors.Is(err, errDied) {
-			break
-		}
+}
+
+// startOnce boots a node in a new directory, so that it finds no files of an earlier attempt.
+func startOnce(ctx context.Context, o Options, install installation) (*Node, error) {
+	dir, err := os.MkdirTemp(o.tempParent, "magne-rabbitmq-")
+	if err != nil {
+		return nil, fmt.Errorf("testenv: %w", err)
+	}
+	n := &Node{Dir: dir, Version: install.version, opts: o, install: install}
+	if err = n.configure(); err == nil {
+		err = n.boot(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("testenv: start RabbitMQ: %w", err), n.Stop())
@@ -235,18 +237,10 @@ func (n *Node) Restart(ctx context.Context) error {
 	return nil
 }
 
-// Stop stops the node for good. If its directory is temporary, Stop kills the node and removes the
-// directory; otherwise it shuts the node down gracefully. It blocks for at most about 20 seconds.
+// Stop kills the node and removes its directory. It blocks for at most about 20 seconds.
 func (n *Node) Stop() error {
-	sig := syscall.SIGTERM
-	if n.temp {
-		sig = syscall.SIGKILL // the data is about to be deleted, so skip the graceful shutdown
-	}
-	err := n.halt(sig)
-	if n.temp {
-		err = errors.Join(err, os.RemoveAll(n.Dir))
-	}
-	return err
+	err := n.Kill()
+	return errors.Join(err, os.RemoveAll(n.Dir))
 }
 
 func (n *Node) halt(sig syscall.Signal) error {

@@ -18,18 +18,18 @@ var errDied = errors.New("the node died while it booted")
 // process, and it kills both when the pipe closes, so they never outlive this process. It starts epmd
 // itself, before the node, because an epmd started by Erlang would keep running.
 //
-// Arguments: the node's directory, "temp" or "keep", and the path of rabbitmq-server.
+// Arguments: the node's directory and the path of rabbitmq-server.
 const watchdog = `
 exec 3<&0 </dev/null
 epmd -port "$ERL_EPMD_PORT" -address 127.0.0.1 3<&- & epmd=$!
 until epmd -port "$ERL_EPMD_PORT" -names 3<&- >/dev/null 2>&1 || ! kill -0 $epmd 2>/dev/null; do sleep 0.02; done
-"$3" 3<&- & node=$!
+"$2" 3<&- & node=$!
 echo $node >"$1/node.pid.new" && mv "$1/node.pid.new" "$1/node.pid"
 ( read -r _ <&3; : >"$1/orphaned"; kill -KILL $node ) & dog=$!
 wait $node
 code=$?
 kill -KILL $epmd $dog 2>/dev/null
-if [ -e "$1/orphaned" ] && [ "$2" = temp ]; then rm -rf "$1"; fi
+if [ -e "$1/orphaned" ]; then rm -rf "$1"; fi
 exit $code
 `
 
@@ -57,11 +57,7 @@ func launch(n *Node) (*run, error) {
 	if err := os.Remove(pidFile); err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
-	keep := "keep"
-	if n.temp {
-		keep = "temp"
-	}
-	cmd := exec.Command("/bin/sh", "-c", watchdog, "watchdog", n.Dir, keep, filepath.Join(n.install.sbin, "rabbitmq-server"))
+	cmd := exec.Command("/bin/sh", "-c", watchdog, "watchdog", n.Dir, filepath.Join(n.install.sbin, "rabbitmq-server"))
 	cmd.Env = n.env()
 	cmd.Dir = n.Dir
 	cmd.Stdin = hold
