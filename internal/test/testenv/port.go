@@ -6,23 +6,42 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"sync"
 )
 
+// reservations maps each reserved port to its UDP socket, which the garbage collector would
+// otherwise close.
+var reservations sync.Map
+
 // FreePort returns a random unused TCP port on 127.0.0.1. The port is below Linux's ephemeral range
-// (32768 and up), so an outgoing connection cannot take it while a server restarts. Two callers get
-// the same port with a probability of 1 in 20,000.
+// (32768 and up), so an outgoing connection cannot take it while a server restarts. Until this
+// process exits, no other call returns the same port, not even in another process.
 func FreePort() (int, error) {
 	const lowest, beyond = 12_000, 32_000
-	var failed error
+	var err error
 	for range 100 {
 		port := lowest + rand.IntN(beyond-lowest)
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err == nil {
-			return port, l.Close()
+		if err = reserve(port); err == nil {
+			return port, nil
 		}
-		failed = err
 	}
-	return 0, errors.Join(fmt.Errorf("testenv: no free port from %d to %d", lowest, beyond-1), failed)
+	return 0, fmt.Errorf("testenv: no free port from %d to %d: %w", lowest, beyond-1, err)
+}
+
+// reserve fails if the TCP port is reserved or in use. It binds the UDP port with the same number as
+// a lock, because all processes see that lock and a server can still bind the TCP port.
+func reserve(port int) error {
+	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	lock, err := net.ListenPacket("udp", address)
+	if err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	reservations.Store(port, lock)
+	return l.Close()
 }
 
 // FreeAddress returns "127.0.0.1:PORT" with a port from [FreePort].
