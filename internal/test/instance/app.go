@@ -39,7 +39,7 @@ type App struct {
 // Data returns the embedded broker's data directory.
 func (a *App) Data() string { return filepath.Join(a.Dir, "magne-data") }
 
-// FreeAddress returns a loopback address whose port is currently unused.
+// FreeAddress returns a loopback address with a port from [testenv.FreePort].
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	address, err := testenv.FreeAddress()

@@ -64,7 +64,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A program that does not use FreePort may take a port before the node binds it.
+	// Retry if the node dies while booting, for example because another program took one of its ports.
 	const attempts = 3
 	for attempt := 1; ; attempt++ {
 		n, err := startOnce(ctx, o, install)
@@ -178,7 +178,7 @@ func (n *Node) boot(ctx context.Context) error {
 		case <-tick.C:
 		case <-r.exited:
 			n.run = nil
-			return fmt.Errorf("%w: %s", errDied, n.lastOutput())
+			return fmt.Errorf("%w (%v): %s", errDied, r.cmd.ProcessState, n.lastOutput())
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s", context.Cause(ctx), n.lastOutput())
 		}
@@ -211,12 +211,17 @@ func (n *Node) answers() bool {
 	return err == nil && greeting[0] == methodFrame
 }
 
+// lastOutput returns the node's reason for a failed boot, or else the end of its output.
 func (n *Node) lastOutput() string {
 	out, err := os.ReadFile(n.outputFile())
 	if err != nil {
 		return err.Error()
 	}
-	return string(bytes.TrimSpace(out[max(0, len(out)-2000):]))
+	const most = 2000
+	if _, reason, found := bytes.Cut(out, []byte("BOOT FAILED")); found {
+		out = reason[:min(most, len(reason))]
+	}
+	return string(bytes.TrimSpace(out[max(0, len(out)-most):]))
 }
 
 func (n *Node) outputFile() string { return filepath.Join(n.Dir, "output.txt") }

@@ -2,9 +2,11 @@ package testenv_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,12 +26,18 @@ func TestAFailedBootLeavesNoData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var retried atomic.Bool
 	go func() {
 		waitForSecondBoot(t.Context(), parent)
+		retried.Store(true)
 		taken.Close()
 	}()
 
+	fmt.Fprintln(os.Stderr, t.Name(), "expects the next boot to fail")
 	testenv.Private(t, testenv.Options{Config: "listeners.tcp.2 = " + address})
+	if !retried.Load() {
+		t.Error("the first boot succeeded, want a second one")
+	}
 	if got, _ := filepath.Glob(filepath.Join(parent, "*/data/*/quorum/*/names.dets")); len(got) != 1 {
 		t.Errorf("got %q, want the data of one node", got)
 	}

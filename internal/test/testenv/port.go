@@ -9,8 +9,7 @@ import (
 	"sync"
 )
 
-// reservations maps each reserved port to its UDP socket, which the garbage collector would
-// otherwise close.
+// reservations keeps the UDP sockets reachable, so that the garbage collector does not close them.
 var reservations sync.Map
 
 // FreePort returns a random unused TCP port on 127.0.0.1. The port is below Linux's ephemeral range

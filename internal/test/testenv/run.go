@@ -72,7 +72,7 @@ func launch(n *Node) (*run, error) {
 	// Goroutines: waits for the watchdog script to exit, at the latest when Stop is called.
 	go func() {
 		defer close(r.exited)
-		_ = cmd.Wait() // the exit code of a killed VM is not useful
+		_ = cmd.Wait() // boot reads the exit status from cmd.ProcessState
 	}()
 	if r.beam, err = r.readPID(pidFile); err != nil {
 		return nil, errors.Join(err, r.stop(syscall.SIGKILL))

@@ -169,6 +169,7 @@ func TestLife(t *testing.T) {
 
 func TestStartGivesUp(t *testing.T) {
 	testenv.Slow(t)
+	fmt.Fprintln(os.Stderr, t.Name(), "expects the next boots to fail")
 	if _, err := testenv.Start(t.Context(), testenv.Options{Config: "no_such_key = 1"}); err == nil {
 		t.Error("started with a broken configuration")
 	}
