@@ -178,9 +178,9 @@ func (n *Node) boot(ctx context.Context) error {
 		case <-tick.C:
 		case <-r.exited:
 			n.run = nil
-			return fmt.Errorf("%w (%v): %s", errDied, r.cmd.ProcessState, n.lastOutput())
+			return fmt.Errorf("%w (%v): %s", errDied, r.cmd.ProcessState, n.firstOutput())
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s", context.Cause(ctx), n.lastOutput())
+			return fmt.Errorf("%w: %s", context.Cause(ctx), n.firstOutput())
 		}
 	}
 }
@@ -211,17 +211,13 @@ func (n *Node) answers() bool {
 	return err == nil && greeting[0] == methodFrame
 }
 
-// lastOutput returns the node's reason for a failed boot, or else the end of its output.
-func (n *Node) lastOutput() string {
+// firstOutput returns the start of the node's output, because its first error causes the others.
+func (n *Node) firstOutput() string {
 	out, err := os.ReadFile(n.outputFile())
 	if err != nil {
 		return err.Error()
 	}
-	const most = 2000
-	if _, reason, found := bytes.Cut(out, []byte("BOOT FAILED")); found {
-		out = reason[:min(most, len(reason))]
-	}
-	return string(bytes.TrimSpace(out[max(0, len(out)-most):]))
+	return string(bytes.TrimSpace(out[:min(len(out), 4000)]))
 }
 
 func (n *Node) outputFile() string { return filepath.Join(n.Dir, "output.txt") }
