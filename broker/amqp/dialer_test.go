@@ -87,12 +87,10 @@ func TestDialBadOptions(t *testing.T) {
 }
 
 func TestDialNobodyListens(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := testenv.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := l.Addr().String()
-	l.Close()
 	_, err = amqp.Dialer{URL: "amqp://guest:" + secret + "@" + addr + "/"}.Dial(t.Context())
 	if errors.Is(err, broker.ErrDenied) || err == nil || !strings.Contains(err.Error(), addr) {
 		t.Errorf("got %v, want an error that names %s and is not ErrDenied", err, addr)

@@ -141,12 +141,10 @@ func TestExternal(t *testing.T) {
 	ca.issue("server", "localhost")
 	ca.issue("client", "test")
 	pool := ca.pool()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := testenv.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := l.Addr().String()
-	l.Close()
 	n := testenv.Private(t, testenv.Options{
 		Plugins: []string{"rabbitmq_auth_mechanism_ssl"},
 		Config: fmt.Sprintf("listeners.ssl.1 = %s\nssl_options.certfile = %s/server.pem\nssl_options.keyfile = %s/server.key\nssl_options.cacertfile = %s/ca.pem\n"+

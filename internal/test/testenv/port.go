@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // reservations keeps the UDP sockets reachable, so that the garbage collector does not close them.
@@ -35,11 +37,25 @@ func reserve(port int) error {
 	if err != nil {
 		return err
 	}
-	l, err := net.Listen("tcp", address)
-	if err != nil {
+	if err := checkUnused(address); err != nil {
 		return errors.Join(err, lock.Close())
 	}
 	reservations.Store(port, lock)
+	return nil
+}
+
+// checkUnused opens and closes a TCP listener.
+func checkUnused(address string) error {
+	// A child that is forked meanwhile would keep the listener open until it calls exec. On some
+	// other systems net.Listen takes this lock itself, and taking it twice can deadlock.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return err
+	}
 	return l.Close()
 }
 

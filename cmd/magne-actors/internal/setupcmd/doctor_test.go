@@ -3,7 +3,6 @@ package setupcmd
 import (
 	"bytes"
 	"encoding/json"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,16 +11,13 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/admin/doctor"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestDoctorTriesEachAddress, and shows no password.
 func TestDoctorTriesEachAddress(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := testenv.FreeAddress()
 	if err != nil {
-		t.Fatal(err)
-	}
-	address := listener.Addr().String()
-	if err := listener.Close(); err != nil { // nobody listens there any more
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "magne.yaml")
