@@ -46,8 +46,8 @@ func reserve(port int) error {
 
 // checkUnused opens and closes a TCP listener.
 func checkUnused(address string) error {
-	// A child that is forked meanwhile would keep the listener open until it calls exec. On some
-	// other systems net.Listen takes this lock itself, and taking it twice can deadlock.
+	// ForkLock prevents a fork while the listener is open, because the child would keep it open until
+	// exec. On macOS, net.Listen takes ForkLock itself, and taking it twice can deadlock.
 	if runtime.GOOS == "linux" {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()

@@ -8,6 +8,10 @@ import (
 )
 
 func TestAPortIsFreeWhileProcessesStart(t *testing.T) {
+	// Before it starts its first process, Go checks for pidfd support by forking without ForkLock.
+	if err := exec.Command("true").Run(); err != nil {
+		t.Fatal(err)
+	}
 	var starters sync.WaitGroup
 	t.Cleanup(starters.Wait)
 	for range 4 {
