@@ -87,6 +87,21 @@ func (j *delayedJobs) cancelInTheWebUI() {
 	j.check(err)
 }
 
+// declareDelayQueues declares the delay queues up to orderLevel, and binds the queue "work" to them.
+func declareDelayQueues(t *testing.T, url string) {
+	t.Helper()
+	session, err := amqp.Dialer{URL: url}.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close(t.Context())
+	topology := delayqueue.TopologyFor(delayqueue.Wait(orderLevel, orderDigit))
+	topology.Bindings = append(topology.Bindings, delayqueue.Exit("work").Bindings...)
+	if err := session.Apply(t.Context(), topology); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestCommandsKeepTheDueTimesOfOtherJobs(t *testing.T) {
 	commands := map[string]func(*delayedJobs){
 		"short list": func(j *delayedJobs) { j.run("delayed", "list", "--limit", "8") },
@@ -99,8 +114,7 @@ func TestCommandsKeepTheDueTimesOfOtherJobs(t *testing.T) {
 	}
 	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
 		r.Declare("work", nil)
-		later(r, "work", "8m", "declare", 1)
-		r.Take(new(delayedJobs).queue(), 1)
+		declareDelayQueues(t, r.URL)
 		run := func(name string, test func(*delayedJobs)) {
 			t.Run(name, func(t *testing.T) {
 				j := &delayedJobs{Queues: instance.Dial(t, r.URL), t: t}
