@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -93,7 +94,7 @@ func TestReplicas(t *testing.T) {
 			if r != nil {
 				r.Holds(queue, 0)
 			}
-			instance.Contains(t, a.Look(0, "inspect", "copy/2"), "SIGKILL", "root@2")
+			awaitOutput(a, "inspect copy/2", "SIGKILL", "root@2")
 			instance.Contains(t, a.Look(0, "events", "copy/2"), "failed", "started")
 			a.Stop()
 			for _, pid := range after {
@@ -105,13 +106,24 @@ func TestReplicas(t *testing.T) {
 	}
 }
 
-func mustTree(a *instance.App) *supervisor.Node {
+// mustTree waits for a supervision tree in which no replica is stale.
+func mustTree(a *instance.App) (root *supervisor.Node) {
 	a.T.Helper()
-	root, _ := a.Tree()
-	if root == nil {
-		a.T.Fatal("no tree")
-	}
+	a.Until("all replicas answer", func(n *supervisor.Node, _ int) bool {
+		root = n
+		return !slices.ContainsFunc(treeview.Flat(n), func(n *supervisor.Node) bool { return n.State == "stale" })
+	})
 	return root
+}
+
+// awaitOutput repeats a read-only command until it succeeds and prints all texts. Such a command waits
+// only briefly for a replica, and then reports it as stale or leaves it out.
+func awaitOutput(a *instance.App, command string, texts ...string) {
+	a.T.Helper()
+	testenv.Eventually(a.T, fmt.Sprintf("%s succeeds and prints %q", command, texts), func() (bool, any) {
+		r := instance.CommandIn(a.T, a.Dir, nil, nil, append(strings.Fields(command), "--socket", a.Socket)...)
+		return r.Code == 0 && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(r.Stdout, text) }), r
+	})
 }
 
 // TestReplicasAreOperatedTogether: what an operator does goes to all replicas, or to the
@@ -141,16 +153,17 @@ func TestReplicasAreOperatedTogether(t *testing.T) {
 		t.Errorf("ids: %v", seen)
 	}
 	var tasks []struct{ ID, Worker string }
-	if err := json.Unmarshal([]byte(a.Look(0, "tasks", "-o", "json")), &tasks); err != nil || len(tasks) != 7 {
-		t.Fatalf("tasks: %v, %v", tasks, err)
-	}
+	testenv.Eventually(t, "the 7 tasks of all replicas are listed", func() (bool, any) {
+		listed := a.Look(0, "tasks", "-o", "json")
+		return json.Unmarshal([]byte(listed), &tasks) == nil && len(tasks) == 7, listed
+	})
 	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "1 job")
 	a.Look(2, "cancel", "nobody@1")
-	a.Look(0, "why", "router:p@1")
-	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p@1 ", "router:p@2 ", "router:p@3 ")
-	a.Look(0, "inspect", tasks[1].Worker)
+	awaitOutput(a, "why router:p@1")
+	awaitOutput(a, "why router:p", "router:p@1 ", "router:p@2 ", "router:p@3 ")
+	awaitOutput(a, "inspect "+tasks[1].Worker)
 	a.Look(0, "restart", "router:p@3")
-	instance.Contains(t, a.Look(0, "ps"), "p/1@1", "copy/3")
+	awaitOutput(a, "ps", "p/1@1", "copy/3")
 	a.Look(2, "scale", "nobody", "3")
 	instance.Contains(t, instance.CommandIn(t, a.Dir, nil, nil, "restart", "p/1", "--socket", a.Socket).Want(t, 2).Stderr, "p/1@1")
 	if _, page := a.Get("/metrics"); !strings.Contains(page, `magne_workers{copy="2",pool="p"} 3`) || !strings.Contains(page, "\nmagne_up 1\n") {
