@@ -91,14 +91,18 @@ func TestProcessFaults(t *testing.T) {
 		{"family", "timeout", "killed by the supervisor"},
 	}
 	mark := newMark(t)
-	const limits = "max_lost: 1\nintensity: 100\nretry: {max_attempts: 1}\ntimeout: {hard: %v, kill_after: 200ms}\n"
+	const limits = "max_lost: 1\nintensity: 100\nretry: {max_attempts: 1}\ntimeout: {hard: %v, kill_after: %v}\n"
 	var pools strings.Builder
 	for _, f := range append(faults, struct{ task, reason, report string }{task: "twice"}) {
 		hard := testenv.Timeout // a timeout must not hide another fault
 		if f.reason == "timeout" {
 			hard = 3 * time.Second
 		}
-		pools.WriteString(workers(t, f.task, mark, "", fmt.Sprintf(limits, hard)))
+		killAfter := 200 * time.Millisecond
+		if f.task == "stops" { // a suspended process must be scheduled before SIGTERM can end it
+			killAfter = 3 * time.Second
+		}
+		pools.WriteString(workers(t, f.task, mark, "", fmt.Sprintf(limits, hard, killAfter)))
 	}
 	a := instance.Start(t, instance.Setup{Pools: pools.String()})
 	for _, f := range faults {
