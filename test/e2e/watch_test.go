@@ -84,6 +84,7 @@ func TestWatchSources(t *testing.T) {
 			}
 			a.Says("SyntaxError")
 			write("shop.py", "VERSION = 'first'")
+			a.Says("a source file has changed") // a routine restart can load the file before that
 			a.Healthy()
 			runs("first")
 
