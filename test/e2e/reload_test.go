@@ -110,6 +110,7 @@ func TestControlOverTCP(t *testing.T) {
 		Pools: "p: {queue: p, tasks: {t: {builtin: echo}}}",
 		Env:   []string{"MAGNE_CONTROL_LISTEN=" + address, "MAGNE_CONTROL_TOKEN=" + token},
 	})
+	a.Says("control address open")
 	ask := func(token string) instance.Result {
 		return instance.CommandIn(t, a.Dir, []string{"MAGNE_CONTROL_TOKEN=" + token}, nil, "status", "--address", address)
 	}

@@ -26,6 +26,7 @@ func TestAChangedTokenFileNeedsNoRestart(t *testing.T) {
 		Pools: "p: {queue: token-file, tasks: {t: {builtin: echo}}}",
 		Env:   []string{"MAGNE_CONTROL_LISTEN=" + address, "MAGNE_CONTROL_TOKEN=file:" + file, "MAGNE_CONTROL_WEB_ENABLED=true"},
 	})
+	a.Says("control address open")
 	write(second)
 	browser := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	defer browser.CloseIdleConnections()
