@@ -48,6 +48,9 @@ func recorded(t *testing.T, file string) map[int][]run {
 	}
 	runs := map[int][]run{}
 	for line := range strings.Lines(string(text)) {
+		if !strings.HasSuffix(line, "\n") { // a read can see part of a write that crosses a page boundary
+			break
+		}
 		var what string
 		var n, attempt, pid int
 		if _, err := fmt.Sscan(line, &what, &n, &attempt, &pid); err != nil {
