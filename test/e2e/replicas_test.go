@@ -116,14 +116,16 @@ func mustTree(a *instance.App) (root *supervisor.Node) {
 	return root
 }
 
-// awaitOutput repeats a read-only command until it succeeds and prints all texts. Such a command waits
-// only briefly for a replica, and then reports it as stale or leaves it out.
-func awaitOutput(a *instance.App, command string, texts ...string) {
+// awaitOutput repeats a read-only command until it succeeds and prints all texts. On a busy machine, a
+// replica can miss the documented time limit for its answer.
+func awaitOutput(a *instance.App, command string, texts ...string) (stdout string) {
 	a.T.Helper()
 	testenv.Eventually(a.T, fmt.Sprintf("%s succeeds and prints %q", command, texts), func() (bool, any) {
 		r := instance.CommandIn(a.T, a.Dir, nil, nil, append(strings.Fields(command), "--socket", a.Socket)...)
+		stdout = r.Stdout
 		return r.Code == 0 && !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(r.Stdout, text) }), r
 	})
+	return stdout
 }
 
 // TestReplicasAreOperatedTogether: what an operator does goes to all replicas, or to the
@@ -153,10 +155,9 @@ func TestReplicasAreOperatedTogether(t *testing.T) {
 		t.Errorf("ids: %v", seen)
 	}
 	var tasks []struct{ ID, Worker string }
-	testenv.Eventually(t, "the 7 tasks of all replicas are listed", func() (bool, any) {
-		listed := a.Look(0, "tasks", "-o", "json")
-		return json.Unmarshal([]byte(listed), &tasks) == nil && len(tasks) == 7, listed
-	})
+	if err := json.Unmarshal([]byte(awaitOutput(a, "tasks -o json")), &tasks); err != nil || len(tasks) != 7 {
+		t.Fatalf("tasks: %v, %v", tasks, err)
+	}
 	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "1 job")
 	a.Look(2, "cancel", "nobody@1")
 	awaitOutput(a, "why router:p@1")
@@ -177,6 +178,22 @@ func TestReplicasAreOperatedTogether(t *testing.T) {
 	a.Look(0, "resume", "p")
 	e.Release()
 	e.HasDone(t, 11)
+	a.Stop()
+}
+
+func TestCommandsReportAReplicaThatDoesNotAnswer(t *testing.T) {
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{Top: "processes: 2\n", Pools: "p: {tasks: {t: {builtin: echo}}}"})
+	replicasOf(a, 2)
+	a.Look(0, "worker", "signal", "copy/1", "STOP")
+	a.UntilNode("copy/1", "stale", func(n *supervisor.Node) bool { return n.State == "stale" })
+	for _, command := range [][]string{{"tasks"}, {"inspect", "p/1@1"}} {
+		got := instance.CommandIn(t, a.Dir, nil, nil, append(command, "--socket", a.Socket)...).Want(t, 3)
+		instance.Contains(t, got.Stderr, "the instance is running")
+	}
+	awaitOutput(a, "inspect p/1@2")
+	a.Look(0, "worker", "signal", "copy/1", "CONT")
+	awaitOutput(a, "tasks")
 	a.Stop()
 }
 

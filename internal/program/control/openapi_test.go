@@ -236,8 +236,8 @@ func richSource(full *supervisor.Node) Source {
 	slog.New(logs.Handler()).Warn("full", "pool", "mail", "high", 64, "paused", true)
 	changes := []Change{{Pool: "mail", Action: "scale", Keys: []string{"workers"}, Text: "workers 8 -> 16"}, {Action: "manual"}}
 	return Source{
-		Tree: sampleTree, Inspect: func(string) *supervisor.Node { return full }, Events: events, Logs: logs, Broker: func() any { return struct{}{} },
-		Tasks:      func() []Task { return []Task{{Attempt: 1, Since: now}} },
+		Tree: sampleTree, Inspect: func(string) (*supervisor.Node, error) { return full, nil }, Events: events, Logs: logs, Broker: func() any { return struct{}{} },
+		Tasks:      func() ([]Task, error) { return []Task{{Attempt: 1, Since: now}}, nil },
 		Fleet:      fleet.New(fleet.Options{}).Status,
 		DialBroker: func(context.Context) (net.Conn, error) { return nil, errors.New("nobody goes that far") },
 		Configuration: func() (*Configuration, error) {

@@ -67,11 +67,11 @@ func newHandlers(closing <-chan struct{}, src Source) *handlers {
 			return nil, errNoTree
 		}),
 		taskLists: newSnapshots(func() ([]Task, error) {
-			list := []Task{}
-			if src.Tasks != nil {
-				list = append(list, src.Tasks()...)
+			if src.Tasks == nil {
+				return []Task{}, nil
 			}
-			return list, nil
+			list, err := src.Tasks()
+			return append([]Task{}, list...), err
 		}),
 		works:    newSnapshots(func() (Work, error) { return src.Work(), nil }),
 		statuses: newSnapshots(src.status),
@@ -105,12 +105,13 @@ func (h *handlers) node(w http.ResponseWriter, r *http.Request) {
 	s := &snapshots[*supervisor.Node]{turn: h.inspected, take: func() (*supervisor.Node, error) {
 		find := h.src.Inspect
 		if find == nil {
-			find = func(id string) *supervisor.Node { return findNode(h.src.Tree(), id) }
+			find = func(id string) (*supervisor.Node, error) { return findNode(h.src.Tree(), id), nil }
 		}
-		if n := find(id); n != nil {
-			return n, nil
+		n, err := find(id)
+		if n == nil && err == nil {
+			return nil, ErrNotFound
 		}
-		return nil, ErrNotFound
+		return n, err
 	}}
 	serveSnapshot(w, r, s, func(n *supervisor.Node) any { return n })
 }

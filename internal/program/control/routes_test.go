@@ -13,11 +13,8 @@ import (
 )
 
 func TestInspect(t *testing.T) {
-	find := func(id string) *supervisor.Node {
-		if id != "mail/2" {
-			return nil
-		}
-		return &supervisor.Node{ID: id, Stack: "main.go:1"}
+	find := func(id string) (*supervisor.Node, error) {
+		return findNode(&supervisor.Node{ID: "mail/2", Stack: "main.go:1"}, id), nil
 	}
 	c := Client{Socket: start(t, Source{Tree: sampleTree, Inspect: find})}
 	if n, err := c.Inspect(t.Context(), "mail/2"); err != nil || n.ID != "mail/2" || n.Stack == "" {
@@ -40,7 +37,7 @@ func TestInspect(t *testing.T) {
 
 func TestTasks(t *testing.T) {
 	want := []Task{{ID: "7", Name: "resize", Pool: "p", Worker: "p/1", Attempt: 2, Since: time.Unix(1, 0).UTC()}}
-	with := Client{Socket: start(t, Source{Tree: sampleTree, Tasks: func() []Task { return want }})}
+	with := Client{Socket: start(t, Source{Tree: sampleTree, Tasks: func() ([]Task, error) { return want, nil }})}
 	got, err := with.Tasks(t.Context())
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v, -want +got:\n%s", err, diff)

@@ -25,9 +25,11 @@ type Source struct {
 	Tree func() *supervisor.Node
 	// Inspect returns the subtree of the node with that id, including the details that Tree omits, or
 	// nil if there is no such node. It is called like Tree. If Inspect is nil, the server uses Tree.
-	Inspect func(id string) *supervisor.Node
+	// An error means that the node's replica has not answered.
+	Inspect func(id string) (*supervisor.Node, error)
 	// Tasks returns the running tasks. It is called like Tree. If Tasks is nil, the list is empty.
-	Tasks func() []Task
+	// An error means that a replica has not answered. The list then has the tasks of the others.
+	Tasks func() ([]Task, error)
 	// Fleet is the fleet as the instance knows it, or nil if it is in none.
 	Fleet func() *fleet.Status
 	// Work returns the condition of each pool. It is called like Tree.

@@ -122,6 +122,7 @@ func (f *instanceFlags) remote() (control.Client, error) {
 
 // NoInstance adds an exit status and advice to an error of the control client.
 func NoInstance(err error) error {
+	reply, replied := errors.AsType[control.ReplyError](err)
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return exit.Failed(exit.CodeUnreachable, err, "--address needs a host name that is in the instance's certificate, and --ca-file the authority that has signed it")
@@ -129,7 +130,7 @@ func NoInstance(err error) error {
 		return exit.Failed(exit.CodeUnreachable, err, "when `magne-actors status` answers, check the result, and run the command again if it has had no effect")
 	case errors.Is(err, control.ErrDenied):
 		cause := control.ErrDenied // err itself says that no instance answers
-		if reply, ok := errors.AsType[control.ReplyError](err); ok {
+		if replied {
 			cause = reply
 		}
 		return exit.Failed(exit.CodeUnreachable, fmt.Errorf("the instance has refused the request: %w", cause), "the token is control.token of the instance: set %s or --token-file", tokenVariable)
@@ -139,6 +140,8 @@ func NoInstance(err error) error {
 		return exit.Failed(exit.CodeUnreachable, err, startingAdvice)
 	case errors.Is(err, control.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded):
 		return exit.Failed(exit.CodeUnreachable, err, "the instance may be busy or frozen; this request has changed nothing, so try again")
+	case errors.Is(err, control.ErrUnreachable) && replied:
+		return exit.Failed(exit.CodeUnreachable, fmt.Errorf("the instance is running, but the request failed: %w", reply), "try again; if it keeps failing, see `magne-actors tree` and the instance's log")
 	case errors.Is(err, control.ErrUnreachable):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
 	case errors.Is(err, control.ErrAddress):

@@ -16,7 +16,7 @@ func NewTasksCmd(e *term.Env) *cobra.Command {
 		Short: "List the running jobs of an instance",
 		Long: "tasks lists the jobs that run: their names, the ids of their messages, on which worker, for how long,\n" +
 			"and which attempt it is. Those that wait are counted by ps and tree. It works even if actors are blocked.\n\n" +
-			"Exit status: 0 ok, 3 no instance answers.",
+			"Exit status: 0 ok, 3 the instance or one of its replicas does not answer.",
 		Example: "  magne-actors tasks\n  magne-actors tasks -w\n  magne-actors tasks -o json",
 		Args:    term.NoArgs,
 	}

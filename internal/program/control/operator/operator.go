@@ -6,14 +6,15 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Connect sets the fields with which src inspects and changes s.
 func Connect(src *control.Source, s *actors.System) {
 	src.Tree = s.Tree
-	src.Inspect = s.Inspect
+	src.Inspect = func(id string) (*supervisor.Node, error) { return s.Inspect(id), nil }
 	src.Fleet = s.Fleet().Status
-	src.Tasks = func() []control.Task { return tasks(s) }
+	src.Tasks = func() ([]control.Task, error) { return tasks(s), nil }
 	src.Operator = control.OperatorFunc(func(ctx context.Context, o control.Command) (control.Result, error) { return Do(ctx, s, o) })
 	if jobs := s.Store(); jobs != nil {
 		src.Jobs = jobs

@@ -174,19 +174,23 @@ func TestReplicasAreOneInstance(t *testing.T) {
 	if s := multiproc.Summary(r.Tree()); s != "3/3 replicas, 3/3 workers ready, 6 in flight" {
 		t.Errorf("summary: %s", s)
 	}
-	if n := r.Inspect("router:p@2"); n == nil || n.ID != "router:p@2" || *n.InFlight != 2 {
+	if n, _ := r.Inspect("router:p@2"); n == nil || n.ID != "router:p@2" || *n.InFlight != 2 {
 		t.Errorf("inspect router:p@2: %+v", n)
 	}
-	if n := r.Inspect("copy/2"); n == nil || find(n, "p/1@2") == nil || *n.PID != *r.node("root@2").PID {
+	if n, _ := r.Inspect("copy/2"); n == nil || find(n, "p/1@2") == nil || *n.PID != *r.node("root@2").PID {
 		t.Errorf("inspect copy/2: %+v", n)
 	}
 	for _, id := range []string{"router:p", "router:q@2", "router:p@9", "nobody"} {
-		if n := r.Inspect(id); n != nil {
-			t.Errorf("inspect %s: %+v", id, n)
+		if n, err := r.Inspect(id); n != nil || err != nil {
+			t.Errorf("inspect %s: got %+v and %v, want neither a node nor an error", id, n, err)
 		}
 	}
+	tasks, err := r.Tasks()
+	if err != nil {
+		t.Error(err)
+	}
 	var ids []string
-	for _, task := range r.Tasks() {
+	for _, task := range tasks {
 		ids = append(ids, task.ID+" "+task.Worker)
 	}
 	if got := strings.Join(ids, ", "); got != "p#1@3 p/1@3, p#1@2 p/1@2, p#1@1 p/1@1" {
@@ -291,7 +295,7 @@ func TestAReplicaThatDiesIsStartedAgain(t *testing.T) {
 		n := r.node("copy/1")
 		return n.PID != nil && *n.PID != before && n.State == "up" && len(n.Children) == 1
 	})
-	n := r.Inspect("copy/1")
+	n, _ := r.Inspect("copy/1")
 	if *n.Restarts != 1 || n.Generation != 2 || len(n.Exits) != 1 || n.Exits[0].PID != before || !strings.Contains(n.LastError, "SIGKILL") {
 		t.Errorf("what is known of it: %+v", n)
 	}
@@ -325,10 +329,27 @@ func TestAReplicaThatHangsIsShownAsStale(t *testing.T) {
 	if n := find(root, "copy/2"); n.State != multiproc.Stale || find(n, "p/1@2") == nil || find(root, "copy/1").State != "up" {
 		t.Errorf("got %s", tree(root))
 	}
+	if tasks, err := r.Tasks(); len(tasks) != 1 || err == nil || !strings.Contains(err.Error(), "copy/2 did not answer") {
+		t.Errorf("tasks: got %v and %v, want the task of copy/1 and an error about copy/2", tasks, err)
+	}
+	if n, err := r.Inspect("p/1@2"); err == nil {
+		t.Errorf("inspect p/1@2: got %v, want an error", n)
+	}
 	if err := r.do("signal copy/2 CONT"); err != nil {
 		t.Fatal(err)
 	}
 	r.until("it answers again", func() bool { return r.node("copy/2").State == "up" })
+}
+
+func TestReplicasThatHaveExitedHaveNoTasks(t *testing.T) {
+	r := begin(t, 2, "good", nil).up()
+	r.stop()
+	if err := r.end(); err != nil {
+		t.Fatal(err)
+	}
+	if tasks, err := r.Tasks(); len(tasks) != 0 || err != nil {
+		t.Errorf("got %v and %v, want no tasks and no error", tasks, err)
+	}
 }
 
 func TestTooManyRestartsOfReplicasEndTheGroup(t *testing.T) {

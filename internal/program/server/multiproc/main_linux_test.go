@@ -106,8 +106,8 @@ func sourceOf(number int, events *control.Events) control.Source {
 	}
 	return control.Source{
 		Version: "test", Tree: tree, Events: events,
-		Tasks: func() []control.Task {
-			return []control.Task{{ID: "p#1", Pool: "p", Worker: "p/1", Since: time.Unix(int64(100-number), 0)}}
+		Tasks: func() ([]control.Task, error) {
+			return []control.Task{{ID: "p#1", Pool: "p", Worker: "p/1", Since: time.Unix(int64(100-number), 0)}}, nil
 		},
 		Operator: control.OperatorFunc(do),
 		Report: func(context.Context) (any, error) {

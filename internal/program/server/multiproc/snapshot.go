@@ -1,7 +1,11 @@
 package multiproc
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -15,6 +19,10 @@ import (
 
 // snapshotTimeout is how long a snapshot waits for the replicas.
 const snapshotTimeout = 500 * time.Millisecond
+
+// detailTimeout is how long Inspect and Tasks wait, which have no cached answer to use instead. It is
+// below the two seconds that the control server allows.
+const detailTimeout = 1500 * time.Millisecond
 
 // cachedTree is a replica's supervision tree and the time when it was fetched.
 type cachedTree struct {
@@ -88,25 +96,35 @@ func (g *Group) measure(root *supervisor.Node) {
 }
 
 // Inspect returns the subtree with the given id in full detail, or nil if there is none. It blocks
-// for at most two seconds.
-func (g *Group) Inspect(id string) *supervisor.Node {
+// for at most two seconds, and fails if the node's replica does not answer in time.
+func (g *Group) Inspect(id string) (*supervisor.Node, error) {
 	base, number := control.CutReplica(id)
 	if m := g.replica(number); m != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), 3*snapshotTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), detailTimeout)
 		defer cancel()
-		if n, err := m.client.Inspect(ctx, base); err == nil {
-			return Relabel(n, number)
+		n, err := m.client.Inspect(ctx, base)
+		if err != nil {
+			return nil, timeoutError(number, err)
 		}
-		return nil
+		return Relabel(n, number), nil
 	}
 	n := g.system.Inspect(id)
 	if n != nil && n.Kind == treenode.Root {
 		g.measure(n)
 	}
 	if n != nil && len(n.Children) == 0 && n.Kind != treenode.Replica {
-		return n
+		return n, nil
 	}
-	return Merge(n, g.parts())
+	return Merge(n, g.parts()), nil
+}
+
+// timeoutError returns an error that names the replica if err is a timeout, and otherwise nil. A request
+// also fails while a replica starts or after it has exited, but then there is nothing to show.
+func timeoutError(number int, err error) error {
+	if cause, ok := errors.AsType[net.Error](err); ok && cause.Timeout() {
+		return fmt.Errorf("%s did not answer within %v", nodeID(number), detailTimeout)
+	}
+	return nil
 }
 
 // replica returns the replica with the given number, or nil.
@@ -146,19 +164,19 @@ func (m *replica) inspect(n *supervisor.Node) {
 	}
 }
 
-// Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most half a
-// second.
-func (g *Group) Tasks() []control.Task {
-	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+// Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most two seconds.
+// If a replica does not answer in time, Tasks returns the tasks of the others and an error.
+func (g *Group) Tasks() (all []control.Task, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), detailTimeout)
 	defer cancel()
-	var all []control.Task
 	for _, a := range each(g.replicas, func(m *replica) ([]control.Task, error) { return m.client.Tasks(ctx) }) {
+		err = cmp.Or(err, timeoutError(a.number, a.err))
 		for _, t := range a.value {
 			all = append(all, RelabelTask(t, a.number))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b control.Task) int { return a.Since.Compare(b.Since) })
-	return all
+	return all, err
 }
 
 // RelabelTask adds the replica's number to the task's worker id. It also adds it to a task id that

@@ -100,9 +100,9 @@ func (s *secrets) inPools(shop *shop) {
 	source := &shop.Options.Source
 	slog.New(source.Logs.Handler()).Warn("dead-lettering a message", "pool", "invoices", "err", s.of("log"))
 	source.Events.Add(supervisor.Event{Time: afternoon, Type: "exited", ID: "invoices/1", Error: s.of("event")})
-	tree := shop.tree("invoices")
+	tree, _ := shop.tree("invoices")
 	tree.Children[0].LastError, tree.Children[1].LastExit = s.of("node_error"), s.of("node_exit")
-	source.Inspect = func(string) *supervisor.Node { return tree }
+	source.Inspect = func(string) (*supervisor.Node, error) { return tree, nil }
 }
 
 func (s *secrets) inFleet(shop *shop) {

@@ -58,7 +58,8 @@ func (p *Page) job(f *frame, r *http.Request) any {
 		v.Timeline = timelineOf(r, v)
 		f.extraRest = time.Duration(len(v.Steps)) * restPerStep
 	}
-	for _, t := range p.o.Source.Tasks() {
+	running, _ := p.o.Source.Tasks() // the overview reports a replica that does not answer
+	for _, t := range running {
 		if t.ID == v.MessageID() {
 			v.Running = append(v.Running, t)
 		}

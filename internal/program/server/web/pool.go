@@ -56,7 +56,8 @@ func (p *Page) pool(f *frame, r *http.Request) any {
 
 // tasksOf returns the running tasks of a pool, oldest first.
 func (p *Page) tasksOf(pool string) []control.Task {
-	tasks := slices.DeleteFunc(p.o.Source.Tasks(), func(t control.Task) bool { return t.Pool != pool })
+	all, _ := p.o.Source.Tasks() // the overview reports a replica that does not answer
+	tasks := slices.DeleteFunc(all, func(t control.Task) bool { return t.Pool != pool })
 	sort.Slice(tasks, func(a, b int) bool { return tasks[a].Since.Before(tasks[b].Since) })
 	return tasks
 }

@@ -133,7 +133,7 @@ func (s *shop) judged() control.Work {
 	return w
 }
 
-func (s *shop) tree(id string) *supervisor.Node {
+func (s *shop) tree(id string) (*supervisor.Node, error) {
 	node := func(id, kind string, children ...*supervisor.Node) *supervisor.Node {
 		return &supervisor.Node{ID: id, Kind: kind, State: "up", Since: &s.work.Connected, Restarts: new(int64(0)), InFlight: new(int64(4)), High: new(int64(4)), Children: children}
 	}
@@ -149,15 +149,15 @@ func (s *shop) tree(id string) *supervisor.Node {
 		}
 		pool.Children = append(pool.Children, n)
 	}
-	return node(id, "sup", node("router:"+id, "router"), pool)
+	return node(id, "sup", node("router:"+id, "router"), pool), nil
 }
 
-func (s *shop) tasks() (all []control.Task) {
+func (s *shop) tasks() (all []control.Task, _ error) {
 	for i := range 4 {
 		since := afternoon.Add(-14*time.Minute + time.Duration(i)*40*time.Second)
 		all = append(all, control.Task{ID: fmt.Sprint("2026-", 11834+i), Name: "render_pdf", Pool: "invoices", Worker: fmt.Sprint("invoices/", i+1), Since: since})
 	}
-	return all
+	return all, nil
 }
 
 func (s *shop) fleet() *fleet.Status {

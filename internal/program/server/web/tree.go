@@ -34,7 +34,7 @@ func (p *Page) treeRows(w *control.PoolWork, r *http.Request) ([]treeRow, pager)
 		t.tasks[tasks[i].Worker] = append(t.tasks[tasks[i].Worker], &tasks[i])
 	}
 	for _, id := range w.Nodes {
-		if n := p.o.Source.Inspect(id); n != nil {
+		if n, _ := p.o.Source.Inspect(id); n != nil {
 			t.add(n, 0, true)
 		}
 	}
