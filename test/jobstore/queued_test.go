@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -161,6 +163,22 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"
 
+// publishRecorded runs `publish --record-queued`, and repeats it if it has missed the documented limit of 2 s for the
+// store's reply. Each run publishes the jobs, but only those of the last run are certain to have records.
+func publishRecorded(t *testing.T, a *instance.App, args ...string) (repeats int) {
+	t.Helper()
+	args = append([]string{"publish", "--record-queued", "-c", a.Config}, args...)
+	testenv.Eventually(t, "the job store replies in time", func() (bool, any) {
+		stderr := instance.Command(t, nil, args...).Want(t, 0).Stderr
+		late := strings.Contains(stderr, "no instance with a job store has replied in time")
+		if late {
+			repeats++
+		}
+		return !late, stderr
+	})
+	return repeats
+}
+
 func TestStartListAndCancelPendingScans(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools})
@@ -184,15 +202,17 @@ func TestStartListAndCancelPendingScans(t *testing.T) {
 		tenSenders("films")
 		must(scan.Send(ctx, p, 1))(t)
 		must(scan.SendMany(ctx, p, []int{2, 3}))(t)
-		a.Look(0, "publish", "--record-queued", "-n", "2", "scan", "4")
-		awaitRecords(t, a, store.Filter{State: store.Waiting}, 6)
+		awaitRecords(t, a, store.Filter{State: store.Waiting}, 4)
+		extra := 2 * publishRecorded(t, a, "-n", "2", "scan", "4")
 		pending := must(magne.List(ctx, p, store.Filter{State: store.Waiting, Task: "scan", Queue: "work"}))(t).Jobs
-		want(t, "the pending scans", len(pending), 6)
+		if len(pending) < 6 || len(pending) > 6+extra {
+			t.Fatalf("got %d pending scans, want 6 and at most %d from repeated commands", len(pending), extra)
+		}
 		for _, j := range pending {
 			want(t, "the state", must(magne.Cancel(ctx, p, j.ID))(t).State, store.Cancelled)
 		}
 		a.Look(0, "resume", "work")
-		a.Settled("work", 15)
+		a.Settled("work", 15+extra)
 		r.Holds(instance.Dead("work"), len(pending))
 
 		must(scan.Send(ctx, p, 77, magne.ID("films"), magne.UnlessPending(), magne.In(time.Hour)))(t)
@@ -213,14 +233,19 @@ func TestNoRecordStaysWaitingAfterItsMessageIsDeletedUnread(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		setup := instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: scanPools}
 		a := instance.Start(t, setup)
-		a.Look(0, "publish", "--record-queued", "--id", "delayed", "--in", "1h", "scan")
+		publishRecorded(t, a, "--id", "delayed", "--in", "1h", "scan")
+		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
+		defer func() { _ = p.Close(context.Background()) }()
+		// After a first request, the publisher needs no round trip before it sends a request for records.
+		want(t, "the delayed job", must(magne.Status(t.Context(), p, "delayed"))(t).State, store.Waiting)
+		nap := magne.Job[int]{Name: "nap", Queue: "work", RecordQueued: true}
 		fill := func() {
 			a.Look(0, "pause", "work")
 			channel := r.Channel()
 			testenv.Eventually(t, "the queue has no consumer", func() bool {
 				return must(channel.QueueDeclarePassive("work", true, false, false, false, nil))(t).Consumers == 0
 			})
-			a.Look(0, "publish", "--record-queued", "-n", "20", "nap", "1")
+			must(nap.SendMany(t.Context(), p, slices.Repeat([]int{1}, 20)))(t)
 			awaitRecords(t, a, store.Filter{State: store.Waiting}, 21)
 		}
 		remove := func(command string, cancelled int) {
