@@ -134,6 +134,7 @@ func TestCommandsUpdateTheRecords(t *testing.T) {
 
 		a.Look(0, "publish", "--queue", "work", "--id", "retry", "fail")
 		a.Settled("work", 1)
+		awaitRecords(t, a, store.Filter{State: store.Waiting}, 1) // the ack of a retry does not wait for this write
 		want(t, "the warnings", cancel("--kind", "retry"), "")
 		want(t, "a retry", state("retry"), store.Cancelled)
 
