@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -34,7 +35,12 @@ func TestBulkReplaysLeaveCancelledJobsOut(t *testing.T) {
 		}
 		a.Settled("work", 4)
 		r.Holds(instance.Dead("work"), 4)
-		if status := a.Look(0, "status", "--strict"); strings.Contains(status, "Failing") {
+		for _, w := range instance.Decode[control.Status](t, a.Look(0, "status", "-o", "json")).Warnings {
+			if w.Kind != "store_slow" { // a busy machine can cause that one
+				t.Errorf("got the warning %+v, want none", w)
+			}
+		}
+		if status := a.Look(0, "status"); strings.Contains(status, "Failing") {
 			t.Errorf("got %s, want a pool that is not failing", status)
 		}
 		group := instance.Decode[[]dlq.Group](t, dlqCommand(0, "groups", "work", "-o", "json"))[0].ID
