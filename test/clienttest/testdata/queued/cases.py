@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import os
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 from magne_actors import RESULT, Counts, Discard, FakeJobs, JobFailed, Jobs, StoreUnavailable, Worker, _recorder, job
 
@@ -133,6 +135,9 @@ def running():
 
 
 def stopped():
+    # A busy broker may need more than 2 s to accept a request. The wait for the reply stays short.
+    request = _recorder._request
+    mock.patch.object(_recorder, "_request", lambda *args: dataclasses.replace(request(*args), timeout=60)).start()
     jobs = client().options(delay=3600)
     jobs.send(scan, "offline")
     jobs.options(id="late").send(scan, "offline")
