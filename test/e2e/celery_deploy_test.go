@@ -86,7 +86,8 @@ func TestCeleryBeat(t *testing.T) {
 	first := start("first", "runs here")
 	second := start("second", "runs on")
 	r.Drain("ticks")
-	for _, d := range r.Take("ticks", 5) {
+	r.Returned("ticks", 5) // at least 5, because beat keeps sending
+	for _, d := range r.Drain("ticks") {
 		instance.Contains(t, string(d.Body), "first")
 	}
 	first.Kill()
