@@ -18,7 +18,8 @@ func TestBrokerAlone(t *testing.T) {
 	t.Parallel()
 	b := instance.StartBroker(t)
 	e := instance.NewEndpoint(t)
-	s := instance.Setup{URL: b.URL, Pools: instance.Hook("work", e.URL, "slots: 10")}
+	// Without configured watermarks, a pool replaces its consumer to raise its prefetch, and has none for a moment.
+	s := instance.Setup{URL: b.URL, Pools: instance.Hook("work", e.URL, "slots: 10\nwatermarks: {high: 10}")}
 	one, two := instance.Start(t, s), instance.Start(t, s)
 	instance.PublishNumbers(t, one, "hook", 0, 100)
 	e.HasDone(t, 100)
