@@ -76,23 +76,35 @@ func (s *scene) killProcess(id string) {
 	}
 }
 
+// whenHealthy repeats a read-only command while it reports a degraded instance, and returns its output.
+// An instance is degraded while a replica takes more than half a second to answer.
+func (s *scene) whenHealthy(args ...string) string {
+	s.t.Helper()
+	var r instance.Result
+	testenv.Eventually(s.t, fmt.Sprint(args, " reports a healthy instance"), func() (bool, any) {
+		r = s.command(args...)
+		return r.Code != 1, r
+	})
+	return r.Want(s.t, 0).Stdout
+}
+
 func (s *scene) showsOneCrash(id, says string) {
 	s.UntilNode(id, "it has been restarted", func(n *supervisor.Node) bool {
 		return n.State == "up" && instance.Number(n.Restarts) == 1 && strings.Contains(n.LastError, says)
 	})
 	s.Healthy()
-	if got := instance.Decode[control.Status](s.t, s.Look(0, "status", "-o", "json")).Restarts; got != 1 {
+	if got := instance.Decode[control.Status](s.t, s.whenHealthy("status", "-o", "json")).Restarts; got != 1 {
 		s.t.Errorf("status: got %d restarts, want 1", got)
 	}
-	if tree := s.Look(0, "tree"); !regexp.MustCompile(`- ` + id + ` .* 1 .*` + says).MatchString(tree) {
+	if tree := s.whenHealthy("tree"); !regexp.MustCompile(`- ` + id + ` .* 1 .*` + says).MatchString(tree) {
 		s.t.Errorf("tree: got no restart of %s with %q in:\n%s", id, says, tree)
 	}
-	instance.Contains(s.t, s.Look(0, "why"), id+" has had 1 restart", says)
+	instance.Contains(s.t, s.whenHealthy("why"), id+" has had 1 restart", says)
 	type row struct {
 		ID       string
 		Restarts int
 	}
-	if top := s.Look(0, "top", "-o", "json", "--count", "1"); !slices.Contains(instance.Decode[struct{ Nodes []row }](s.t, top).Nodes, row{id, 1}) {
+	if top := s.whenHealthy("top", "-o", "json", "--count", "1"); !slices.Contains(instance.Decode[struct{ Nodes []row }](s.t, top).Nodes, row{id, 1}) {
 		s.t.Errorf("top: got no restart of %s in %s", id, top)
 	}
 	if id == "work/1" { // the web UI lists only workers
