@@ -98,7 +98,8 @@ func TestContainerRunsATask(t *testing.T) {
 				text, _ := os.ReadFile(filepath.Join(c.state, "home/result"))
 				return json.Unmarshal(text, &got) == nil && slices.Equal(got, []string{"23456", filepath.Join(c.state, "tmp")}), string(text)
 			})
-			c.exec(`cd /; "$0" status && echo >"$MAGNE_STATE_DIR/stop"`)
+			// status exits with 1 while a replica takes more than half a second to answer.
+			c.exec(`cd /; until "$0" status; do [ $? = 1 ] || exit 1; done; echo >"$MAGNE_STATE_DIR/stop"`)
 			if code := a.Wait(); code != 0 {
 				t.Errorf("got exit status %d, want 0", code)
 			}
