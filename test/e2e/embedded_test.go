@@ -80,6 +80,7 @@ func TestEmbeddedRestart(t *testing.T) {
 				a.Wait()
 				e.Release()
 			} else {
+				a.Says("draining")
 				e.Release()
 				if code := a.Wait(); code != 0 {
 					t.Fatalf("exit code: got %d, want 0", code)
