@@ -10,7 +10,7 @@ import (
 // that id. It blocks until the database has answered or ctx ends.
 func (s runtime) OwnLetters(ctx context.Context, letters []durable.Message) ([]bool, error) {
 	own := make([]bool, len(letters))
-	return own, s.judgeAll(ctx, letters, func(i int, j *Job, all copies, v ruling) {
+	return own, s.judgeAll(ctx, letters, recordLag, func(i int, j *Job, all copies, v ruling) {
 		r := all.visible().of(j.Queue)
 		own[i] = r != nil && r.revision == v.revision && !r.isOtherJob(j)
 	})

@@ -13,8 +13,9 @@ import (
 // This file keeps the records in step with the commands that list, delete and reschedule messages. Its
 // functions block until their changes are committed, the database has failed, or ctx ends.
 
-// judgeAll calls see with the ruling on each message that can have a record. It changes nothing.
-func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see func(i int, j *Job, all copies, v ruling)) error {
+// judgeAll calls see with the ruling on each message that can have a record. It changes nothing. It
+// waits up to maxWait for the records of retries that have just been published.
+func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, maxWait time.Duration, see func(i int, j *Job, all copies, v ruling)) error {
 	var ids []string
 	for _, m := range messages {
 		if CheckID(m.ID) == nil {
@@ -25,7 +26,8 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 	found := snapshot{}
 	ids = slices.Compact(ids)
 	err := s.load(ctx, found, ids...)
-	if err == nil && slices.ContainsFunc(messages, found.lagsBehind) {
+	deadline := time.Now().Add(maxWait)
+	for err == nil && time.Now().Before(deadline) && slices.ContainsFunc(messages, found.lagsBehind) {
 		err = cmp.Or(pause(ctx, recordLag), s.load(ctx, found, ids...))
 	}
 	for i, m := range messages {
@@ -41,8 +43,13 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 	return nil
 }
 
-// recordLag is about the longest time between the publication of a retry and the write of its record.
-const recordLag = 50 * time.Millisecond
+const (
+	// recordLag covers the usual time between the publication of a retry and the write of its record.
+	recordLag = 50 * time.Millisecond
+	// slowRecordLag covers that time on a busy database. A command that deletes or reschedules the retry waits
+	// this long, because its record would otherwise stay wrong. After a crash the write never comes.
+	slowRecordLag = 3 * time.Second
+)
 
 // lagsBehind reports whether m is the retry of an attempt whose record still says that it is running.
 func (found snapshot) lagsBehind(m durable.Message) bool {
@@ -53,7 +60,7 @@ func (found snapshot) lagsBehind(m durable.Message) bool {
 // Examine returns for each message why it would not run when it is due, or "".
 func (s runtime) Examine(ctx context.Context, messages []durable.Message) ([]string, error) {
 	reasons := make([]string, len(messages))
-	return reasons, s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
+	return reasons, s.judgeAll(ctx, messages, recordLag, func(i int, j *Job, all copies, v ruling) {
 		reason := all.whyNot(j, v)
 		needsRecord := reason == durable.StateDuplicate || reason == durable.StateReused
 		if !needsRecord || messages[i].Due.Before(s.keptUntil(v.record)) {
@@ -93,7 +100,7 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 	}
 	var keys []string
 	done := make(chan struct{}, len(messages))
-	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
+	err := s.judgeAll(ctx, messages, slowRecordLag, func(i int, j *Job, all copies, v ruling) {
 		if byID && (v.action == endReplaced || v.action == awaitShared) {
 			r := all.newest()
 			j = &Job{ID: j.ID, Queue: r.Queue, origin: durable.Origin{Revision: r.latestRevision}}
@@ -131,7 +138,7 @@ WHERE magne_job.id = r.id AND magne_job.version = r.version`
 func (s runtime) Rescheduled(ctx context.Context, messages []durable.Message, due time.Time) error {
 	var rows [][]any
 	var replaced []*row
-	err := s.judgeAll(ctx, messages, func(_ int, j *Job, _ copies, v ruling) {
+	err := s.judgeAll(ctx, messages, slowRecordLag, func(_ int, j *Job, _ copies, v ruling) {
 		switch r := v.record; {
 		case s.canDescribe(v):
 			replaced = append(replaced, r)
@@ -160,7 +167,7 @@ func (s runtime) Rescheduled(ctx context.Context, messages []durable.Message, du
 func (s runtime) ReplayedMessages(ctx context.Context, replay Replay, messages []durable.Message) ([]string, error) {
 	reasons := make([]string, len(messages))
 	replay.IDs = nil
-	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
+	err := s.judgeAll(ctx, messages, recordLag, func(i int, j *Job, all copies, v ruling) {
 		reasons[i] = all.whyNot(j, v)
 		staysCancelled := replay.Bulk && v.action == endCancelled
 		if v.isAwaited(j) && !staysCancelled {

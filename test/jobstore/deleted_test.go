@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
@@ -76,6 +78,42 @@ func testCancelDeleted(t *testing.T, db *sql.DB) {
 	exec(t, db, fmt.Sprintf("UPDATE magne_job SET updated = updated - %[1]d, until = until - %[1]d", (60*24*time.Hour).Milliseconds()))
 	must(s.Sweep(t.Context()))(t)
 	want(t, "a job that was cancelled by its id two months ago", describe(t, s, "moved"), "work cancelled")
+}
+
+func TestCancellingARetryWaitsForItsRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		writtenAfter, longestWait time.Duration
+		state                     store.State
+	}{
+		"already written": {0, 50 * time.Millisecond, store.Cancelled},
+		"written late":    {time.Second, 2 * time.Second, store.Cancelled},
+		"not written":     {time.Hour, 4 * time.Second, store.Running},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := running(t, open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")), store.Options{Lease: time.Hour})
+				j := store.Job{ID: "a", Queue: "work", Task: "remind", Digest: 1, Attempt: 1}
+				attempt := claim(t, s, j, store.Run)
+				recordFailure := func() { finish(s, attempt, store.Outcome{State: store.Waiting}) }
+				if c.writtenAfter == 0 {
+					recordFailure()
+				} else {
+					defer time.AfterFunc(c.writtenAfter, recordFailure).Stop()
+				}
+				retry := messageOf(j)
+				retry.Retry = true
+				retry.Attempt = 2
+				begin := time.Now()
+				if err := s.Runtime(durable.Access{}).Deleted(t.Context(), []durable.Message{retry}, true, false); err != nil {
+					t.Fatal(err)
+				}
+				if waited := time.Since(begin); waited > c.longestWait {
+					t.Errorf("got a wait of %v, want at most %v", waited, c.longestWait)
+				}
+				want(t, "the state", must(s.Get(t.Context(), j.ID))(t).State, c.state)
+			})
+		})
+	}
 }
 
 // The dead letter of a cancelled job is published while a replacement takes its record.
