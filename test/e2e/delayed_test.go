@@ -291,7 +291,7 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 		t.Fatalf("%d wait, want %d", len(ids), n)
 	}
 	for range 3 {
-		p := instance.Spawn(t, t.TempDir(), nil, nil, "delayed", "reschedule", "--url", r.URL, "--queue", queue, "--in", "6h", "--yes")
+		p := instance.Spawn(t, t.TempDir(), nil, nil, "delayed", "reschedule", "--url", r.URL, "--queue", queue, "--in", "24h", "--yes")
 		testenv.Eventually(t, "copies are made", func() (bool, any) {
 			select {
 			case <-p.Exited:
