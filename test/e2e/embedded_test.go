@@ -156,9 +156,7 @@ func TestRunInAnotherDirectory(t *testing.T) {
 	a.Process = instance.Follow(t, cmd)
 	a.Healthy()
 	for _, want := range []string{`"data":"` + a.Data() + `"`, "the data directory is new", "(warning)"} {
-		if !strings.Contains(a.Stderr.String(), want) {
-			t.Errorf("stderr lacks %s", want)
-		}
+		a.Says(want)
 	}
 	if r := instance.Command(t, nil, "queue", "list", "-c", a.Config).Want(t, 0); !strings.Contains(r.Stdout, "p ") {
 		t.Errorf("queue list: got %s", r.Stdout)
