@@ -318,6 +318,7 @@ components:
         error: {type: string}
         mistakes: {type: array, items: {type: string}, description: Of the configuration.}
         changes: {type: array, items: {$ref: "#/components/schemas/Change"}, description: Those that a reload had made before it failed.}
+        tasks: {type: array, items: {$ref: "#/components/schemas/Task"}, description: The running jobs of the replicas that have answered.}
         detail: {$ref: "#/components/schemas/Readiness"}
     Well:
       type: object

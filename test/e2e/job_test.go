@@ -27,6 +27,7 @@ func TestJobCommands(t *testing.T) {
 			"plain: {shutdown: 100ms, tasks: {rest: {builtin: sleep}}}",
 		Env: []string{"MAGNE_CONTROL_LISTEN=" + address, "MAGNE_CONTROL_TOKEN=" + token, "MAGNE_CONTROL_READ_TOKEN=" + readToken, "MAGNE_CONTROL_WEB_BODIES=false"},
 	})
+	a.Says("control address open")
 	remote := func(token string, args ...string) instance.Result {
 		return instance.CommandIn(t, a.Dir, []string{"MAGNE_CONTROL_TOKEN=" + token}, nil, append(append([]string{"job"}, args...), "--address", address)...)
 	}
@@ -55,7 +56,7 @@ func TestJobCommands(t *testing.T) {
 	a.Look(0, "publish", "--id", "job-2", "nap", "600")
 	a.Look(0, "publish", "--id", "unrecorded", "rest", "600")
 	testenv.Eventually(t, "both jobs run", func() (bool, any) {
-		tasks := a.Look(0, "tasks")
+		tasks := instance.CommandIn(t, a.Dir, nil, nil, "tasks", "--socket", a.Socket).Stdout
 		return strings.Contains(tasks, "job-2") && strings.Contains(tasks, "unrecorded"), tasks
 	})
 	fails(5, "job job-2 is still running", "wait", "job-2", "--timeout", "1ms")

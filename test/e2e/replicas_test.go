@@ -183,17 +183,34 @@ func TestReplicasAreOperatedTogether(t *testing.T) {
 
 func TestCommandsReportAReplicaThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	a := instance.Start(t, instance.Setup{Top: "processes: 2\n", Pools: "p: {tasks: {t: {builtin: echo}}}"})
+	e := instance.NewEndpoint(t)
+	pools := "recorded: {store: true, tasks: {t: {builtin: echo}}}\n" + instance.Hook("p", e.URL, "workers: 1\nwatermarks: {high: 1}")
+	a := instance.Start(t, instance.Setup{Top: "processes: 2\n", Pools: pools})
 	replicasOf(a, 2)
+	e.Hold()
+	instance.PublishNumbers(t, a, "hook", 0, 10)
+	e.HasBegun(t, 2)
+	command := func(code int, args ...string) instance.Result {
+		t.Helper()
+		return instance.CommandIn(t, a.Dir, nil, nil, append(args, "--socket", a.Socket)...).Want(t, code)
+	}
 	a.Look(0, "worker", "signal", "copy/1", "STOP")
 	a.UntilNode("copy/1", "stale", func(n *supervisor.Node) bool { return n.State == "stale" })
-	for _, command := range [][]string{{"tasks"}, {"inspect", "p/1@1"}} {
-		got := instance.CommandIn(t, a.Dir, nil, nil, append(command, "--socket", a.Socket)...).Want(t, 3)
-		instance.Contains(t, got.Stderr, "the instance is running")
+	for _, c := range []struct {
+		command string
+		code    int
+		stdout  string
+	}{{"tasks", 3, "p/1@2"}, {"inspect p/1@1", 3, ""}, {"job status unknown", 2, ""}} {
+		// On a busy machine, the parent or the other replica can miss its time limit too.
+		testenv.Eventually(t, c.command+" names the stopped replica", func() (bool, any) {
+			got := command(c.code, strings.Fields(c.command)...)
+			return strings.Contains(got.Stdout, c.stdout) && strings.Contains(got.Stderr, "copy/1 did not answer"), got
+		})
 	}
 	awaitOutput(a, "inspect p/1@2")
 	a.Look(0, "worker", "signal", "copy/1", "CONT")
 	awaitOutput(a, "tasks")
+	e.Release()
 	a.Stop()
 }
 

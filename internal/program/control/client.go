@@ -98,12 +98,24 @@ func (c Client) Events(ctx context.Context, after uint64) ([]Event, error) {
 	return list, err
 }
 
-// Tasks returns the running tasks. It blocks and fails like Tree.
+// Tasks returns the running tasks. It blocks and fails like Tree. If a replica does not answer, it returns
+// the tasks of the others and an [IncompleteError].
 func (c Client) Tasks(ctx context.Context) ([]Task, error) {
 	var list []Task
 	err := c.get(ctx, "/v1/tasks", &list)
+	if incomplete, ok := errors.AsType[*IncompleteError](err); ok {
+		list = incomplete.tasks
+	}
 	return list, err
 }
+
+// IncompleteError says which replica is missing from a list of running tasks.
+type IncompleteError struct {
+	reason string
+	tasks  []Task
+}
+
+func (e *IncompleteError) Error() string { return e.reason }
 
 // Status returns the summary of the tree; blocking and errors are those of Tree.
 func (c Client) Status(ctx context.Context) (*Status, error) {
@@ -230,6 +242,9 @@ func (c Client) refused(r reply) error {
 	}
 	if json.Unmarshal(r.body, &p) != nil || p.Error == "" {
 		return fmt.Errorf("control: %s: unexpected answer %s", c, r.status)
+	}
+	if p.Tasks != nil {
+		return &IncompleteError{p.Error, p.Tasks}
 	}
 	switch r.code {
 	case http.StatusNotFound:

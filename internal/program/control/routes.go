@@ -71,7 +71,11 @@ func newHandlers(closing <-chan struct{}, src Source) *handlers {
 				return []Task{}, nil
 			}
 			list, err := src.Tasks()
-			return append([]Task{}, list...), err
+			list = append([]Task{}, list...)
+			if err != nil {
+				return nil, &IncompleteError{err.Error(), list}
+			}
+			return list, nil
 		}),
 		works:    newSnapshots(func() (Work, error) { return src.Work(), nil }),
 		statuses: newSnapshots(src.status),

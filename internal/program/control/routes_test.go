@@ -35,6 +35,16 @@ func TestInspect(t *testing.T) {
 	}
 }
 
+func TestAnIncompleteListOfTasksComesWithAnError(t *testing.T) {
+	for _, want := range [][]Task{{}, {{ID: "7"}}} {
+		tasks := func() ([]Task, error) { return want, errors.New("copy/2 did not answer") }
+		got, err := Client{Socket: start(t, Source{Tree: sampleTree, Tasks: tasks})}.Tasks(t.Context())
+		if !errors.As(err, new(*IncompleteError)) || err.Error() != "copy/2 did not answer" || !cmp.Equal(got, want) {
+			t.Errorf("got %v and %v, want %v and an IncompleteError", got, err, want)
+		}
+	}
+}
+
 func TestTasks(t *testing.T) {
 	want := []Task{{ID: "7", Name: "resize", Pool: "p", Worker: "p/1", Attempt: 2, Since: time.Unix(1, 0).UTC()}}
 	with := Client{Socket: start(t, Source{Tree: sampleTree, Tasks: func() ([]Task, error) { return want, nil }})}

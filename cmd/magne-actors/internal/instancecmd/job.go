@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -80,16 +81,20 @@ func (l *runner) noRecord(ctx context.Context, id string) error {
 // runsWithoutRecord returns an error if the job is running although it has no record. The store can
 // then neither report its end nor cancel it.
 func (l *runner) runsWithoutRecord(ctx context.Context, id string) error {
-	tasks, _ := l.client.Tasks(ctx) // without the list, the caller's general message applies
-	for _, t := range tasks {
-		if t.ID != id {
-			continue
-		}
-		// The job may have started since the caller read its record.
-		if r, err := l.client.Jobs().Get(ctx, id); err == nil && r.State == store.Unknown {
-			return exit.UsageError(fmt.Errorf("job %s is running in pool %s, which keeps no records", display.Printable(id), t.Pool),
-				"`magne-actors tasks` shows it and `magne-actors cancel` cancels it; set store: true in that pool for records")
-		}
+	tasks, listErr := l.client.Tasks(ctx) // without the list, the caller's general message applies
+	i := slices.IndexFunc(tasks, func(t control.Task) bool { return t.ID == id })
+	if i < 0 && !errors.As(listErr, new(*control.IncompleteError)) {
+		return nil
+	}
+	// The job may have started since the caller read its record.
+	r, err := l.client.Jobs().Get(ctx, id)
+	hasNoRecord := err == nil && r.State == store.Unknown
+	switch {
+	case hasNoRecord && i >= 0:
+		return exit.UsageError(fmt.Errorf("job %s is running in pool %s, which keeps no records", display.Printable(id), tasks[i].Pool),
+			"`magne-actors tasks` shows it and `magne-actors cancel` cancels it; set store: true in that pool for records")
+	case hasNoRecord:
+		fmt.Fprintf(l.Stderr, "warning: %v. If the job is running there in a pool without records, this command does not reach it; check with `magne-actors tasks`\n", listErr)
 	}
 	return nil
 }

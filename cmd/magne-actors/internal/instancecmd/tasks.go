@@ -2,12 +2,16 @@ package instancecmd
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 func NewTasksCmd(e *term.Env) *cobra.Command {
@@ -22,10 +26,15 @@ func NewTasksCmd(e *term.Env) *cobra.Command {
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		list, err := l.client.Tasks(ctx)
-		if err != nil {
+		incomplete, isIncomplete := errors.AsType[*control.IncompleteError](err)
+		if err != nil && !isIncomplete {
 			return err
 		}
-		return l.Print(list, treeview.Tasks(list, time.Now(), l.options()))
+		if err := l.Print(list, treeview.Tasks(list, time.Now(), l.options())); err != nil || !isIncomplete {
+			return err
+		}
+		fmt.Fprintf(l.Stderr, "warning: jobs may be missing, because %v; try again, or see `magne-actors tree`\n", incomplete)
+		return exit.Silent(exit.CodeUnreachable) // unlike an error with a message, this does not end --watch
 	}).orAll(cmd, tasksOfAll).watched(cmd)
 	return cmd
 }

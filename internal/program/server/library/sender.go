@@ -64,7 +64,7 @@ func NewSender(o *actors.Options, queues []broker.Queue) *Sender {
 		Version: version.Current(), Logs: control.NewLogs(slog.DiscardHandler),
 		Work:  func() control.Work { return s.last.Load().work },
 		Fleet: func() *fleet.Status { return s.last.Load().fleet },
-		Tasks: func() []control.Task { return nil },
+		Tasks: func() ([]control.Task, error) { return nil, nil },
 	}
 	if o.Store != nil {
 		source.Jobs = checkedJobs{o.Store, s.checkStore}

@@ -1,7 +1,6 @@
 package multiproc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -166,17 +165,21 @@ func (m *replica) inspect(n *supervisor.Node) {
 
 // Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most two seconds.
 // If a replica does not answer in time, Tasks returns the tasks of the others and an error.
-func (g *Group) Tasks() (all []control.Task, err error) {
+func (g *Group) Tasks() ([]control.Task, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), detailTimeout)
 	defer cancel()
+	var all []control.Task
+	var late []error
 	for _, a := range each(g.replicas, func(m *replica) ([]control.Task, error) { return m.client.Tasks(ctx) }) {
-		err = cmp.Or(err, timeoutError(a.number, a.err))
+		if err := timeoutError(a.number, a.err); err != nil {
+			late = append(late, err)
+		}
 		for _, t := range a.value {
 			all = append(all, RelabelTask(t, a.number))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b control.Task) int { return a.Since.Compare(b.Since) })
-	return all, err
+	return all, joined(late)
 }
 
 // RelabelTask adds the replica's number to the task's worker id. It also adds it to a task id that
