@@ -27,8 +27,11 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, maxWa
 	ids = slices.Compact(ids)
 	err := s.load(ctx, found, ids...)
 	deadline := time.Now().Add(maxWait)
-	for err == nil && time.Now().Before(deadline) && slices.ContainsFunc(messages, found.lagsBehind) {
-		err = cmp.Or(pause(ctx, recordLag), s.load(ctx, found, ids...))
+	for late := found.lateIDs(messages); err == nil && len(late) > 0; late = found.lateIDs(messages) {
+		err = cmp.Or(pause(ctx, recordLag), s.load(ctx, found, late...))
+		if !time.Now().Before(deadline) {
+			break
+		}
 	}
 	for i, m := range messages {
 		if all, valid := found[m.ID]; valid && err == nil {
@@ -47,9 +50,21 @@ const (
 	// recordLag covers the usual time between the publication of a retry and the write of its record.
 	recordLag = 50 * time.Millisecond
 	// slowRecordLag covers that time on a busy database. A command that deletes or reschedules the retry waits
-	// this long, because its record would otherwise stay wrong. After a crash the write never comes.
-	slowRecordLag = 3 * time.Second
+	// this long, because the job's record would otherwise stay wrong. It is shorter than the 2 s that a
+	// shutdown waits for requests.
+	slowRecordLag = 1500 * time.Millisecond
 )
+
+// lateIDs returns the distinct ids of the messages whose records lag behind.
+func (found snapshot) lateIDs(messages []durable.Message) (ids []string) {
+	for _, m := range messages {
+		if found.lagsBehind(m) {
+			ids = append(ids, m.ID)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
 
 // lagsBehind reports whether m is the retry of an attempt whose record still says that it is running.
 func (found snapshot) lagsBehind(m durable.Message) bool {

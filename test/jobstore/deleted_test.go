@@ -86,8 +86,8 @@ func TestCancellingARetryWaitsForItsRecord(t *testing.T) {
 		state                     store.State
 	}{
 		"already written": {0, 50 * time.Millisecond, store.Cancelled},
-		"written late":    {time.Second, 2 * time.Second, store.Cancelled},
-		"not written":     {time.Hour, 4 * time.Second, store.Running},
+		"written late":    {time.Second, 1300 * time.Millisecond, store.Cancelled},
+		"not written":     {time.Hour, 2 * time.Second, store.Running},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
