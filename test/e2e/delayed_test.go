@@ -290,15 +290,15 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 	if len(ids) != n {
 		t.Fatalf("%d wait, want %d", len(ids), n)
 	}
-	for range 3 {
-		p := instance.Spawn(t, t.TempDir(), nil, nil, "delayed", "reschedule", "--url", r.URL, "--queue", queue, "--in", "24h", "--yes")
+	for in, target := range map[string]string{"24h": "magne.v1.delay.4.a", "26h": "magne.v1.delay.4.b", "28h": "magne.v1.delay.4.c"} {
+		p := instance.Spawn(t, t.TempDir(), nil, nil, "delayed", "reschedule", "--url", r.URL, "--queue", queue, "--in", in, "--yes")
 		testenv.Eventually(t, "copies are made", func() (bool, any) {
 			select {
 			case <-p.Exited:
 				return true, nil
 			default:
 			}
-			return r.Ready("magne.v1.delay.4.a") > 10, r.Ready("magne.v1.delay.4.a")
+			return r.Ready(target) > 10, r.Ready(target)
 		})
 		_ = p.Cmd.Process.Signal(syscall.SIGKILL) // it may have ended
 		<-p.Exited
