@@ -172,6 +172,7 @@ func publishRecorded(t *testing.T, a *instance.App, args ...string) (repeats int
 		stderr := instance.Command(t, nil, args...).Want(t, 0).Stderr
 		late := strings.Contains(stderr, "no instance with a job store has replied in time")
 		if late {
+			t.Log("publish is repeated after:", stderr)
 			repeats++
 		}
 		return !late, stderr
