@@ -67,7 +67,10 @@ paths:
     get:
       summary: The jobs that run.
       responses:
-        "200": {description: The tasks., content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Task"}}}}}
+        "200":
+          description: The tasks.
+          headers: {Magne-Incomplete: {description: Names the replicas that did not answer. Their jobs are missing., schema: {type: string}}}
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Task"}}}}
         "503": {$ref: "#/components/responses/Problem"}
   /v1/jobs:
     get:
@@ -318,7 +321,6 @@ components:
         error: {type: string}
         mistakes: {type: array, items: {type: string}, description: Of the configuration.}
         changes: {type: array, items: {$ref: "#/components/schemas/Change"}, description: Those that a reload had made before it failed.}
-        tasks: {type: array, items: {$ref: "#/components/schemas/Task"}, description: The running jobs of the replicas that have answered.}
         detail: {$ref: "#/components/schemas/Readiness"}
     Well:
       type: object

@@ -103,19 +103,13 @@ func (c Client) Events(ctx context.Context, after uint64) ([]Event, error) {
 func (c Client) Tasks(ctx context.Context) ([]Task, error) {
 	var list []Task
 	err := c.get(ctx, "/v1/tasks", &list)
-	if incomplete, ok := errors.AsType[*IncompleteError](err); ok {
-		list = incomplete.tasks
-	}
 	return list, err
 }
 
-// IncompleteError says which replica is missing from a list of running tasks.
-type IncompleteError struct {
-	reason string
-	tasks  []Task
-}
+// IncompleteError says which replicas are missing from a list of running tasks.
+type IncompleteError string
 
-func (e *IncompleteError) Error() string { return e.reason }
+func (e IncompleteError) Error() string { return string(e) }
 
 // Status returns the summary of the tree; blocking and errors are those of Tree.
 func (c Client) Status(ctx context.Context) (*Status, error) {
@@ -162,14 +156,18 @@ func (c Client) ask(ctx context.Context, limit time.Duration, q request, into an
 	if err := json.Unmarshal(r.body, into); err != nil {
 		return fmt.Errorf("control: %s: decode answer: %w", c, err)
 	}
+	if r.incomplete != "" {
+		return IncompleteError(r.incomplete)
+	}
 	return nil
 }
 
 // reply is an HTTP response with any status code.
 type reply struct {
-	code   int
-	status string
-	body   []byte
+	code       int
+	status     string
+	body       []byte
+	incomplete string // the value of incompleteHeader
 }
 
 func (c Client) exchange(ctx context.Context, limit time.Duration, q request) (r reply, err error) {
@@ -194,7 +192,7 @@ func (c Client) exchange(ctx context.Context, limit time.Duration, q request) (r
 		return r, fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, err)
 	}
 	defer resp.Body.Close()
-	r = reply{code: resp.StatusCode, status: resp.Status}
+	r = reply{code: resp.StatusCode, status: resp.Status, incomplete: resp.Header.Get(incompleteHeader)}
 	r.body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return r, fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, err)
@@ -242,9 +240,6 @@ func (c Client) refused(r reply) error {
 	}
 	if json.Unmarshal(r.body, &p) != nil || p.Error == "" {
 		return fmt.Errorf("control: %s: unexpected answer %s", c, r.status)
-	}
-	if p.Tasks != nil {
-		return &IncompleteError{p.Error, p.Tasks}
 	}
 	switch r.code {
 	case http.StatusNotFound:

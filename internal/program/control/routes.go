@@ -48,7 +48,7 @@ func routes(closing <-chan struct{}, src Source) []route {
 type handlers struct {
 	src       Source
 	trees     *snapshots[*supervisor.Node]
-	taskLists *snapshots[[]Task]
+	taskLists *snapshots[taskList]
 	works     *snapshots[Work]
 	statuses  *snapshots[Status]
 	brokers   *snapshots[any]
@@ -66,14 +66,9 @@ func newHandlers(closing <-chan struct{}, src Source) *handlers {
 			}
 			return nil, errNoTree
 		}),
-		taskLists: newSnapshots(func() ([]Task, error) {
-			if src.Tasks == nil {
-				return []Task{}, nil
-			}
-			list, err := src.Tasks()
-			list = append([]Task{}, list...)
-			if err != nil {
-				return nil, &IncompleteError{err.Error(), list}
+		taskLists: newSnapshots(func() (list taskList, _ error) {
+			if src.Tasks != nil {
+				list.tasks, list.incomplete = src.Tasks()
 			}
 			return list, nil
 		}),
@@ -96,8 +91,22 @@ func (h *handlers) status(w http.ResponseWriter, r *http.Request) {
 	serveSnapshot(w, r, h.statuses, func(s Status) any { return s })
 }
 
+// incompleteHeader says why a list of tasks is incomplete. The status stays 200, so that older clients
+// still get the tasks of the other replicas.
+const incompleteHeader = "Magne-Incomplete"
+
+type taskList struct {
+	tasks      []Task
+	incomplete error
+}
+
 func (h *handlers) tasks(w http.ResponseWriter, r *http.Request) {
-	serveSnapshot(w, r, h.taskLists, func(list []Task) any { return list })
+	serveSnapshot(w, r, h.taskLists, func(list taskList) any {
+		if list.incomplete != nil {
+			w.Header().Set(incompleteHeader, list.incomplete.Error())
+		}
+		return append([]Task{}, list.tasks...)
+	})
 }
 
 func (h *handlers) broker(w http.ResponseWriter, r *http.Request) {

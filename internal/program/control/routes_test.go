@@ -39,7 +39,7 @@ func TestAnIncompleteListOfTasksComesWithAnError(t *testing.T) {
 	for _, want := range [][]Task{{}, {{ID: "7"}}} {
 		tasks := func() ([]Task, error) { return want, errors.New("copy/2 did not answer") }
 		got, err := Client{Socket: start(t, Source{Tree: sampleTree, Tasks: tasks})}.Tasks(t.Context())
-		if !errors.As(err, new(*IncompleteError)) || err.Error() != "copy/2 did not answer" || !cmp.Equal(got, want) {
+		if !errors.As(err, new(IncompleteError)) || err.Error() != "copy/2 did not answer" || !cmp.Equal(got, want) {
 			t.Errorf("got %v and %v, want %v and an IncompleteError", got, err, want)
 		}
 	}

@@ -82,13 +82,10 @@ func serveSnapshot[T any](w http.ResponseWriter, r *http.Request, s *snapshots[T
 	code := http.StatusServiceUnavailable
 	var body any
 	n, err := s.get(ctx)
-	incomplete, isIncomplete := errors.AsType[*IncompleteError](err)
 	switch {
 	case err == nil:
 		code = http.StatusOK
 		body = view(n)
-	case isIncomplete:
-		body = problem{Error: incomplete.reason, Tasks: incomplete.tasks}
 	case errors.Is(err, ErrNoBroker), errors.Is(err, ErrNotFound):
 		code = http.StatusNotFound
 		fallthrough
@@ -113,8 +110,6 @@ type problem struct {
 	// failure.
 	Mistakes []string `json:"mistakes,omitempty"`
 	Changes  []Change `json:"changes,omitempty"`
-	// For /v1/tasks: the tasks of the replicas that have answered, also if there are none.
-	Tasks []Task `json:"tasks,omitzero"`
 	// For /readyz: the state of each component.
 	Detail any `json:"detail,omitempty"`
 }

@@ -18,7 +18,7 @@ func NewInspectCmd(e *term.Env) *cobra.Command {
 		Short: "Show everything about one node of a running instance",
 		Long: "inspect shows the details of one node: its state and when it began, its counters, how close it is to its\n" +
 			"restart limit, its last error with the stack of the panic, and its children. It works even if actors are blocked.\n\n" +
-			healthText + "\nThe status covers the node and its descendants; an unknown node gives 2.",
+			healthText + "\nThe status covers the node and its descendants; an unknown node gives 2.\nA node of a replica that does not answer gives 3.",
 		Example: "  magne-actors inspect router:mail\n  magne-actors inspect mail/3 -o json",
 		Args:    oneNode,
 	}

@@ -83,7 +83,7 @@ func (l *runner) noRecord(ctx context.Context, id string) error {
 func (l *runner) runsWithoutRecord(ctx context.Context, id string) error {
 	tasks, listErr := l.client.Tasks(ctx) // without the list, the caller's general message applies
 	i := slices.IndexFunc(tasks, func(t control.Task) bool { return t.ID == id })
-	if i < 0 && !errors.As(listErr, new(*control.IncompleteError)) {
+	if i < 0 && !errors.As(listErr, new(control.IncompleteError)) {
 		return nil
 	}
 	// The job may have started since the caller read its record.
@@ -94,7 +94,7 @@ func (l *runner) runsWithoutRecord(ctx context.Context, id string) error {
 		return exit.UsageError(fmt.Errorf("job %s is running in pool %s, which keeps no records", display.Printable(id), tasks[i].Pool),
 			"`magne-actors tasks` shows it and `magne-actors cancel` cancels it; set store: true in that pool for records")
 	case hasNoRecord:
-		fmt.Fprintf(l.Stderr, "warning: %v. If the job is running there in a pool without records, this command does not reach it; check with `magne-actors tasks`\n", listErr)
+		fmt.Fprintf(l.Stderr, "warning: %v. The job may be running there in a pool without records; check with `magne-actors tasks`\n", listErr)
 	}
 	return nil
 }

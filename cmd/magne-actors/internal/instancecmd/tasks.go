@@ -26,7 +26,7 @@ func NewTasksCmd(e *term.Env) *cobra.Command {
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		list, err := l.client.Tasks(ctx)
-		incomplete, isIncomplete := errors.AsType[*control.IncompleteError](err)
+		incomplete, isIncomplete := errors.AsType[control.IncompleteError](err)
 		if err != nil && !isIncomplete {
 			return err
 		}

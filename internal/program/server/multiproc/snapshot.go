@@ -19,10 +19,6 @@ import (
 // snapshotTimeout is how long a snapshot waits for the replicas.
 const snapshotTimeout = 500 * time.Millisecond
 
-// detailTimeout is how long Inspect and Tasks wait, which have no cached answer to use instead. It is
-// below the two seconds that the control server allows.
-const detailTimeout = 1500 * time.Millisecond
-
 // cachedTree is a replica's supervision tree and the time when it was fetched.
 type cachedTree struct {
 	tree *supervisor.Node // already passed through Relabel; read-only
@@ -99,7 +95,7 @@ func (g *Group) measure(root *supervisor.Node) {
 func (g *Group) Inspect(id string) (*supervisor.Node, error) {
 	base, number := control.CutReplica(id)
 	if m := g.replica(number); m != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), detailTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), 3*snapshotTimeout)
 		defer cancel()
 		n, err := m.client.Inspect(ctx, base)
 		if err != nil {
@@ -121,7 +117,7 @@ func (g *Group) Inspect(id string) (*supervisor.Node, error) {
 // also fails while a replica starts or after it has exited, but then there is nothing to show.
 func timeoutError(number int, err error) error {
 	if cause, ok := errors.AsType[net.Error](err); ok && cause.Timeout() {
-		return fmt.Errorf("%s did not answer within %v", nodeID(number), detailTimeout)
+		return fmt.Errorf("%s did not answer in time", nodeID(number))
 	}
 	return nil
 }
@@ -163,10 +159,10 @@ func (m *replica) inspect(n *supervisor.Node) {
 	}
 }
 
-// Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most two seconds.
+// Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most half a second.
 // If a replica does not answer in time, Tasks returns the tasks of the others and an error.
 func (g *Group) Tasks() ([]control.Task, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), detailTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	var all []control.Task
 	var late []error
