@@ -76,6 +76,10 @@ func TestOperateUnderLoad(t *testing.T) {
 func cancelOne(t *testing.T, a *instance.App) string {
 	t.Helper()
 	tasks := instance.Decode[[]struct{ ID, Worker string }](t, a.Look(0, "tasks", "-o", "json"))
+	testenv.Eventually(t, "shell completion offers a running job within its time limit", func() (bool, any) {
+		offered := instance.Command(t, nil, "__complete", "cancel", "--socket", a.Socket, "").Stdout
+		return strings.Contains(offered, tasks[0].ID+"\t"), offered
+	})
 	i := slices.IndexFunc(tasks, func(task struct{ ID, Worker string }) bool { return task.Worker != "mail/1" })
 	instance.Contains(t, a.Look(0, "cancel", tasks[i].ID), "is cancelled: 1 job")
 	a.UntilNode("router:mail", "one less runs", func(n *supervisor.Node) bool { return instance.Number(n.Running) == len(tasks)-1 })

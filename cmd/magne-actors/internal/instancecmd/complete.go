@@ -26,7 +26,7 @@ func (l *runner) complete(cmd *cobra.Command, args []string, _ string) (names []
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
 	defer cancel()
-	if words[1] == "TASK" {
+	if words[1] == "ID" {
 		tasks, _ := client.Tasks(ctx) // without an instance there is nothing to offer
 		for _, t := range tasks {
 			names = append(names, cobra.CompletionWithDesc(t.ID, t.Name))
