@@ -302,17 +302,17 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 		})
 		_ = p.Cmd.Process.Signal(syscall.SIGKILL) // it may have ended
 		<-p.Exited
+		testenv.Eventually(t, "everything is back", func() (bool, any) {
+			left := map[string]bool{}
+			listed := delayedOf(t, r, "list", "--queue", queue, "-n", "10000", "-o", "json")
+			if listed.Code != 0 { // the broker has not yet noticed that the killed command is gone
+				return false, listed.Stderr
+			}
+			for _, m := range instance.Decode[[]waitingTask](t, listed.Stdout) {
+				left[m.ID] = true
+			}
+			return len(left) == n, len(left)
+		})
 	}
-	testenv.Eventually(t, "everything is back", func() (bool, any) {
-		left := map[string]bool{}
-		listed := delayedOf(t, r, "list", "--queue", queue, "-n", "10000", "-o", "json")
-		if listed.Code != 0 { // the broker has not yet noticed that the killed command is gone
-			return false, listed.Stderr
-		}
-		for _, m := range instance.Decode[[]waitingTask](t, listed.Stdout) {
-			left[m.ID] = true
-		}
-		return len(left) == n, len(left)
-	})
 	delayedOf(t, r, "cancel", "--queue", queue, "--yes").Want(t, 0)
 }

@@ -62,7 +62,10 @@ func TestJobCommands(t *testing.T) {
 	fails(5, "job job-2 is still running", "wait", "job-2", "--timeout", "1ms")
 	remote(token, "cancel", "job-2").Want(t, 0)
 	fails(4, "ended in the state cancelled", "wait", "job-2")
-	fails(2, "pool plain, which keeps no records", "cancel", "unrecorded")
+	testenv.Eventually(t, "the replica reports its job within half a second", func() (bool, any) {
+		stderr := remote(token, "status", "unrecorded").Want(t, 2).Stderr
+		return strings.Contains(stderr, "pool plain, which keeps no records"), stderr
+	})
 
 	first, next := list("--id", "job-", "--limit", "1")
 	second, end := list("--id", "job-", "--limit", "1", "--after", next)
@@ -78,6 +81,18 @@ func TestJobCommands(t *testing.T) {
 	fails(2, "has 10000 bytes, and the limit is 255", "status", strings.Repeat("x", 10_000))
 	fails(2, "is not the position of a page", "list", "--after", "x")
 	fails(0, "no worker has started a job with the id other", "cancel", "other")
+}
+
+func TestJobCancelRefusesARunningJobWithoutARecord(t *testing.T) {
+	t.Parallel()
+	e := instance.NewEndpoint(t)
+	a := instance.Start(t, instance.Setup{Pools: "work: {store: true, tasks: {t: {builtin: echo}}}\n" + instance.Hook("p", e.URL, "workers: 1")})
+	e.Hold()
+	defer e.Release()
+	a.Look(0, "publish", "--id", "unrecorded", "hook", "1")
+	e.HasBegun(t, 1)
+	got := instance.Command(t, nil, "job", "cancel", "unrecorded", "--socket", a.Socket).Want(t, 2)
+	instance.Contains(t, got.Stderr, "pool p, which keeps no records")
 }
 
 func TestSearchOnAnInstanceWithoutAStore(t *testing.T) {

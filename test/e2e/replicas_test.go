@@ -207,6 +207,12 @@ func TestCommandsReportAReplicaThatDoesNotAnswer(t *testing.T) {
 			return strings.Contains(got.Stdout, c.stdout) && strings.Contains(got.Stderr, "copy/1 did not answer"), got
 		})
 	}
+	watch := instance.Spawn(t, a.Dir, nil, nil, "tasks", "--watch", "--socket", a.Socket)
+	testenv.Eventually(t, "tasks --watch continues after a warning", func() (bool, any) {
+		stderr := watch.Stderr.String()
+		return strings.Count(stderr, "copy/1 did not answer") >= 2, stderr
+	})
+	watch.Kill()
 	awaitOutput(a, "inspect p/1@2")
 	a.Look(0, "worker", "signal", "copy/1", "CONT")
 	awaitOutput(a, "tasks")

@@ -84,7 +84,7 @@ func TestWatchSources(t *testing.T) {
 			}
 			a.Says("SyntaxError")
 			write("shop.py", "VERSION = 'first'")
-			a.Says("a source file has changed") // a routine restart can load the file before that
+			a.Says("a source file has changed") // the worker can restart with the new file before the watcher notices it
 			a.Healthy()
 			runs("first")
 

@@ -185,10 +185,12 @@ func TestReplicasAreOneInstance(t *testing.T) {
 			t.Errorf("inspect %s: got %+v and %v, want neither a node nor an error", id, n, err)
 		}
 	}
-	tasks, err := r.Tasks()
-	if err != nil {
-		t.Error(err)
-	}
+	var tasks []control.Task
+	r.until("all replicas list their tasks in time", func() bool {
+		var err error
+		tasks, err = r.Tasks()
+		return err == nil
+	})
 	var ids []string
 	for _, task := range tasks {
 		ids = append(ids, task.ID+" "+task.Worker)
@@ -320,18 +322,19 @@ func TestAReplicaThatDiesIsStartedAgain(t *testing.T) {
 
 func TestAReplicaThatHangsIsShownAsStale(t *testing.T) {
 	r := begin(t, 2, "good", nil).up()
-	r.Tree()
+	r.until("the tree of copy/2 is cached", func() bool { return r.node("p/1@2") != nil })
 	if err := r.do("signal copy/2 STOP"); err != nil {
 		t.Fatal(err)
 	}
-	r.until("it does not answer", func() bool { return r.node("copy/2").State == multiproc.Stale })
-	root := r.Tree()
-	if n := find(root, "copy/2"); n.State != multiproc.Stale || find(n, "p/1@2") == nil || find(root, "copy/1").State != "up" {
-		t.Errorf("got %s", tree(root))
-	}
-	if tasks, err := r.Tasks(); len(tasks) != 1 || err == nil || !strings.Contains(err.Error(), "copy/2 did not answer") {
-		t.Errorf("tasks: got %v and %v, want the task of copy/1 and an error about copy/2", tasks, err)
-	}
+	r.until("only copy/2 is stale, and it keeps its last tree", func() bool {
+		root := r.Tree()
+		n := find(root, "copy/2")
+		return n.State == multiproc.Stale && find(n, "p/1@2") != nil && find(root, "copy/1").State == "up"
+	})
+	r.until("Tasks returns the task of copy/1 and an error about copy/2", func() bool {
+		tasks, err := r.Tasks()
+		return len(tasks) == 1 && err != nil && strings.Contains(err.Error(), "copy/2 did not answer")
+	})
 	if n, err := r.Inspect("p/1@2"); err == nil {
 		t.Errorf("inspect p/1@2: got %v, want an error", n)
 	}
