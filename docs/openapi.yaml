@@ -69,7 +69,7 @@ paths:
       responses:
         "200":
           description: The tasks.
-          headers: {Magne-Incomplete: {description: Names the replicas that did not answer. Their jobs are missing., schema: {type: string}}}
+          headers: {Magne-Incomplete: {description: A human-readable reason why the jobs of some replicas are missing., schema: {type: string}}}
           content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Task"}}}}
         "503": {$ref: "#/components/responses/Problem"}
   /v1/jobs:

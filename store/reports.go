@@ -50,7 +50,7 @@ const (
 	// recordLag covers the usual time between the publication of a retry and the write of its record.
 	recordLag = 50 * time.Millisecond
 	// slowRecordLag covers that time on a busy database. A command that deletes or reschedules the retry waits
-	// this long, because the job's record would otherwise stay wrong. It is shorter than the 2 s that a
+	// up to this long, because the job's record would otherwise stay wrong. It is shorter than the 2 s that a
 	// shutdown waits for requests.
 	slowRecordLag = 1500 * time.Millisecond
 )

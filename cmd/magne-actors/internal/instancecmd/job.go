@@ -79,7 +79,7 @@ func (l *runner) noRecord(ctx context.Context, id string) error {
 }
 
 // runsWithoutRecord returns an error if the job is running although it has no record. The store can
-// then neither report its end nor cancel it.
+// then neither report its end nor cancel it. If a replica does not answer, it warns that the job may run there.
 func (l *runner) runsWithoutRecord(ctx context.Context, id string) error {
 	tasks, listErr := l.client.Tasks(ctx) // without the list, the caller's general message applies
 	i := slices.IndexFunc(tasks, func(t control.Task) bool { return t.ID == id })
@@ -128,7 +128,7 @@ func cancelJob(ctx context.Context, l *runner, id string) error {
 		ended := fmt.Errorf("job %s was not cancelled: it has already ended in the state %s", name, r.State)
 		return errors.Join(l.Print(r, ""), exit.Failed(exit.CodeError, ended, "%s shows the details", statusCommand(id)))
 	case r.Task == "" && r.Step == "":
-		fmt.Fprintf(l.Stderr, "no worker has started a job with the id %s, so check the id; if the job is queued or delayed for a pool with store: true, it will not run\n", name)
+		fmt.Fprintf(l.Stderr, "according to the job store, no worker has started a job with the id %s, so check the id; if the job is queued or delayed for a pool with store: true, it will not run\n", name)
 	}
 	return l.Print(r, "job "+name+" is cancelled\n")
 }
