@@ -17,7 +17,7 @@ func TestMayOnAConnectionThatIsAlreadyBlocked(t *testing.T) {
 	node := testenv.Private(t, testenv.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer cancel()
-	if out, err := node.Ctl(ctx, "set_vm_memory_high_watermark", "absolute", "1MB"); err != nil {
+	if out, err := node.Ctl(ctx, "set_vm_memory_high_watermark", "0.000001"); err != nil {
 		t.Fatal(err, out)
 	}
 	a, err := Dialer{URL: node.URL}.Admin(ctx)

@@ -145,6 +145,7 @@ func (n *Node) env() []string {
 		"ERL_EPMD_ADDRESS=127.0.0.1",
 		"ERL_AFLAGS=-start_epmd false", // an epmd started by Erlang could take our epmd's port and never exit
 		"ERL_CRASH_DUMP=" + in("erl_crash.dump"),
+		"RABBITMQ_CTL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // busy waiting slows rabbitmqctl on a busy machine
 		"RABBITMQ_NODENAME=" + n.Name,
 		"RABBITMQ_DIST_PORT=" + strconv.Itoa(n.ports.dist),
 		"RABBITMQ_CONF_ENV_FILE=" + in("no-rabbitmq-env.conf"),
