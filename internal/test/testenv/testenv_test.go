@@ -162,9 +162,11 @@ func TestLife(t *testing.T) {
 	if _, err := os.Stat(n.Dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the directory %s outlived the node: %v", n.Dir, err)
 	}
-	if out := processesOf(t, n.Dir); out != "" {
-		t.Errorf("processes outlived the node:\n%s", out)
-	}
+	// erl_child_setup exits only when it has noticed the end of the Erlang VM.
+	testenv.Eventually(t, "no process of the node is left", func() (bool, any) {
+		left := processesOf(t, n.Dir)
+		return left == "", left
+	})
 }
 
 func TestStartGivesUp(t *testing.T) {
