@@ -9,7 +9,7 @@
 // A snapshot is a folder of text files. It lists the exported Go names with their types and
 // documentation, the help of all commands, the keys of magne.yaml, the metrics, the control API, exit
 // statuses, the fields of JSON output, and the topology declared on the broker. test/surface/released
-// has a snapshot of each release; -exact compares with the newest.
+// has the snapshot of the latest release, which was itself compatible with the earlier ones.
 //
 // The comparison parses the files into declarations, fields, flags with their defaults, and keys.
 // Each one that is gone or has changed is reported with its file and line in the snapshot, and makes
@@ -61,7 +61,7 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	flags := flag.NewFlagSet("surface", flag.ContinueOnError)
 	dir := flags.String("C", ".", "the source tree to check")
 	write := flags.String("o", "", "write a snapshot into this folder instead of comparing")
-	against := flags.String("against", "", "the snapshot to compare with (default: those of all releases)")
+	against := flags.String("against", "", "the snapshot to compare with (default: that of the latest release)")
 	exact := flags.Bool("exact", false, "compare every byte, not only names and types")
 	if err := flags.Parse(args); err != nil {
 		return false, err

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// releasesDir has a snapshot for each release. Their names sort from oldest to newest.
+// releasesDir has the snapshot of the latest release. While a release is being recorded, it has two.
 const releasesDir = "test/surface/released"
 
 // releases returns the folders of the snapshots below root, the oldest first.
