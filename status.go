@@ -10,6 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -89,7 +90,7 @@ func request(ctx context.Context, to Caller, result, kwargs any, name, id string
 	if err := store.CheckID(id); err != nil {
 		return fmt.Errorf("magne: %w", err)
 	}
-	m := &task.Message{Name: name, ID: rand.Text()} // by its id, a repeated signal counts once
+	m := &task.Message{Name: name}
 	args := append([]any{id}, more...)
 	if deadline, ok := ctx.Deadline(); ok && name == store.TaskWait {
 		args = append(args, max(0, time.Until(deadline).Seconds()*0.9)) // leaves time for the reply
@@ -109,6 +110,7 @@ func request(ctx context.Context, to Caller, result, kwargs any, name, id string
 }
 
 func callStore(ctx context.Context, to Caller, m *task.Message, result any) error {
+	m.ID = rand.Text() // by its id, a repeated signal counts once
 	raw, err := to.Call(ctx, store.Queue, m)
 	if errors.Is(err, broker.ErrUnknown) && ctx.Err() == nil { // a restart of the broker has lost the reply
 		raw, err = to.Call(ctx, store.Queue, m)
@@ -117,7 +119,7 @@ func callStore(ctx context.Context, to Caller, m *task.Message, result any) erro
 		err = fmt.Errorf("no instance with a job store has ever been started on this broker: %w", err)
 	}
 	if err != nil {
-		return err
+		return job.WithoutRequestID(err, m.ID)
 	}
 	return json.Unmarshal(raw, result)
 }

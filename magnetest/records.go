@@ -102,7 +102,7 @@ func (r *Recorder) answer(ctx context.Context, m *task.Message) (json.RawMessage
 		value = found
 	}
 	if err != nil {
-		return nil, &publisher.TaskError{State: job.Failed, Kind: store.KindInvalid, Message: err.Error()}
+		return nil, &publisher.TaskError{ID: m.ID, State: job.Failed, Kind: store.KindInvalid, Message: err.Error()}
 	}
 	return json.Marshal(value)
 }

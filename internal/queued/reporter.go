@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"sync"
 	"time"
 
@@ -179,13 +180,14 @@ func (r *Reporter) addSilence(began time.Time) time.Duration {
 func (r *Reporter) call(ctx context.Context, report *job.Report, reply *job.ReportResult) error {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	c, err := r.publish(ctx, report)
+	id := uuid.NewString()
+	c, err := r.publish(ctx, id, report)
 	if err != nil {
 		return err
 	}
 	raw, err := c.Result(ctx)
 	if err != nil {
-		return err
+		return job.WithoutRequestID(err, id)
 	}
 	return json.Unmarshal(raw, reply)
 }
@@ -193,20 +195,20 @@ func (r *Reporter) call(ctx context.Context, report *job.Report, reply *job.Repo
 // post ignores the reply. It still asks for one, because a request without a caller can become a dead letter.
 func (r *Reporter) post(ctx context.Context, report *job.Report) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
-	c, err := r.publish(ctx, report)
+	c, err := r.publish(ctx, uuid.NewString(), report)
 	cancel()
 	if err == nil {
 		_, _ = c.Result(ctx) // returns at once, and releases the call
 	}
 }
 
-func (r *Reporter) publish(ctx context.Context, report *job.Report) (Call, error) {
+func (r *Reporter) publish(ctx context.Context, id string, report *job.Report) (Call, error) {
 	kwargs, err := json.Marshal(report)
 	if err != nil {
 		return nil, err
 	}
 	// An instance that does not know the keyword arguments answers with the status of the id "-".
-	m := &task.Message{ID: uuid.NewString(), Name: requestTask, Args: []byte(`["-"]`), Kwargs: kwargs, Expires: time.Now().Add(requestLifetime)}
+	m := &task.Message{ID: id, Name: requestTask, Args: []byte(`["-"]`), Kwargs: kwargs, Expires: time.Now().Add(requestLifetime)}
 	p, err := job.Publication(codec.JSON{}, requestQueue, m, time.Now())
 	if err != nil {
 		return nil, err
@@ -249,6 +251,8 @@ func explain(err error) string {
 		return "no instance with a job store has ever been started on this broker: start one"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "no instance with a job store has replied in time: check that one is running"
+	case strings.Contains(err.Error(), job.StoreRequest):
+		return fmt.Sprintf("%v; check `magne-actors status`", err)
 	}
 	return fmt.Sprintf("the request to the job store has failed: %v; check `magne-actors status`", err)
 }

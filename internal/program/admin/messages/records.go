@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -106,7 +108,7 @@ func (r *records) call(ctx context.Context, name string, kwargs, result any) err
 func (r *records) callWithin(ctx context.Context, timeout time.Duration, name string, kwargs, result any) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
 	defer cancel()
-	m := &task.Message{Name: name}
+	m := &task.Message{Name: name, ID: uuid.NewString()}
 	if name == store.TaskStatus { // an instance that does not know the keyword arguments answers for this id
 		m.Args = []byte(`["-"]`)
 	}
@@ -121,7 +123,7 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 		return fmt.Errorf("%w within %v", errNoReply, timeout)
 	}
 	if err != nil || len(raw) == 0 {
-		return err
+		return job.WithoutRequestID(err, m.ID)
 	}
 	return json.Unmarshal(raw, result)
 }
