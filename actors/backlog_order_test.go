@@ -118,7 +118,8 @@ func (r *orderRig) started() string {
 
 func (r *orderRig) awaitStarts(n int) {
 	r.t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); len(r.started()) < n; wait(100 * time.Millisecond) {
+	enough := func() bool { return len(r.started()) >= n }
+	for deadline := time.Now().Add(3 * time.Minute); !holdsWhenIdle(enough); wait(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			r.t.Fatalf("got the starts %s, want %d starts", r.started(), n)
 		}

@@ -101,7 +101,7 @@ func (r *stepsRig) signal(id, name, value string) {
 // within lets time pass until the condition holds. Each simulated second costs a few statements.
 func (r *stepsRig) within(limit time.Duration, what string, holds func() bool) {
 	r.t.Helper()
-	for begin := time.Now(); !holds(); wait(50 * time.Millisecond) {
+	for begin := time.Now(); !holdsWhenIdle(holds); wait(50 * time.Millisecond) {
 		if time.Since(begin) > limit {
 			r.t.Fatalf("not within %v: %s", limit, what)
 		}

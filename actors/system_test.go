@@ -137,11 +137,18 @@ func TestEveryTaskIsRunAndAcked(t *testing.T) {
 // until lets time pass until the condition holds.
 func (r *rig) until(what string, holds func() bool) {
 	r.t.Helper()
-	for begin := time.Now(); !holds(); wait(100 * time.Millisecond) {
+	for begin := time.Now(); !holdsWhenIdle(holds); wait(100 * time.Millisecond) {
 		if time.Since(begin) > time.Hour {
 			r.t.Fatalf("not within an hour: %s", what)
 		}
 	}
+}
+
+// holdsWhenIdle checks the condition when all other goroutines of the bubble are blocked. The caller can then
+// also check whatever else happens at the same simulated time.
+func holdsWhenIdle(holds func() bool) bool {
+	synctest.Wait()
+	return holds()
 }
 
 func TestReady(t *testing.T) {
