@@ -49,8 +49,9 @@ func TestAProgramThatIsNotThereParksItsPool(t *testing.T) {
 			t.Errorf("a message is a copy for attempt %v", n)
 		}
 	}
+	r.soon("the tree shows the pool as failed", func() bool { return find(r.system.Tree(), "pool:work").State == "failed" })
 	pool := find(r.system.Tree(), "pool:work")
-	if pool.State != "failed" || !strings.Contains(pool.LastError, "the program cannot be started") || !strings.Contains(pool.LastError, program) {
+	if !strings.Contains(pool.LastError, "the program cannot be started") || !strings.Contains(pool.LastError, program) {
 		t.Errorf("the pool is %s: %q", pool.State, pool.LastError)
 	}
 	r.expect(os.Symlink(where, program))

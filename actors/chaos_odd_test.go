@@ -17,6 +17,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -131,11 +132,11 @@ func oddChaos(t *testing.T, mode Mode, n int) {
 	})
 	bstop()
 	breaker.Wait()
-	wait(200 * time.Millisecond)
-	for i := range p.workers.all() {
-		if a, r, ab := p.workers.all()[i].mailboxFill.Load(), p.workers.all()[i].running.Load(), p.workers.all()[i].abandoned.Load(); a != 0 || r != 0 || ab != 0 {
-			t.Errorf("w%d assigned %d running %d abandoned %d", i, a, r, ab)
-		}
+	for i, w := range p.workers.all() {
+		testenv.Eventually(t, fmt.Sprintf("worker %d has no assigned, running or abandoned task", i), func() (bool, any) {
+			counts := [3]int64{w.mailboxFill.Load(), w.running.Load(), w.abandoned.Load()}
+			return counts == [3]int64{}, counts
+		})
 	}
 	nn := find(s.Tree(), "router:work")
 	t.Logf("late %d crashes %d router restarts %d lasterr %q acked %d", late.Load(), crashes.Load(), *nn.Restarts, nn.LastError, b.Acked())

@@ -189,7 +189,10 @@ func breakThings(ctx context.Context, b *fakebroker.Broker, p *pool) {
 // idle reports whether nothing is left to do. A retry in the delay queues is neither in the
 // queue nor in a pool.
 func idle(b *fakebroker.Broker, p *pool) bool {
-	return b.Delayed() == 0 && b.Unsettled() == 0 && b.Len("work") == 0 && held(p) == 0
+	acked := b.Acked()
+	// The counts are read in the order in which a message moves, including its return to the queue.
+	empty := b.Delayed()+b.Len("work")+b.Unsettled()+b.Len("work") == 0 && held(p) == 0
+	return empty && b.Acked() == acked // a job that was acked meanwhile may have left a retry
 }
 
 func held(p *pool) int64 {

@@ -256,6 +256,7 @@ func TestSuspectsOutliveTheirRouter(t *testing.T) {
 	const good = 100
 	c.publish(good, 50)
 	c.alone(1)
+	c.soon("it has recorded its second start", func() bool { return c.begun()["poison"] == 2 })
 	c.expect(c.system.Restart(t.Context(), "router:work"))
 	c.soon("it has begun once more", func() bool { return c.begun()["poison"] == 3 })
 	c.alone(1)

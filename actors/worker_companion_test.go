@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/supervisor"
-	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
 // TestCompanion: it answers while the workers are busy, takes no task of the queue, comes back
@@ -45,7 +44,7 @@ func TestCompanion(t *testing.T) {
 	}
 	r.soon("both are done", func() bool { return r.stats().Acked == 2 })
 
-	pool.Process = &process.Options{Spec: pool.Process.Spec}
+	pool.Process = new(*pool.Process)
 	pool.Process.Spec.Env = append(slices.Clone(pool.Process.Spec.Env), "VERSION=2")
 	if err := r.system.ReplacePool(t.Context(), pool); err != nil {
 		t.Fatal(err)

@@ -46,7 +46,9 @@ def wrong():
 
 @app.task
 def nap(s):
-    time.sleep(s)
+    # A signal that arrives just before a sleep is handled only after it.
+    for _ in range(round(s / 0.05)):
+        time.sleep(0.05)
 
 @app.task
 def ignore(*args):
@@ -82,6 +84,8 @@ func processRig(t *testing.T, change func(*Pool), more ...func(*Options)) (*rig,
 	pool := withQueue(Pool{Mode: Process, Workers: 2, Process: &process.Options{Spec: process.Spec{
 		Command: []string{"python3", script}, Env: []string{"PATH=" + os.Getenv("PATH"), "PYTHONPATH=" + sdk, "PYTHONDONTWRITEBYTECODE=1"},
 	}}, Retry: Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: time.Millisecond}}})
+	pool.Process.StartTimeout = testenv.Timeout
+	pool.Process.WriteTimeout = testenv.Timeout
 	if change != nil {
 		change(&pool)
 	}
@@ -153,11 +157,10 @@ func TestPythonWorkersRunTasks(t *testing.T) {
 			t.Errorf("%s: no dead letter with reason %s", id, want)
 		}
 	}
-	r.soon("both are up again", func() bool { return r.stats().Workers == 2 })
-	n := find(r.system.Tree(), "work/1")
-	if n.Kind != "slot" || n.PID == nil {
-		t.Errorf("slot: %+v", n)
-	}
+	testenv.Eventually(t, "both are up again, and the tree shows a process", func() (bool, any) {
+		n := find(r.system.Tree(), "work/1")
+		return r.stats().Workers == 2 && n.Kind == "slot" && n.PID != nil, n
+	})
 	r.expect(finish())
 }
 
