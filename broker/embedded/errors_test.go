@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
@@ -41,7 +42,6 @@ func TestChannelErrors(t *testing.T) {
 
 // TestConnectionErrors checks that connection.close describes each protocol error.
 func TestConnectionErrors(t *testing.T) {
-	b := open(t, embedded.Options{})
 	method := func(channel uint16, m wire.Method) []byte { return wire.AppendMethodFrame(nil, channel, m) }
 	header := wire.AppendContentHeader(nil, 1, wire.ClassBasic, []byte{0, 0}, 3)
 	publish := method(1, &wire.BasicPublish{RoutingKey: "q"})
@@ -74,19 +74,21 @@ func TestConnectionErrors(t *testing.T) {
 		"immediate":       {append(append(method(1, &wire.BasicPublish{RoutingKey: "q", Immediate: true}), header...), wire.AppendBody(nil, 1, []byte("abc"), 0)...), connectionClose(540, "NOT_IMPLEMENTED - immediate=true", &wire.BasicPublish{})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := rawChannel(t, b)
-			r.write(c.bytes)
-			_, m := r.recv()
-			got, ok := m.(*wire.ConnectionClose)
-			if !ok {
-				t.Fatalf("got %+v", m)
-			}
-			if !strings.HasPrefix(got.ReplyText, c.want.ReplyText) || got.ReplyCode != c.want.ReplyCode || got.ClassID != c.want.ClassID || got.MethodID != c.want.MethodID {
-				t.Errorf("got %+v, want %+v", got, c.want)
-			}
-			r.send(1, &wire.ChannelOpen{}) // is ignored
-			r.send(0, &wire.ConnectionCloseOk{})
-			r.wantEOF()
+			synctest.Test(t, func(t *testing.T) { // the broker waits only 2 s for connection.close-ok
+				r := rawChannel(t, open(t, embedded.Options{}))
+				r.write(c.bytes)
+				_, m := r.recv()
+				got, ok := m.(*wire.ConnectionClose)
+				if !ok {
+					t.Fatalf("got %+v", m)
+				}
+				if !strings.HasPrefix(got.ReplyText, c.want.ReplyText) || got.ReplyCode != c.want.ReplyCode || got.ClassID != c.want.ClassID || got.MethodID != c.want.MethodID {
+					t.Errorf("got %+v, want %+v", got, c.want)
+				}
+				r.send(1, &wire.ChannelOpen{}) // is ignored
+				r.send(0, &wire.ConnectionCloseOk{})
+				r.wantEOF()
+			})
 		})
 	}
 }

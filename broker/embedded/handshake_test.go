@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func TestWrongProtocol(t *testing.T) {
@@ -99,17 +100,19 @@ func TestHandshakeErrors(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := rawDial(t, open(t, embedded.Options{}))
-			if c.tune {
-				r.login()
-			} else {
-				r.write([]byte(wire.ProtocolHeader))
-				r.recv()
-			}
-			r.send(0, c.methods...)
-			r.want(0, c.want)
-			r.send(0, &wire.ConnectionCloseOk{})
-			r.wantEOF()
+			synctest.Test(t, func(t *testing.T) { // the broker waits only 2 s for connection.close-ok
+				r := rawDial(t, open(t, embedded.Options{}))
+				if c.tune {
+					r.login()
+				} else {
+					r.write([]byte(wire.ProtocolHeader))
+					r.recv()
+				}
+				r.send(0, c.methods...)
+				r.want(0, c.want)
+				r.send(0, &wire.ConnectionCloseOk{})
+				r.wantEOF()
+			})
 		})
 	}
 }
@@ -200,7 +203,7 @@ func TestConnectionLimit(t *testing.T) {
 // TestPendingLimit checks that connections that never log in are dropped, oldest first, to make room
 // for new ones, and that they do not affect Dial.
 func TestPendingLimit(t *testing.T) {
-	b := open(t, embedded.Options{})
+	b := open(t, embedded.Options{Limits: embedded.Limits{Handshake: time.Hour}})
 	addr := listen(t, b)
 	silent := func() *raw {
 		nc, err := net.Dial("tcp", addr)
@@ -217,7 +220,7 @@ func TestPendingLimit(t *testing.T) {
 	settled(t, func() bool { return len(b.Status().Connections) == 256 })
 	rawDial(t, b).open(0)
 	dialTCP(t, addr)
-	first.nc.SetReadDeadline(time.Now().Add(10 * time.Second))
+	first.nc.SetReadDeadline(time.Now().Add(testenv.Timeout))
 	if _, err := first.nc.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the oldest: %v", err)
 	}

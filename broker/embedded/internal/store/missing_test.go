@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 )
 
 // TestFilesTakenAway checks that no message is confirmed while the files are missing from the
@@ -19,7 +20,7 @@ func TestFilesTakenAway(t *testing.T) {
 			return errors.Join(os.Mkdir(aside, 0o700), os.Rename(filepath.Join(dir, journalName), filepath.Join(aside, journalName)))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		test := func(t *testing.T) {
 			root := t.TempDir()
 			dir, aside := filepath.Join(root, "data"), filepath.Join(root, "aside")
 			o := Options{Dir: dir, ReserveBytes: 1}
@@ -72,6 +73,8 @@ func TestFilesTakenAway(t *testing.T) {
 			if len(x.live) != 2 || x.live[Ref{1, 1}].body != "before" || x.live[Ref{1, 4}].body != "after" || len(x.meta) != 0 {
 				t.Errorf("after reopening: %v, %v", x.live, x.meta)
 			}
-		})
+		}
+		// In real time, the periodic check could notice the loss before the write does.
+		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 }
