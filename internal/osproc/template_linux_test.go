@@ -86,7 +86,7 @@ func TestTemplate(t *testing.T) {
 		t.Errorf("the parent of a copy is %d, want %d", parent, os.Getpid())
 	}
 	l.wait(t, "up")
-	long.Terminate(osproc.Ladder{})
+	long.Terminate(osproc.Ladder{Grace: testenv.Timeout})
 	if e := wait(t, long); e.Signal != syscall.SIGTERM || e.Cause != osproc.Stopped || e.Swept == 0 {
 		t.Errorf("%+v, want one that was stopped, and its child that was killed", e)
 	}

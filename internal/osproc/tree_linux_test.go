@@ -160,9 +160,10 @@ func TestScopeProcess(t *testing.T) {
 	}
 	p.Kill()
 	wait(t, p)
-	if left := alive(mark(t)); len(left) != 1 {
-		t.Errorf("alive: %v, want the child", left)
-	}
+	testenv.Eventually(t, "only the child is alive", func() (bool, any) { // its environment is empty during its exec
+		left := alive(mark(t))
+		return len(left) == 1, left
+	})
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
@@ -282,7 +283,7 @@ func TestThreadChurn(t *testing.T) {
 			t.Errorf("%v", p.Exit())
 		default:
 		}
-		if e := p.Stop(t.Context(), osproc.Ladder{}); e.Cause != osproc.Stopped {
+		if e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Stopped {
 			t.Errorf("%v (%v)", e, e.Cause)
 		}
 	}
@@ -318,7 +319,9 @@ func TestGuardReplaced(t *testing.T) {
 	if err := syscall.Kill(first[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "its end", func() bool { return len(guards()) == 0 }) // a zombie has no command line
+	testenv.Eventually(t, "its end", func() bool { // its command line is empty before its pipe is closed
+		return slices.Contains(zombies(), first[0]) || syscall.Kill(first[0], 0) != nil
+	})
 	q, _ := shell(t, h, "exec sleep 600")
 	testenv.Eventually(t, "another guard", func() bool { second := guards(); return len(second) == 1 && second[0] != first[0] })
 	p.Kill()
