@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -19,7 +20,9 @@ worker = Worker()
 @worker.task
 def cleans(file):
     try:
-        time.sleep(600)
+        open(file + ".started", "w").close()
+        while True:  # a signal that arrives just before a sleep is handled only after it
+            time.sleep(0.05)
     finally:
         open(file, "w").close()
 @worker.task
@@ -40,13 +43,26 @@ func TestATaskCleansUpAtTheHardLimit(t *testing.T) {
 	for _, name := range []string{"cleans", "returns", "hangs"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			timeout := process.Timeout{Hard: 100 * time.Millisecond, CleanUp: true}
+			if name != "hangs" { // that task uses up all its time for cleaning up
+				timeout.KillAfter = testenv.Timeout
+			}
 			g := newRig(t, rigOptions{options: process.Options{
-				Pool: "mail", Timeout: process.Timeout{Hard: time.Second, CleanUp: true},
+				Pool: "mail", Timeout: timeout,
 				Spec: process.Spec{Command: []string{"python3", "-c", cleaningWorker}, Env: []string{"PYTHONPATH=../../sdk/python", "PATH=" + os.Getenv("PATH")}},
 			}})
 			g.ready()
 			file := filepath.Join(t.TempDir(), "cleaned")
-			err := g.do(name, strconv.Quote(file))
+			starting, started := context.WithCancel(t.Context())
+			blockSlot := func(time.Time) { <-starting.Done() } // so that the limit cannot interrupt the task before its try block
+			result := make(chan error, 1)
+			go func() { result <- g.slots[0].Offer(t.Context(), message(name, strconv.Quote(file)), blockSlot) }()
+			g.await("the task has started", func() bool {
+				_, err := os.Stat(file + ".started")
+				return err == nil
+			})
+			started()
+			err := <-result
 			if lost, ok := errors.AsType[*process.LostError](err); !ok || lost.Why != process.WhyTimeout {
 				t.Errorf("got %v, want a worker that was stopped for its timeout", err)
 			}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -41,31 +42,35 @@ func TestFaultsInATask(t *testing.T) {
 		{task: "second hello", why: process.WhyProtocol, text: "a second hello"},
 		{task: "two replies"},
 		{task: "closes its pipe", why: process.WhyProtocol, text: "closed its pipe"},
-		{task: "stops", why: process.WhyTimeout, text: "stopped by", soon: hardTimeout},
+		{task: "stops", why: process.WhyTimeout, text: "stopped by", soon: func(o *process.Options) { o.Timeout.KillAfter = testenv.Timeout }},
 		{task: "stops", why: process.WhyWatchdog, text: "sent no heartbeat or other frame for", soon: func(o *process.Options) { o.Watchdog = 100 * time.Millisecond }},
 		{task: "dies", why: process.WhyExit, text: "killed by SIGKILL"},
 		{task: "exits", why: process.WhyExit, text: "exit status 0"},
 		{task: "says a half", why: process.WhyExit, text: "exit status 1"},
-		{task: "hangs", why: process.WhyTimeout, text: "the job did not stop at its timeout, and had run for", soon: hardTimeout},
-		{task: "hangs with a family", why: process.WhyTimeout, text: "killed by the supervisor", soon: hardTimeout},
+		{task: "hangs", why: process.WhyTimeout, text: "the job did not stop at its timeout, and had run for"},
+		{task: "hangs with a family", why: process.WhyTimeout, text: "killed by the supervisor"},
 		{task: "grows and grows", why: process.WhyMemory, text: "hard limit of 100 MiB", soon: func(o *process.Options) { o.Recycle.MaxRSSHard = 100 << 20 }},
 		{task: "print"},
 		{task: "progress"},
 	} {
 		t.Run(tt.task, func(t *testing.T) {
 			t.Parallel()
-			o := options("worker", t.Name())
+			o := options("first has heartbeats", t.Name())
+			setCancelGrace(&o, 200*time.Millisecond)
 			mark := "PROCESS_TEST=" + t.Name() + strconv.Itoa(os.Getpid())
 			o.Spec.Env = append(o.Spec.Env, mark)
 			if tt.soon != nil {
 				tt.soon(&o)
 			}
 			g := newRig(t, rigOptions{options: o})
-			if err := g.runHealthyTask(); err != nil {
-				t.Fatalf("before: %v", err)
+			g.ready()
+			if o.Watchdog == 0 { // a healthy task could miss the short limit too
+				if err := g.persist("ok"); err != nil {
+					t.Fatalf("before: %v", err)
+				}
 			}
 			pid := g.pid()
-			err := g.do(tt.task)
+			err := g.runFault(tt.task, tt.why)
 			lost, _ := errors.AsType[*process.LostError](err)
 			switch {
 			case tt.why == "" && err != nil:
@@ -76,7 +81,7 @@ func TestFaultsInATask(t *testing.T) {
 			if tt.why != "" || tt.task == "two replies" {
 				g.await("another process", func() bool { n := g.node(0); return n.PID != nil && *n.PID != pid })
 			}
-			if err := g.runHealthyTask(); err != nil {
+			if err := g.persist("ok"); err != nil {
 				t.Errorf("after: %v", err)
 			}
 			if err := g.stop(); err != nil {
@@ -94,21 +99,19 @@ func TestFaultsInATask(t *testing.T) {
 	})
 }
 
-// runHealthyTask runs the task "ok". On a busy machine even that task can exceed a short timeout or
-// watchdog limit, and then it gets up to three attempts.
-func (g *rig) runHealthyTask() (err error) {
+// runFault runs a task that misbehaves. If the task is to time out, its deadline passes only when it hangs.
+func (g *rig) runFault(name, why string) error {
 	g.t.Helper()
-	for range 3 {
-		err = g.persist("ok")
-		lost, ok := errors.AsType[*process.LostError](err)
-		if !ok || lost.Why != process.WhyTimeout && lost.Why != process.WhyWatchdog {
-			break
-		}
+	if why != process.WhyTimeout {
+		return g.do(name)
 	}
-	return err
+	ctx, cancel := context.WithCancelCause(g.t.Context())
+	result := make(chan error, 1)
+	go func() { result <- g.slots[0].Run(ctx, message(name)) }()
+	g.awaitHang()
+	cancel(context.DeadlineExceeded)
+	return <-result
 }
-
-func hardTimeout(o *process.Options) { o.Timeout.Hard = 200 * time.Millisecond }
 
 // marked returns the running processes that have the variable in their environment.
 func marked(variable string) []string {
@@ -231,6 +234,7 @@ func TestADeafWorker(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	o := options("worker")
+	setCancelGrace(&o, testenv.Timeout)
 	g := newRig(t, rigOptions{options: o})
 	g.ready()
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -33,10 +33,12 @@ worker.run({ close: () => require('node:fs').writeFileSync('closed', '') })`
 func launched(t *testing.T, command ...string) (*rig, string) {
 	t.Helper()
 	dir := t.TempDir()
-	g := newRig(t, rigOptions{options: process.Options{Pool: "mail", Spec: process.Spec{
+	o := process.Options{Pool: "mail", ExitTimeout: testenv.Timeout, Spec: process.Spec{
 		Command: append([]string{testenv.Program(t, "node"), "-e", launcher}, command...), Dir: dir,
 		Env: []string{"SDK=" + testenv.File(t, "sdk"), "PYTHONPATH=" + testenv.File(t, "sdk/python"), "PATH=" + os.Getenv("PATH")},
-	}}})
+	}}
+	setCancelGrace(&o, testenv.Timeout)
+	g := newRig(t, rigOptions{options: o})
 	g.ready()
 	return g, dir
 }
@@ -83,7 +85,8 @@ worker = Worker()
 def waits():
     try:
         pathlib.Path("started").touch()
-        time.sleep(600)
+        while True:  # a signal that arrives just before a sleep is handled only after it
+            time.sleep(0.05)
     except Cancelled:
         pathlib.Path("cancelled").touch()
         raise

@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,6 +67,12 @@ func options(role string, args ...string) process.Options {
 	}
 }
 
+// setCancelGrace sets the time that a cancelled task gets to end. Other tasks do not time out.
+func setCancelGrace(o *process.Options, grace time.Duration) {
+	o.Timeout.Soft = time.Hour
+	o.Timeout.Hard = time.Hour + grace
+}
+
 func newRig(t testing.TB, r rigOptions) *rig {
 	t.Helper()
 	host, err := process.NewHost(process.HostOptions{})
@@ -74,6 +81,8 @@ func newRig(t testing.TB, r rigOptions) *rig {
 	}
 	r.slots = max(r.slots, 1)
 	r.options.Host = host
+	r.options.StartTimeout = cmp.Or(r.options.StartTimeout, testenv.Timeout)
+	r.options.WriteTimeout = cmp.Or(r.options.WriteTimeout, testenv.Timeout)
 	g := &rig{t: t, sys: supervisor.NewSystem(nil), host: host, able: make([]atomic.Bool, r.slots), note: make(chan struct{}, 1)}
 	for i := range r.slots {
 		s := process.NewSlot("mail/"+strconv.Itoa(i+1), r.options)
@@ -199,6 +208,12 @@ func (g *rig) persist(name string, args ...string) error {
 			return err
 		}
 	}
+}
+
+// awaitHang blocks until the task in the first slot has called reportHang.
+func (g *rig) awaitHang() {
+	g.t.Helper()
+	g.await("the task hangs", func() bool { return strings.Contains(g.node(0).Progress, "about to hang") })
 }
 
 // hold starts a task in the first slot, and returns when it runs. The task ends 200 ms after release is

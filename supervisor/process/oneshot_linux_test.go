@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -84,8 +85,12 @@ func oneshot(t *testing.T, script string, change ...func(*process.Options)) (*pr
 	for _, f := range change {
 		f(&o)
 	}
+	o.Timeout.KillAfter = cmp.Or(o.Timeout.KillAfter, testenv.Timeout)
 	return process.NewOneshot(o), log
 }
+
+// awaitStart makes a script wait until Run has recorded its PID, because Run closes stdin only after that.
+const awaitStart = "read -r _; "
 
 func TestOneshotTask(t *testing.T) {
 	dir := t.TempDir()
@@ -266,7 +271,7 @@ func TestOneshotReportsKilledBackgroundProcesses(t *testing.T) {
 }
 
 func TestOneshotLogs(t *testing.T) {
-	s, log := oneshot(t, `echo $$; echo '{"level":"warning","msg":"disk","free":3,"pid":"evil"}' >&2; echo password is hunter2`,
+	s, log := oneshot(t, awaitStart+`echo $$; echo '{"level":"warning","msg":"disk","free":3,"pid":"evil"}' >&2; echo password is hunter2`,
 		func(o *process.Options) { o.Secrets = []string{"hunter2"} })
 	if err := s.Run(t.Context(), &task.Message{ID: "m-7", Name: "backup", Attempt: 1}); err != nil {
 		t.Fatal(err)
@@ -324,34 +329,25 @@ func TestOneshotTimeout(t *testing.T) {
 		err          string // empty: done
 	}{
 		{"soft", "sleep 600", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, "the task ran longer than 50ms (its worker process: stopped by SIGTERM"},
-		{"verdict", "trap 'exit 0' TERM; sleep 600 & wait", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, ""},
-		{"own status", "trap 'echo half done >&2; exit 4' TERM; sleep 600 & wait", process.Timeout{Soft: 50 * ms}, "TERM after 50ms, exit status 4: half done"},
-		{"hard", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, Hard: 100 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
-		{"soft alone", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
-		{"hard alone", "trap '' TERM; sleep 600", process.Timeout{Hard: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
-		{"dump", "trap 'echo stacks >&2' QUIT; trap 'exit 5' TERM; sleep 600 & wait; wait", process.Timeout{Hard: 50 * ms, DumpSignal: syscall.SIGQUIT}, "TERM after 50ms, exit status 5: stacks"},
+		{"verdict", "trap 'exit 0' TERM; echo >&4; sleep 600 & wait", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, ""},
+		{"own status", "trap 'echo half done >&2; exit 4' TERM; echo >&4; sleep 600 & wait", process.Timeout{Soft: 50 * ms}, "TERM after 50ms, exit status 4: half done"},
+		{"hard", "trap '' TERM; echo >&4; sleep 600", process.Timeout{Soft: 50 * ms, Hard: 100 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
+		{"soft alone", "trap '' TERM; echo >&4; sleep 600", process.Timeout{Soft: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
+		{"hard alone", "trap '' TERM; echo >&4; sleep 600", process.Timeout{Hard: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
+		{"dump", "trap 'echo stacks >&2' QUIT; trap 'exit 5' TERM; echo >&4; sleep 600 & wait; wait", process.Timeout{Hard: 50 * ms, DumpSignal: syscall.SIGQUIT}, "TERM after 50ms, exit status 5: stacks"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			// The trap must be set before the time is up.
-			s, _ := oneshot(t, "setsid sleep 600 & "+tt.script, func(o *process.Options) {
-				tt.timeout.Soft, tt.timeout.Hard = scale(tt.timeout.Soft), scale(tt.timeout.Hard)
-				o.Timeout = tt.timeout
-			})
-			err := s.Run(t.Context(), &task.Message{Name: "x", Attempt: 1})
-			want := strings.ReplaceAll(tt.err, "50ms", scale(50*ms).String())
-			if want == "" && err != nil || want != "" && !strings.HasPrefix(fmt.Sprint(err), want) {
-				t.Errorf("got %v, want %s", err, want)
+			s, _ := oneshot(t, "setsid sleep 600 & "+tt.script, func(o *process.Options) { o.Timeout = tt.timeout })
+			run := s.Run
+			if strings.HasPrefix(tt.script, "trap") { // the trap must be set before the time is up
+				run = s.RunWhenReady
+			}
+			err := run(t.Context(), &task.Message{Name: "x", Attempt: 1})
+			if tt.err == "" && err != nil || tt.err != "" && !strings.HasPrefix(fmt.Sprint(err), tt.err) {
+				t.Errorf("got %v, want %s", err, tt.err)
 			}
 		})
 	}
-}
-
-// scale lengthens a short timeout so that a shell on a busy machine has time to set its traps.
-func scale(d time.Duration) time.Duration {
-	if d < time.Hour {
-		return d * 10
-	}
-	return d
 }
 
 func TestOneshotCancel(t *testing.T) {
@@ -451,7 +447,7 @@ func TestOneshotMany(t *testing.T) {
 }
 
 func TestOneshotInspectRunning(t *testing.T) {
-	s, log := oneshot(t, "echo up; exec sleep 600")
+	s, log := oneshot(t, awaitStart+"echo up; exec sleep 600")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx, &task.Message{Name: "x", Attempt: 1}) }()

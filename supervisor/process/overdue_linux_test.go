@@ -35,8 +35,7 @@ func TestABlockedTaskInAGoWorkerDoesNotInterruptAnother(t *testing.T) {
 			t.Parallel()
 			o := options("Go SDK")
 			o.Concurrency = 2
-			o.Timeout.Soft = time.Hour
-			o.Timeout.Hard = time.Hour + 100*time.Millisecond // shortens the time that a cancelled task gets
+			setCancelGrace(&o, 100*time.Millisecond)
 			g := newRig(t, rigOptions{options: o})
 			g.ready()
 			old := g.pid()

@@ -31,6 +31,10 @@ func play(role string) error {
 	}
 	switch role {
 	case "worker":
+	case "first has heartbeats": // so the watchdog does not apply to its successor
+		if os.Getenv("MAGNE_GEN") != "1" {
+			hello.Caps = []string{mwp.CapCancel}
+		}
 	case "several":
 		hello.Concurrency = 3
 	case "no hello":
@@ -79,6 +83,11 @@ func (w *badWorker) say(f mwp.Frame) {
 	if err := w.w.Write(&f); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
+}
+
+// reportHang tells the test that the task has finished its preparations, such as ignoring SIGTERM.
+func (w *badWorker) reportHang(id uint64) {
+	w.say(mwp.Frame{Type: mwp.Progress, ID: id, Message: "about to hang"})
 }
 
 func (w *badWorker) serve() error {
@@ -204,7 +213,11 @@ func faults() map[string]func(w *badWorker, ok mwp.Frame) {
 			w.out.Close()
 			hang()
 		},
-		"stops": func(*badWorker, mwp.Frame) { _ = syscall.Kill(os.Getpid(), syscall.SIGSTOP) },
+		"stops": func(w *badWorker, ok mwp.Frame) {
+			w.reportHang(ok.ID)
+			_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
+			hang() // after SIGCONT, a reply could be faster than SIGTERM
+		},
 		"dies":  func(*badWorker, mwp.Frame) { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); hang() },
 		"exits": func(*badWorker, mwp.Frame) { os.Exit(0) },
 		"is done and exits": func(w *badWorker, ok mwp.Frame) { // exits once the next task is in its pipe
@@ -220,17 +233,19 @@ func faults() map[string]func(w *badWorker, ok mwp.Frame) {
 			grow()
 			hang()
 		},
-		"hangs": func(*badWorker, mwp.Frame) {
+		"hangs": func(w *badWorker, ok mwp.Frame) {
 			signal.Ignore(syscall.SIGTERM)
+			w.reportHang(ok.ID)
 			hang()
 		},
-		"hangs with a family": func(*badWorker, mwp.Frame) {
+		"hangs with a family": func(w *badWorker, ok mwp.Frame) {
 			signal.Ignore(syscall.SIGTERM)
 			cmd := exec.Command("setsid", "sleep", "1000")
 			cmd.Env = os.Environ()
 			if err := cmd.Start(); err != nil {
 				panic(err)
 			}
+			w.reportHang(ok.ID)
 			hang()
 		},
 	}

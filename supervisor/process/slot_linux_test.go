@@ -36,19 +36,12 @@ func (g *rig) parked() bool {
 
 // A worker that dies right after its handshake must not be restarted in a tight loop.
 func TestACrashLoopIsBounded(t *testing.T) {
-	g := newRig(t, rigOptions{options: options("dies after hello"), spec: parks()})
 	began := time.Now()
-	spawns := int64(0)
-	g.await("parked", func() bool {
-		n := g.node(0).Generation
-		if time.Since(began) <= 3*time.Second {
-			spawns = n
-		}
-		return g.parked()
-	})
+	g := newRig(t, rigOptions{options: options("dies after hello"), spec: parks()})
+	g.await("parked", g.parked)
 	n := g.node(0)
-	if spawns < 2 || spawns > 6 || n.Generation != 6 {
-		t.Errorf("%d processes in 3 s, %d in all; want at most 6", spawns, n.Generation)
+	if took := time.Since(began); n.Generation != 6 || took < 3*time.Second { // the five delays add up to 3.1 s
+		t.Errorf("got %d processes in %v, want 6 in at least 3 s", n.Generation, took)
 	}
 	if !strings.Contains(n.LastError, "exit status 3") || len(n.Exits) != 5 {
 		t.Errorf("got %q and %d exits", n.LastError, len(n.Exits))
@@ -442,9 +435,8 @@ func TestFloods(t *testing.T) {
 
 func TestInspect(t *testing.T) {
 	o := options("worker")
-	o.Timeout.Soft = time.Hour
-	o.Timeout.Hard = time.Hour + 200*time.Millisecond // shortens the time that a cancelled task gets
-	o.Timeout.KillAfter = testenv.Timeout             // the worker exits when it has printed its stacks
+	setCancelGrace(&o, 200*time.Millisecond)
+	o.Timeout.KillAfter = testenv.Timeout // the worker exits when it has printed its stacks
 	o.Timeout.DumpSignal = syscall.SIGQUIT
 	g := newRig(t, rigOptions{options: o})
 	if err := g.persist("ok"); err != nil {
@@ -467,6 +459,7 @@ func TestInspect(t *testing.T) {
 	if n := g.node(0); n.Task != "id-hangs" || n.TaskSince == nil || time.Since(*n.TaskSince) > testenv.Timeout {
 		t.Errorf("busy: got %+v", n)
 	}
+	g.awaitHang() // it now ignores SIGTERM, which could cut its stacks short
 	cancel(context.DeadlineExceeded)
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "timeout") {
 		t.Errorf("got %v", err)
