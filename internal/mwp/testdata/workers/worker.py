@@ -53,7 +53,8 @@ def fds():
 @worker.task
 def hang():
     current().progress(1)
-    time.sleep(600)
+    while True:  # Python handles a signal that arrives just before a sleep only after that sleep
+        time.sleep(0.05)
 
 
 worker.run()
