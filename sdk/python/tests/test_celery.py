@@ -38,6 +38,10 @@ APP = """
         with open(here + "/notes", "a") as f:
             f.write(text + "\\n")
 
+    def wait_for_signal():
+        for _ in range(400):  # Python handles a signal that arrives just before a sleep only after that sleep
+            time.sleep(0.05)
+
     @app.task
     def add(x, y):
         return x + y
@@ -446,7 +450,7 @@ class Limits(CeleryCase):
             @app.task
             def stuck():
                 note("stuck")
-                try: time.sleep(20)
+                try: wait_for_signal()
                 except Exception: pass
         """)
 
@@ -467,7 +471,7 @@ class Limits(CeleryCase):
         self.assertEqual(answer(s)[1]["kind"], "WorkerLostError")
         self.assertEqual(self.result(task), ("FAILURE", "WorkerLostError"))
         self.notes()
-        send(s, "late", "time.sleep(20)")
+        send(s, "late", "wait_for_signal()")
         self.notes(1)  # the task has started
         cancel(4, "shutdown")
         self.assertEqual(
@@ -638,7 +642,7 @@ class Process(CeleryCase):
             def locks():
                 try:
                     note("locked")
-                    time.sleep(20)
+                    wait_for_signal()
                 finally:
                     note("released")
         """)

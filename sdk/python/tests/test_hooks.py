@@ -33,7 +33,9 @@ HOOKS = """
     def decorated(seconds):
         async def inner():
             print("started", flush=True)
-            await asyncio.sleep(seconds)
+            await asyncio.sleep(0)
+            for _ in range(20 * seconds):  # a long sleep could delay the signal handler
+                await asyncio.sleep(0.05)
             return trail.get()
         return inner()
     @worker.task

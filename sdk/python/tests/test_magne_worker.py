@@ -398,7 +398,8 @@ class Running(unittest.TestCase):
             def f():
                 current().progress(0)
                 try:
-                    time.sleep(60)
+                    for _ in range(1200):  # a long sleep could delay the signal handler
+                        time.sleep(0.05)
                 except Exception:
                     pass  # this must not catch Cancelled
             @worker.task
@@ -461,9 +462,9 @@ class Running(unittest.TestCase):
                 s.task("f", file.name)
                 self.assertEqual([s.read()[0]["t"] for _ in range(3)], ["beat"] * 3)
             s.wait("ok")
-            if select.select([s.of], [], [], 0.1)[0]:  # the thread was about to send a beat when the task ended
+            if select.select([s.of], [], [], 0.2)[0]:  # the thread was about to send a beat when the task ended
                 self.assertEqual((s.read()[0]["t"], s.buffer), ("beat", b""))
-            self.assertFalse(select.select([s.of], [], [], 0.1)[0], "a beat while idle")
+                self.assertFalse(select.select([s.of], [], [], 0.1)[0], "a beat while idle")
 
     def test_fds_do_not_leak(self):
         with Supervisor("""
@@ -707,7 +708,8 @@ class Deferred(unittest.TestCase):
         @plain
         async def waits():
             current().progress(1)
-            await asyncio.Event().wait()
+            while True:  # a long sleep could delay the signal handler
+                await asyncio.sleep(0.05)
         @worker.task
         def generator(): yield
         @worker.task

@@ -205,7 +205,8 @@ class DramatiqGevent(test_dramatiq.DramatiqCase):
             def waits():
                 try:
                     note("waits")
-                    time.sleep(600)
+                    for _ in range(12000):  # a long sleep could delay the signal handler
+                        time.sleep(0.05)
                 except dramatiq.middleware.Shutdown:
                     pass
         """,
