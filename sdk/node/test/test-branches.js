@@ -166,10 +166,13 @@ test('a function that runs beside Promise.all is not stopped', async () => {
 
 test('a branch that another branch depends on continues, before the failure is reported', async (context) => {
   const original = setTimeout
-  const now = performance.now.bind(performance)
-  context.mock.method(performance, 'now', () => 100 * now())
+  let now = 0 // only timers advance it, so a slow process does not use up the grace period
+  context.mock.method(performance, 'now', () => now)
   context.mock.method(globalThis, 'setTimeout', (/** @type {any} */ f, /** @type {number} */ ms) =>
-    original(f, ms / 100),
+    original(() => {
+      now += ms
+      f()
+    }, ms / 100),
   )
   const { jobs, calls, step, fail, start } = setUp()
   await jobs.wait(

@@ -263,7 +263,7 @@ test('without the pipes and the fallback socket', options, async (t) => {
 })
 
 test('context, logs and stdout', options, async (t) => {
-  const s = new Supervisor(t, SOURCE)
+  const s = new Supervisor(t, `performance.now = () => 1000\n${SOURCE}`) // so that remaining() stays the same
   await s.hello()
   s.task('context', [], { attempt: 3, hdr: { trace: 'x' }, deadline_ms: 30_000 })
   assert.deepEqual((await s.read())[0], { t: 'progress', id: 1, pct: 40, msg: 'page 4/10' })

@@ -7,6 +7,7 @@ from asyncio import gather
 from unittest import mock
 
 from magne_actors import Discard, JobFailed, Jobs, StepFailed, Worker, current, job
+from .clock import simulate_clock
 
 DAY = 86400
 
@@ -23,6 +24,7 @@ async def fail(name="reserve", delay=0):
 
 class Case(unittest.TestCase):
     def setUp(self):
+        simulate_clock(self)
         self.worker = Worker()
         self.jobs = Jobs.fake("q", worker=self.worker)
         self.calls = []

@@ -12,6 +12,7 @@ import urllib.error
 from unittest import mock
 
 from magne_actors import Discard, JobFailed, Jobs, RetryPolicy, StepFailed, Wait, WaitTimeout, Worker, current, job
+from .clock import simulate_clock
 
 PROGRAMS = runpy.run_path(
     os.path.join(
@@ -27,6 +28,7 @@ class Declined(OSError):
 
 class Case(unittest.TestCase):
     def setUp(self):
+        simulate_clock(self)
         self.worker = Worker()
         self.jobs = Jobs.fake("q", worker=self.worker)
         self.calls = []
