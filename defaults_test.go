@@ -89,10 +89,13 @@ func TestErrorsWithoutAStoreSayHowToGetOne(t *testing.T) {
 }
 
 func TestARecoveredPanicIsCountedAsOne(t *testing.T) {
-	job := magne.Func[int, int]{Name: "a", Retry: &task.RetryPolicy{MaxAttempts: 1}}
-	m := magnetest.Start(t, job.Do(func(context.Context, int) (int, error) { panic("a bug") }))
-	_, err := job.Call(t.Context(), m, 1)
-	if got := m.System().Stats()[0].Outcomes; got.Panics != 1 || got.Crashes != 1 {
-		t.Errorf("got %+v after %v, want one panic", got, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		job := magne.Func[int, int]{Name: "a", Retry: &task.RetryPolicy{MaxAttempts: 1}}
+		m := magnetest.Start(t, job.Do(func(context.Context, int) (int, error) { panic("a bug") }))
+		_, err := job.Call(t.Context(), m, 1)
+		synctest.Wait() // the reply can arrive before the worker has counted the panic
+		if got := m.System().Stats()[0].Outcomes; got.Panics != 1 || got.Crashes != 1 {
+			t.Errorf("got %+v after %v, want one panic", got, err)
+		}
+	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/magnetest"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -124,7 +125,7 @@ func TestMistakes(t *testing.T) {
 		"name of a node": {roles: []magne.Role{magne.Job[int]{Name: "root"}.Do(ignore)}, want: `the name "root" is taken`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 			defer cancel()
 			c.o.Logger = quiet(t)
 			m, err := magne.Start(ctx, c.o, c.roles...)
@@ -148,28 +149,27 @@ func TestCannotStart(t *testing.T) {
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for name, c := range map[string]struct {
-		url     string
-		patient bool
-		want    string
-	}{
-		"other queue": {url, false, `"images"`},
-		"no broker":   {"amqp://127.0.0.1:1/", true, "context deadline exceeded: not all queues are consumed; \"images\" is connecting"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			ctx := t.Context()
-			if c.patient {
-				short, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
-				defer cancel()
-				ctx = short
+	t.Run("other queue", func(t *testing.T) {
+		_, err := magne.Start(t.Context(), magne.Options{URL: url, Logger: quiet(t)}, resize.Do(ignore))
+		if want := `"images"`; !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	})
+	t.Run("no broker", func(t *testing.T) {
+		address, err := testenv.FreeAddress()
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+			defer cancel()
+			_, err := magne.Start(ctx, magne.Options{URL: "amqp://" + address + "/", Logger: quiet(t)}, resize.Do(ignore))
+			const want = `context deadline exceeded: not all queues are consumed; "images" is connecting`
+			if !strings.Contains(fmt.Sprint(err), want) || !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v, want %q", err, want)
 			}
-			_, err := magne.Start(ctx, magne.Options{URL: c.url, Logger: quiet(t)}, resize.Do(ignore))
-			if err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, context.DeadlineExceeded) != c.patient {
-				t.Errorf("got %v, want %q", err, c.want)
-			}
-			t.Log(err)
 		})
-	}
+	})
 }
 
 // TestRefused: a wrong password is told at once, and Configure may change how to connect.
