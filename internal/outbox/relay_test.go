@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -33,6 +34,19 @@ type rig struct {
 
 	mu   sync.Mutex
 	sent []string
+}
+
+func newRig(t *testing.T, url, schema string) *rig {
+	t.Helper()
+	db, err := database.Open(url, database.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	r := &rig{t: t, db: db, schema: schema, answer: func(string) error { return nil }}
+	r.Relay = r.newRelay()
+	r.exec("DROP TABLE IF EXISTS magne_outbox;" + schema)
+	return r
 }
 
 func (r *rig) newRelay() *Relay {
@@ -109,21 +123,30 @@ func TestRelay(t *testing.T) {
 			if name == "postgres" {
 				url = testenv.Postgres(t)
 			}
-			db, err := database.Open(url, database.Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer db.Close()
 			for name, test := range relayTests() {
-				t.Run(name, func(t *testing.T) {
-					r := &rig{t: t, db: db, schema: schema, answer: func(string) error { return nil }}
-					r.Relay = r.newRelay()
-					r.exec("DROP TABLE IF EXISTS magne_outbox;" + schema)
-					test(r)
-				})
+				t.Run(name, func(t *testing.T) { test(newRig(t, url, schema)) })
 			}
+			t.Run("a stopping relay finishes its batch", func(t *testing.T) {
+				test := func(t *testing.T) { testStoppingRelay(newRig(t, url, schema)) }
+				if name == "sqlite" {
+					synctest.Test(t, test) // a busy machine could exceed stopTimeout
+				} else {
+					test(t)
+				}
+			})
 		})
 	}
+}
+
+func testStoppingRelay(r *rig) {
+	ctx, stop := context.WithCancel(r.t.Context())
+	r.answer = func(string) error {
+		stop()
+		return nil
+	}
+	r.insert("a")
+	r.Run(ctx)
+	r.wantRows(0)
 }
 
 func relayTests() map[string]func(*rig) {
@@ -229,13 +252,6 @@ func relayTests() map[string]func(*rig) {
 			if n, distinct := len(r.sent), len(slices.Compact(r.sent)); n != 1600 || distinct != n {
 				r.t.Errorf("got %d messages with %d ids, want 1600 of each", n, distinct)
 			}
-		},
-		"a stopping relay finishes its batch": func(r *rig) {
-			ctx, stop := context.WithCancel(r.t.Context())
-			r.answer = func(string) error { stop(); return nil }
-			r.insert("a")
-			r.Run(ctx)
-			r.wantRows(0)
 		},
 	}
 }
