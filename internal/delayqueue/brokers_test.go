@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -18,7 +19,8 @@ import (
 // seeded makes the random choices of the tests.
 var seeded = testenv.Rand()
 
-// onBoth runs a test on RabbitMQ and on the embedded broker, each with the delay queues.
+// onBoth runs a test on RabbitMQ and on the embedded broker, each with the delay queues. The embedded
+// broker runs on a simulated clock.
 func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
 	dialers := map[string]func(*testing.T) amqp.Dialer{
 		"rabbitmq": func(t *testing.T) amqp.Dialer { return amqp.Dialer{URL: testenv.RabbitMQ(t)} },
@@ -36,7 +38,7 @@ func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
 		},
 	}
 	for name, dialer := range dialers {
-		t.Run(name, func(t *testing.T) {
+		test := func(t *testing.T) {
 			d := dialer(t)
 			s := session(t, d)
 			for range 2 { // the second time everything is there
@@ -45,6 +47,13 @@ func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
 				}
 			}
 			run(t, d, s)
+		}
+		t.Run(name, func(t *testing.T) {
+			if name == "embedded" {
+				synctest.Test(t, test)
+			} else {
+				test(t)
+			}
 		})
 	}
 }
