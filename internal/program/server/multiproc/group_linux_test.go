@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -145,7 +146,32 @@ func (r *running) do(order string) error {
 	return err
 }
 
-func (r *running) node(id string) *supervisor.Node { return find(r.Tree(), id) }
+// currentTree waits for a tree without stale parts, because Tree gives the replicas only half a second.
+func (r *running) currentTree() (root *supervisor.Node) {
+	r.t.Helper()
+	r.until("no replica is stale", func() bool {
+		root = r.Tree()
+		return !isStale(root)
+	})
+	return root
+}
+
+// inspect is like currentTree, for Inspect.
+func (r *running) inspect(id string) (n *supervisor.Node) {
+	r.t.Helper()
+	r.until(id+" is inspected in time", func() bool {
+		var err error
+		n, err = r.Inspect(id)
+		return err == nil && !isStale(n)
+	})
+	return n
+}
+
+func isStale(n *supervisor.Node) bool {
+	return n != nil && (n.State == multiproc.Stale || slices.ContainsFunc(n.Children, isStale))
+}
+
+func (r *running) node(id string) *supervisor.Node { return find(r.currentTree(), id) }
 
 func find(n *supervisor.Node, id string) *supervisor.Node {
 	if n == nil || n.ID == id {
@@ -161,7 +187,7 @@ func find(n *supervisor.Node, id string) *supervisor.Node {
 
 func TestReplicasAreOneInstance(t *testing.T) {
 	r := begin(t, 3, "good", nil).up()
-	got := tree(r.Tree())
+	got := tree(r.currentTree())
 	one := "[copy/%d up [root@%d up [broker@%d connected] [router:p@%d consuming] [p/1@%d up]]]"
 	var want strings.Builder
 	want.WriteString("root up [copies up")
@@ -171,18 +197,18 @@ func TestReplicasAreOneInstance(t *testing.T) {
 	if got != want.String()+"]" {
 		t.Errorf("tree: got %s, want %s", got, want.String()+"]")
 	}
-	if s := multiproc.Summary(r.Tree()); s != "3/3 replicas, 3/3 workers ready, 6 in flight" {
+	if s := multiproc.Summary(r.currentTree()); s != "3/3 replicas, 3/3 workers ready, 6 in flight" {
 		t.Errorf("summary: %s", s)
 	}
-	if n, _ := r.Inspect("router:p@2"); n == nil || n.ID != "router:p@2" || *n.InFlight != 2 {
+	if n := r.inspect("router:p@2"); n == nil || n.ID != "router:p@2" || *n.InFlight != 2 {
 		t.Errorf("inspect router:p@2: %+v", n)
 	}
-	if n, _ := r.Inspect("copy/2"); n == nil || find(n, "p/1@2") == nil || *n.PID != *r.node("root@2").PID {
+	if n := r.inspect("copy/2"); n == nil || find(n, "p/1@2") == nil || *n.PID != *r.node("root@2").PID {
 		t.Errorf("inspect copy/2: %+v", n)
 	}
 	for _, id := range []string{"router:p", "router:q@2", "router:p@9", "nobody"} {
-		if n, err := r.Inspect(id); n != nil || err != nil {
-			t.Errorf("inspect %s: got %+v and %v, want neither a node nor an error", id, n, err)
+		if n := r.inspect(id); n != nil {
+			t.Errorf("inspect %s: got %+v, want no node", id, n)
 		}
 	}
 	var tasks []control.Task
@@ -215,9 +241,9 @@ func TestReplicasAreOneInstance(t *testing.T) {
 		}
 		return n == 3
 	})
-	if !strings.Contains(r.log.String(), "level=INFO msg=hello pool=p n=7 copy=2\n") {
-		t.Error("the log has nothing of copy 2")
-	}
+	r.until("the log has the line of copy 2", func() bool {
+		return strings.Contains(r.log.String(), "level=INFO msg=hello pool=p n=7 copy=2\n")
+	})
 	if err := r.Ping(ctx); err != nil {
 		t.Error(err)
 	}
@@ -297,7 +323,7 @@ func TestAReplicaThatDiesIsStartedAgain(t *testing.T) {
 		n := r.node("copy/1")
 		return n.PID != nil && *n.PID != before && n.State == "up" && len(n.Children) == 1
 	})
-	n, _ := r.Inspect("copy/1")
+	n := r.inspect("copy/1")
 	if *n.Restarts != 1 || n.Generation != 2 || len(n.Exits) != 1 || n.Exits[0].PID != before || !strings.Contains(n.LastError, "SIGKILL") {
 		t.Errorf("what is known of it: %+v", n)
 	}
