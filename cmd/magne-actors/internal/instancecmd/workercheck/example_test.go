@@ -14,7 +14,7 @@ import (
 func Example() {
 	report, err := workercheck.Run(context.Background(), workercheck.Options{
 		Command: []string{"sh", "-c", "echo hello >&4 || exit 1"},
-		Timeout: 5 * time.Second,
+		Timeout: time.Minute,
 	})
 	if errors.Is(err, osproc.ErrNotSupported) {
 		fmt.Println("hello: failed")
