@@ -15,7 +15,9 @@ app.conf.event_queue_ttl = 600  # main reads the events last, and by default the
 
 @app.task(name="nap", track_started=True)
 def nap(seconds):
-    time.sleep(seconds)
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:  # a long sleep could delay the signal handler
+        time.sleep(0.05)
 
 
 def outcome(result):

@@ -33,7 +33,9 @@ elif kind != "default":  # Celery before 5.6 lacks these settings
 
 @app.task(name="nap", track_started=True)
 def nap(seconds):
-    time.sleep(seconds)
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:  # a long sleep could delay the signal handler
+        time.sleep(0.05)
 
 
 def revoke():

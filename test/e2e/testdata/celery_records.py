@@ -23,7 +23,8 @@ def charge(self, card):
 
 @app.task(name="nap")
 def nap():
-    time.sleep(600)
+    while True:  # Python handles a signal that arrives just before a sleep only after that sleep
+        time.sleep(0.05)
 
 
 if __name__ == "__main__" and not os.path.exists(os.environ["NOTES"]):

@@ -3,7 +3,7 @@
 import multiprocessing
 import os
 import pathlib
-import signal
+import time
 
 import dramatiq
 from dramatiq.brokers.rabbitmq import RabbitmqBroker
@@ -11,7 +11,8 @@ from dramatiq.brokers.rabbitmq import RabbitmqBroker
 
 def serve():
     pathlib.Path(os.environ["NOTES"]).write_text(multiprocessing.current_process().name)
-    signal.pause()
+    while True:  # Python handles a signal that arrives just before a sleep only after that sleep
+        time.sleep(0.05)
 
 
 class Serving(dramatiq.Middleware):

@@ -17,7 +17,9 @@ def quick(*args):
 
 @worker.task
 def nap(seconds):
-    time.sleep(seconds)
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:  # a long sleep could delay the signal handler
+        time.sleep(0.05)
 
 
 @worker.task(timeout=0.1)

@@ -54,7 +54,8 @@ def late(n, times):
 
 @worker.task
 def slow():
-    time.sleep(100)
+    while True:  # Python handles a signal that arrives just before a sleep only after that sleep
+        time.sleep(0.05)
 
 
 @worker.task(timeout=LONG_TIMEOUT)
