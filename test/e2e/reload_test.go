@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -56,7 +57,10 @@ func TestReload(t *testing.T) {
 	a.Look(2, "diff", "-c", a.Config)
 	a.Signal(syscall.SIGHUP)
 	a.Says("the configuration is not valid, nothing was changed")
-	instance.Contains(t, a.Look(0, "logs", "--level", "error"), "3O")
+	testenv.Eventually(t, "`logs` shows the wrong value", func() (bool, any) {
+		logs := a.Look(0, "logs", "--level", "error")
+		return strings.Contains(logs, "3O"), logs
+	})
 
 	e.Release()
 	a.Settled("p", 10)
