@@ -288,6 +288,7 @@ func TestRepliesStayOutOfTheSpool(t *testing.T) {
 		}
 		r.broker.Block("")
 		r.until("the call is acked and the spool is empty", func() bool { return r.broker.Acked() == 1 && s.Stats().Messages == 0 })
+		r.until("the reply is published", func() bool { return r.stats().Answered > 0 }) // that can be later
 		r.holds("dead", "1")
 		if len(r.answers()) != 1 {
 			t.Errorf("got the replies %v, want one", r.answers())
