@@ -139,6 +139,7 @@ func TestLimitMovesTheWatermarks(t *testing.T) {
 		for _, c := range []struct{ high, low int }{{100, 50}, {7, 0}, {1000, 999}} {
 			r.expect(r.system.Limit(t.Context(), "work", c.high, c.low))
 			wait(5 * time.Second)
+			synctest.Wait() // jobs end at this moment too, and the next ones may not have arrived yet
 			s := r.stats()
 			if s.InFlight > s.High || s.High != int64(c.high) || s.Low != int64(c.low) || s.InFlight == 0 {
 				t.Errorf("%+v: %d in flight, high %d, low %d", c, s.InFlight, s.High, s.Low)
