@@ -71,6 +71,10 @@ func TestPostgres(t *testing.T) {
 		exec(t, admin, "CREATE DATABASE stored_queued")
 		testStoredQueuedJobsInPostgres(t, server.URL+"&dbname=stored_queued")
 	})
+	t.Run("the dump of a release with events and a traceback", func(t *testing.T) {
+		exec(t, admin, "CREATE DATABASE stored_events")
+		testStoredEventsInPostgres(t, server.URL+"&dbname=stored_events")
+	})
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, open(t, server.URL), "connect", server.Stop, server.Start)
 	})

@@ -72,12 +72,14 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) time.Duration {
 	return passed
 }
 
-// movedBy adds d to every time in a JSON value.
+// movedBy adds d to every time in a JSON value, except those of failed attempts, which age does not move.
 func movedBy(d time.Duration, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		for name := range v {
-			v[name] = movedBy(d, v[name])
+			if name != "failures" {
+				v[name] = movedBy(d, v[name])
+			}
 		}
 	case []any:
 		for i := range v {
