@@ -206,16 +206,6 @@ func (m *Monitor) work() control.Work {
 	return r.Work
 }
 
-// tree returns the supervision tree with queue lengths that are as fresh as those of work.
-func (m *Monitor) tree() *supervisor.Node {
-	if !m.offline() { // a probe would fail, and delay the first one after the connection
-		ctx, cancel := context.WithTimeout(context.Background(), glance)
-		defer cancel()
-		m.showLengths(m.prober.Ask(ctx))
-	}
-	return m.system.Tree()
-}
-
 // showLengths has the tree show the queue lengths of an answer.
 func (m *Monitor) showLengths(answer health.Answer) {
 	lengths := map[string]*int{}
