@@ -22,10 +22,8 @@ end() {
 trap end EXIT
 
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
-# A user builds without -trimpath, and `init --go` then finds the checkout that the program came from.
-flags=$(go env GOFLAGS)
 as_user=(env -i "HOME=$home" "PATH=$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin"
-	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "GOFLAGS=${flags/-trimpath/}"
+	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "GOFLAGS=$(go env GOFLAGS)"
 	"MAGNE_BROKER_EMBEDDED_LISTEN=127.0.0.1:$port"
 	# The README's git clone gets this checkout.
 	GIT_CONFIG_COUNT=1 "GIT_CONFIG_KEY_0=url.file://$top/origin.insteadOf"
