@@ -32,7 +32,7 @@ func BenchmarkIdleHour(b *testing.B) {
 // TestIdleHour runs a job after a simulated hour without any. It opens the store as an application's test does.
 func TestIdleHour(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it is the workload of a benchmark")
+		t.Skip("not applicable: it is the workload of a benchmark")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "jobs.db")+"?_pragma=journal_mode(WAL)")

@@ -334,7 +334,7 @@ func (b *killable) stop() {
 func TestKillChild(t *testing.T) {
 	dir := os.Getenv("MAGNE_KILL_CHILD")
 	if dir == "" {
-		t.Skip("only as a child of TestKill")
+		t.Skip("not applicable: only TestKill runs it, as its child process")
 	}
 	begin := time.Now()
 	b, err := embedded.Open(embedded.Options{Dir: dir})

@@ -31,7 +31,7 @@ func TestAMQP091Suite(t *testing.T) {
 	var s suiteBroker
 	switch on := os.Getenv(suiteVariable); on {
 	case "":
-		t.Skip("takes two minutes: scripts/amqp091-suite runs it")
+		t.Skip("takes two minutes: `make amqp091-suite` runs it")
 	case "embedded":
 		f := &embedded.Faults{}
 		b := open(t, embedded.Options{Dir: t.TempDir(), Faults: f})

@@ -286,7 +286,7 @@ func TestSDKStdout(t *testing.T) {
 func TestSDKDescriptors(t *testing.T) {
 	eachSDK(t, func(t *testing.T, s sdk, p *peer) {
 		if s.name == "posix" {
-			t.Skip("a shell without /proc has no other way to say how far a task is")
+			t.Skip("not applicable: a shell without /proc has no other way to say how far a task is")
 		}
 		p.hello(t)
 		p.task(t, "fds", "", nil)
@@ -333,7 +333,7 @@ func TestSDKControl(t *testing.T) {
 func TestSDKCancel(t *testing.T) {
 	eachSDK(t, func(t *testing.T, s sdk, p *peer) {
 		if !s.cancel {
-			t.Skip("this SDK has no cancel")
+			t.Skip("not applicable: this SDK has no cancel")
 		}
 		hello := p.hello(t)
 		id := p.task(t, "hang", "", nil)

@@ -384,7 +384,7 @@ func TestStat(t *testing.T) {
 
 func TestStatDoesNotAllocate(t *testing.T) {
 	if raceEnabled || portable {
-		t.Skip("the race detector allocates, and so does the portable code when it runs ps")
+		t.Skip("not applicable: the race detector allocates, and so does the portable code when it runs ps")
 	}
 	p, _ := shell(t, newHost(t, osproc.Options{}), "exec sleep 600")
 	if n := testing.AllocsPerRun(100, func() { _, _ = p.Stat() }); n != 0 {

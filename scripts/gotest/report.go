@@ -124,24 +124,3 @@ func skipReason(output []string) string {
 	}
 	return cmp.Or(reason, "no reason given")
 }
-
-// summarize prints the skipped tests, grouped by reason, and the failed tests.
-func (r *report) summarize() {
-	const shown = 3
-	for _, reason := range slices.Sorted(maps.Keys(r.skipped)) {
-		tests := r.skipped[reason]
-		names := strings.Join(tests[:min(shown, len(tests))], ", ")
-		if len(tests) > shown {
-			names += fmt.Sprintf(" and %d more", len(tests)-shown)
-		}
-		fmt.Fprintf(r.out, "SKIPPED: %s (%s)\n", reason, names)
-	}
-	named := map[string]bool{} // the packages that already have a line
-	for _, failed := range r.results {
-		what := cmp.Or(failed.Test, r.crashes[failed.Package])
-		if failed.Action == "fail" && (what != "" || !named[failed.Package]) {
-			fmt.Fprintln(r.out, "FAILED:", strings.TrimSpace(failed.Package+" "+what))
-			named[failed.Package] = true
-		}
-	}
-}

@@ -29,7 +29,7 @@ type fleetMember struct {
 func startFleet(t *testing.T, every string) (*instance.Queues, []*fleetMember) {
 	t.Helper()
 	if *fleetFor == 0 {
-		t.Skip("takes minutes: give -fleet 10m")
+		t.Skip("run by hand: pass -fleet 10m")
 	}
 	t.Parallel()
 	r := instance.Dial(t, testenv.Private(t, testenv.Options{}).URL)

@@ -19,7 +19,7 @@ var pageCost = flag.Duration("page-cost", 0, "measure what the page costs, with 
 // TestPageCost prints the cost of the web UI, and checks that the web UI shows all workers.
 func TestPageCost(t *testing.T) {
 	if *pageCost == 0 {
-		t.Skip("-page-cost 1m runs it")
+		t.Skip("run by hand: pass -page-cost 1m")
 	}
 	b := browser.Start(t)
 	for _, size := range []struct {

@@ -53,7 +53,7 @@ func addSampleDay(t *testing.T, db *sql.DB, task string, jobs int, takes time.Du
 // TestPageScreenshot takes a picture of the first page. The past is sample data, and the newest jobs really run.
 func TestPageScreenshot(t *testing.T) {
 	if *screenshot == "" {
-		t.Skip("scripts/screenshot.sh runs it")
+		t.Skip("run by hand: scripts/screenshot.sh")
 	}
 	pool := fmt.Sprintf("{store: true, mode: process, workers: 2, shutdown: 1s, retry: {max_attempts: 20, initial: 10m, max: 1h}, process: {command: [%q, -B, -c, %q], env: {PYTHONPATH: %q}}}",
 		testenv.Program(t, "python3"), screenshotWorker, testenv.File(t, "sdk/python"))

@@ -146,27 +146,6 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 }
 
-const skippedInShort = "slow or needs a server: make test-all runs it"
-
-// Slow skips t under -short, which `make test` uses. `make test-all` and CI run it. It is for
-// tests that take more than a few seconds.
-func Slow(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip(skippedInShort)
-	}
-}
-
-// Integration skips t under -short, because it needs a server or a package that only `make test-all`
-// installs. The functions that provide these call it themselves. Benchmarks are not skipped: for
-// them, -short selects smaller sizes.
-func Integration(t testing.TB) {
-	t.Helper()
-	if _, benchmark := t.(*testing.B); testing.Short() && !benchmark {
-		t.Skip(skippedInShort)
-	}
-}
-
 // Program returns the path of a program that t needs. It calls [Missing] if the program is not
 // installed.
 func Program(t testing.TB, name string) string {

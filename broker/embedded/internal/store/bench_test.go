@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // benchRecord is a message of 100 bytes, the size used in most of the project's benchmarks.
@@ -185,9 +187,7 @@ func BenchmarkOpenEmpty(b *testing.B) {
 
 // TestMemory: a store of many messages holds nothing for each.
 func TestMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes 200,000 messages")
-	}
+	testenv.Slow(t) // it writes 200,000 messages
 	s, _ := open(t, Options{Dir: t.TempDir(), Interval: time.Hour})
 	m, w := benchRecord(), make(window, 1000)
 	heap := func() int64 {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 const (
@@ -25,7 +27,7 @@ const (
 func TestKillChild(t *testing.T) {
 	dir := os.Getenv(childDir)
 	if dir == "" {
-		t.Skip("is run by TestKill")
+		t.Skip("not applicable: only TestKill runs it, as its child process")
 	}
 	base, err := strconv.ParseUint(os.Getenv(childBase), 10, 64)
 	if err != nil {
@@ -68,9 +70,7 @@ func killBody(seq uint64) string {
 // TestKill kills a process that uses the store, again and again, and looks at
 // what it leaves.
 func TestKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts and kills processes")
-	}
+	testenv.Slow(t)
 	dir := filepath.Join(t.TempDir(), "store")
 	before := map[uint64]bool{} // live when the process started
 	for i := range rounds("MAGNE_STORE_KILLS", 4) {

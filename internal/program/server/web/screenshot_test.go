@@ -15,7 +15,7 @@ var screenshots = flag.String("screenshots", "", "the `directory` for pictures o
 // TestScreenshots takes a picture of each view, and checks that none is wider than its screen.
 func TestScreenshots(t *testing.T) {
 	if *screenshots == "" {
-		t.Skip("scripts/screenshot.sh runs it")
+		t.Skip("run by hand: scripts/screenshot.sh")
 	}
 	s := newShop()
 	s.jobs.addOrder()
