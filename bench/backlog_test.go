@@ -10,7 +10,7 @@ import (
 
 // TestBacklog runs two of the workloads, with a few jobs.
 func TestBacklog(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	testenv.Program(t, "python3")
 	var out, errOut bytes.Buffer
 	args := []string{backlogArg, "-setups", setupDefault, "-rows", "unique,raise", "-scale", "0.01", "-for", "100ms", "-o", "json"}

@@ -35,7 +35,7 @@ func compared(t *testing.T, file, args string) []report.Run {
 }
 
 func TestCompareResumesWhereItStopped(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	t.Parallel()
 	file, common := filepath.Join(t.TempDir(), "runs.jsonl"), " -n 10 -url "+testenv.RabbitMQ(t)
 	compared(t, file, "-only magne-go -work empty,live,latency -runs 1"+common)
@@ -54,7 +54,7 @@ func TestCompareResumesWhereItStopped(t *testing.T) {
 // These targets share one test, because building the programs takes most
 // of the time.
 func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	t.Parallel()
 	testenv.Program(t, "node")
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery, pika").CombinedOutput(); err != nil {
@@ -75,7 +75,7 @@ func TestCompareRunsWorkersSendersAndFeatures(t *testing.T) {
 }
 
 func TestCompareMeasuresTheSenderWithOptions(t *testing.T) {
-	testenv.Slow(t) // not parallel, because another test builds the same program
+	testenv.Extended(t)
 	testenv.Conda(t, "python-new", "python3")
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work send-options,batch-options -n 50 -only record-queued-id,unless-pending")
 	if len(runs) != 3 {
@@ -265,7 +265,7 @@ func TestIOTargetsHaveTheConcurrencyOfTheirPeers(t *testing.T) {
 }
 
 func TestCompareFillsTheQueueOfAProgramThatContainsTheBroker(t *testing.T) {
-	testenv.Slow(t) // not parallel, because another test builds the same program
+	testenv.Extended(t)
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work io -n 20 -runs 1 -only io-go")
 	if len(runs) != 1 || runs[0].Done != 20 || runs[0].Utilization <= 0 || runs[0].TotalMiB <= 0 {
 		t.Errorf("want one run with all figures, got %#v", runs)

@@ -12,7 +12,7 @@ import (
 
 // TestDelay runs the whole scenario, with few messages.
 func TestDelay(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	testenv.RabbitMQ(t) // skips the test if RabbitMQ is missing
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{delayArg, "-n", "50", "-runs", "1", "-ours", "-o", "json"}, &out, &errOut); code != exitOK {

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestFleet runs the whole scenario, with a small fleet.
 func TestFleet(t *testing.T) {
+	testenv.Extended(t)
 	var out, errOut bytes.Buffer
 	args := []string{fleetArg, "-instances", "2", "-schedules", "5", "-for", "200ms", "-runs", "1", "-o", "json"}
 	if code := run(t.Context(), args, &out, &errOut); code != exitOK {

@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 
 // TestNoop runs the whole scenario, with few messages.
 func TestNoop(t *testing.T) {
+	testenv.Extended(t)
 	var out, errOut bytes.Buffer
 	args := []string{"noop", "-n", "300", "-runs", "2", "-high", "40", "-low", "10", "-o", "json", "-url", testenv.RabbitMQ(t)}
 	if code := run(t.Context(), args, &out, &errOut); code != exitOK {
@@ -50,6 +51,7 @@ func TestNoop(t *testing.T) {
 
 // TestPlain runs the whole scenario, with few messages.
 func TestPlain(t *testing.T) {
+	testenv.Extended(t)
 	var out, errOut bytes.Buffer
 	args := []string{"noop", "-vs", "plain", "-n", "300", "-runs", "2", "-high", "40", "-o", "json", "-url", testenv.RabbitMQ(t)}
 	if code := run(t.Context(), args, &out, &errOut); code != exitOK {
@@ -138,7 +140,7 @@ func TestPrintReportsAFullDisk(t *testing.T) {
 
 // TestBrokers runs the whole scenario, with few messages.
 func TestBrokers(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	testenv.RabbitMQ(t) // skips the test if RabbitMQ is missing
 	var out, errOut bytes.Buffer
 	args := []string{"brokers", "-n", "500", "-runs", "1", "-queued", "300", "-o", "json"}
@@ -170,7 +172,7 @@ func TestBrokers(t *testing.T) {
 
 // TestStop runs the whole scenario, with two processes.
 func TestStop(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	testenv.Program(t, "python3")
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{stopArg, "-workers", "2", "-runs", "2", "-o", "json"}, &out, &errOut); code != exitOK {

@@ -46,7 +46,37 @@ type fault struct {
 	begin    func(*scene) (end func())
 	flags    string // for the commands with --timeout, whose default outlasts the fault
 	only     string // a pattern for the command lines
+	inCI     string // a pattern for those that depend on this fault most; the others are extended tests
 	rabbitMQ bool
+}
+
+var faults = []fault{
+	{
+		name: "frozen instance", begin: (*scene).freezeInstance,
+		inCI: "^(pause|resume|scale|limit|reload|stop|restart|worker|cancel|throttle|schedule)",
+	},
+	{
+		name: "locked store", begin: (*scene).lockStore,
+		inCI: "^(job|migrate|queue (purge|delete)|delayed|dlq replay)",
+	},
+	{
+		name: "slow broker", begin: (*scene).stallBroker, flags: " --timeout 4s",
+		inCI: "^(publish|spool|topology|queue declare|dlq (drop|edit|export|import))",
+	},
+	{
+		name: "slow quorum queue", begin: (*scene).slowQueues, only: "^queue purge|^dlq (replay|drop|export)", rabbitMQ: true,
+		inCI: "^(queue purge|dlq replay)",
+	},
+}
+
+func (f fault) runsInCI(c change) bool { return regexp.MustCompile(f.inCI).MatchString(c.line) }
+
+func TestCIRunsEachChangeUnderAFault(t *testing.T) {
+	for _, c := range changes {
+		if !slices.ContainsFunc(faults, func(f fault) bool { return f.runsInCI(c) }) {
+			t.Errorf("%q matches the pattern inCI of no fault", c.line)
+		}
+	}
 }
 
 func TestExitStatusMatchesWhatHappened(t *testing.T) {
@@ -55,12 +85,7 @@ func TestExitStatusMatchesWhatHappened(t *testing.T) {
 	var cases sync.WaitGroup
 	defer cases.Wait()
 	preparing := make(chan struct{}, 2) // only the preparations are limited, because the cases then mostly wait
-	for _, f := range []fault{
-		{name: "frozen instance", begin: (*scene).freezeInstance},
-		{name: "locked store", begin: (*scene).lockStore},
-		{name: "slow broker", begin: (*scene).stallBroker, flags: " --timeout 4s"},
-		{name: "slow quorum queue", begin: (*scene).slowQueues, only: "^queue purge|^dlq (replay|drop|export)", rabbitMQ: true},
-	} {
+	for _, f := range faults {
 		for _, c := range changes {
 			line := c.line
 			if c.command(root).Flag("timeout") != nil {
@@ -72,6 +97,9 @@ func TestExitStatusMatchesWhatHappened(t *testing.T) {
 					prepared := sync.OnceFunc(func() { <-preparing })
 					defer prepared()
 					t.Run(f.name+"/"+c.line, func(t *testing.T) {
+						if !f.runsInCI(c) {
+							testenv.Extended(t)
+						}
 						s := newScene(t, f.rabbitMQ)
 						c.prepare(s)
 						prepared()

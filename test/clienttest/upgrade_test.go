@@ -117,13 +117,14 @@ func (d *deployment) pauseAndResume(a *instance.App, program release, times int)
 }
 
 // TestUpgradeAndRollback moves waiting jobs, delayed jobs and dead letters from the previous
-// release and an early one to this version and back. On RabbitMQ both versions also run as one fleet.
+// release and older ones to this version and back. On RabbitMQ both versions also run as one fleet.
 func TestUpgradeAndRollback(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	needModule(t, "pika")
 	t.Run("0.2.0", func(t *testing.T) { testUpgradeAndRollback(t, "5559a8d") })
 	t.Run("0.7.0", func(t *testing.T) { testUpgradeAndRollback(t, "4fb3c83a") })
+	t.Run("previous", func(t *testing.T) { testUpgradeAndRollback(t, instance.PreviousRelease) })
 }
 
 func testUpgradeAndRollback(t *testing.T, commit string) {

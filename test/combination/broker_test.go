@@ -145,8 +145,11 @@ func TestConsumerTimeout(t *testing.T) {
 	testenv.Integration(t)
 	monitor := &loadMonitor{}
 	go monitor.run(t.Context())
-	for _, features := range [][]string{{"one instance"}, {"three instances"}, {"one instance", classic}, {"three instances", classic}} {
+	for i, features := range [][]string{{"one instance"}, {"three instances"}, {"one instance", classic}, {"three instances", classic}} {
 		t.Run(strings.Join(features, ", "), func(t *testing.T) {
+			if i > 0 {
+				testenv.Extended(t)
+			}
 			t.Parallel()
 			s := generateWith(1, append(features, "broker process", python, ackTimeout)...)
 			report(t, check(s, newDriver(newCluster(t, s, nil), monitor).play()))
@@ -176,7 +179,7 @@ func TestFaultsOfRabbitMQ(t *testing.T) {
 
 // TestBrokerRestartUnderFrameworks covers the workers that publish on a connection of their own.
 func TestBrokerRestartUnderFrameworks(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Extended(t)
 	monitor := &loadMonitor{}
 	go monitor.run(t.Context())
 	for _, framework := range []string{celery, dramatiq} {
@@ -201,6 +204,9 @@ func TestOrder(t *testing.T) {
 	for _, broker := range []string{rabbitMQ, "broker process"} {
 		for queue, arguments := range map[string]string{"quorum": "", "classic": classic} {
 			t.Run(queue+" queue on "+broker, func(t *testing.T) {
+				if broker == rabbitMQ {
+					testenv.Extended(t)
+				}
 				t.Parallel()
 				s := generateWith(1, broker, python, "one worker", arguments, inOrder, "reload that restarts the pool", "pause", "graceful restart")
 				report(t, check(s, newDriver(newCluster(t, s, hosts), monitor).play()))

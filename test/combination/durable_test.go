@@ -27,7 +27,7 @@ func TestDurableSteps(t *testing.T) {
 	testenv.Integration(t)
 	monitor, hosts := &loadMonitor{}, &virtualHosts{}
 	go monitor.run(t.Context())
-	for _, features := range [][]string{
+	for i, features := range [][]string{
 		{rabbitMQ, postgres, node, "concurrency in Node.js"},
 		{rabbitMQ, "store in SQLite", python},
 		{"broker process", postgres, python, asyncPython, "concurrency in Python"},
@@ -35,6 +35,9 @@ func TestDurableSteps(t *testing.T) {
 		{"broker process", "store in SQLite", goWorker, python},
 	} {
 		t.Run(strings.Join(features[:3], ", "), func(t *testing.T) {
+			if i > 0 {
+				testenv.Extended(t)
+			}
 			t.Parallel()
 			s := generateWith(1, append(features, "three instances", jobStore, cutConnection, durable)...)
 			o := &orders{driver: newDriver(newCluster(t, s, hosts), monitor)}

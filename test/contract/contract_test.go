@@ -66,17 +66,29 @@ func TestEachRowOfTheManualHasACase(t *testing.T) {
 	}
 }
 
+func TestCIRunsEachReasonWithTwoKinds(t *testing.T) {
+	for _, r := range reasons() {
+		inCI := slices.DeleteFunc(kinds(), func(k kind) bool { return !r.appliesTo(k) || !r.runsInCI(k) })
+		if len(inCI) < 2 {
+			t.Errorf("%s: got %d kinds in CI, want at least 2", r.name, len(inCI))
+		}
+	}
+}
+
 // eachCase runs test for each kind and each of the reasons. Under -short it runs only the shutdown.
 func eachCase(t *testing.T, all []reason, test func(*testing.T, *fixture, *instance.Queues)) {
 	t.Helper()
 	for _, r := range all {
 		for _, k := range kinds() {
-			if r.only != nil && !r.only(k) {
+			if !r.appliesTo(k) {
 				continue
 			}
 			t.Run(r.name+"/"+k.name, func(t *testing.T) {
 				if r.name != "shutdown" {
 					testenv.Slow(t)
+				}
+				if !r.runsInCI(k) {
+					testenv.Extended(t)
 				}
 				run := func(t *testing.T, queues *instance.Queues) { test(t, &fixture{kind: k, reason: r}, queues) }
 				if r.onRabbitMQ {

@@ -5,5 +5,5 @@
 // judged by the lines that its task has written and by the result that the next step has received.
 //
 // To add a kind, port the function work of tasks_test.go, and add an entry in kinds_test.go. A new reason
-// needs an entry in reasons_test.go and a row of that table.
+// needs an entry in reasons_test.go and a row of that table. kindsInCI in that file limits what CI runs.
 package contract

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -54,6 +55,30 @@ func reasons() []reason {
 		{name: "hard timeout", row: "hard timeout", only: kind.hasProcess, hard: true},
 		{name: "cancel", row: "`job cancel`", begin: cancelAll},
 	}
+}
+
+func (r reason) appliesTo(k kind) bool { return r.only == nil || r.only(k) }
+
+// kindsInCI has the kinds that CI tests for a reason. It tests all kinds for the reasons that are not listed,
+// because those reach a task in different ways.
+var kindsInCI = map[string][]string{
+	"second signal":      {"goroutines", "node"},
+	"reload":             {"threads", "python-threads"},
+	"restart router":     {"goroutines", "go"},
+	"restart broker":     {"http", "node"},
+	"escalation":         {"oneshot", "python-asyncio"},
+	"exit 70":            {"threads", "go"},
+	"restart workers":    {"goroutines", "python-asyncio"},
+	"restart one worker": {"shell", "node"},
+	"scale":              {"goroutines", "python-threads"},
+	"parking":            {"go", "python-threads"},
+	"new code":           {"node", "python-asyncio"},
+	"hard timeout":       {"go", "python"},
+}
+
+func (r reason) runsInCI(k kind) bool {
+	names, listed := kindsInCI[r.name]
+	return !listed || slices.Contains(names, k.name)
 }
 
 func shutDown(f *fixture) {

@@ -24,11 +24,13 @@ import (
 func TestMain(m *testing.M) { os.Exit(instance.Main(m)) }
 
 func TestCelery(t *testing.T) {
+	testenv.Extended(t)
 	t.Parallel()
 	framework{"celery", testenv.Conda(t, "python-new", "python3")}.compareAll(t)
 }
 
 func TestDramatiq(t *testing.T) {
+	testenv.Extended(t)
 	t.Parallel()
 	const python = "/usr/bin/python3"
 	if exec.Command(python, "-c", "import dramatiq, pika").Run() != nil {

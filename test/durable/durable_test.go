@@ -16,7 +16,7 @@ import (
 
 var (
 	random  = flag.Int("cases", batch, "the number of random cases for each style and target")
-	release = flag.Bool("release", false, "also test compiled TypeScript, and the programs and the SDKs of releases 0.6.0 and 0.7.0")
+	release = flag.Bool("release", false, "also test compiled TypeScript, and the programs and the SDKs of releases 0.6.0 to 0.8.0")
 )
 
 // batch is how many cases an instance runs at the same time.
@@ -112,7 +112,7 @@ func TestUpgrade(t *testing.T) {
 	for _, r := range []struct {
 		version, commit string
 		sdk             sdkVersion
-	}{{"0.6.0", "deda26ec", sdk060}, {"0.7.0", "4fb3c83a", currentSDK}} {
+	}{{"0.6.0", "deda26ec", sdk060}, {"0.7.0", "4fb3c83a", currentSDK}, {"0.8.0", "79118bfc", currentSDK}} {
 		t.Run(r.version, func(t *testing.T) {
 			dir := instance.Release(t, r.commit)
 			old := build{filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk")}

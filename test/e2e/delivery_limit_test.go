@@ -60,6 +60,9 @@ func onLimitedPools(t *testing.T, test func(*testing.T, *instance.Queues, limite
 	instance.OnBoth(t, func(t *testing.T, shared *instance.Queues) {
 		for kind, declare := range limitedPools() {
 			t.Run(kind, func(t *testing.T) {
+				if kind == "celery" || kind == "dramatiq" {
+					testenv.Extended(t)
+				}
 				t.Parallel()
 				r := instance.Dial(t, shared.URL)
 				test(t, r, declare(r))

@@ -192,6 +192,9 @@ func TestCeleryNeedsNoPermissionForAQueueThatItDoesNotConsume(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]string{"no permission": "^(?!second)", "no configure permission": ".*"} {
 		t.Run(name, func(t *testing.T) {
+			if name == "no configure permission" {
+				testenv.Extended(t)
+			}
 			byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
 				s.permit(t, "^(?!second)", use)
 				a := instance.Start(t, s.Setup)
@@ -215,6 +218,7 @@ func TestCeleryWithDirectExchangesNeedsNoDelayExchanges(t *testing.T) {
 }
 
 func TestDramatiqLosesNoRetryAtItsFirstStart(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	if exec.Command(python, "-c", "import dramatiq, pika").Run() != nil {
 		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")

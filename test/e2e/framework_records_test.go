@@ -78,6 +78,7 @@ func (v visit) lists(rows string) {
 }
 
 func TestDramatiqJobsHaveRecords(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	if exec.Command(python, "-c", "import dramatiq, pika").Run() != nil {
 		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")

@@ -22,6 +22,9 @@ func TestGoServiceIsDiagnosedAndRepaired(t *testing.T) {
 	program := buildGoService(t)
 	for _, name := range []string{"instance/embedded", "control/embedded", "instance/rabbitmq", "control/rabbitmq"} {
 		t.Run(name, func(t *testing.T) {
+			if name == "control/embedded" || name == "instance/rabbitmq" {
+				testenv.Extended(t)
+			}
 			api, kind, _ := strings.Cut(name, "/")
 			own, builtIn := instance.FreeAddress(t), instance.FreeAddress(t)
 			cmd := instance.Prepare(t.TempDir(), program, api, own)

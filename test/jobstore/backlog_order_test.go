@@ -45,6 +45,9 @@ func TestInterruptedJobsOfOrderedKeysRunAgainFirst(t *testing.T) {
 	} {
 		for _, queueType := range []string{"embedded", "classic", "quorum"} {
 			t.Run(name+"/"+queueType, func(t *testing.T) {
+				if queueType == "classic" {
+					testenv.Extended(t)
+				}
 				t.Parallel()
 				o := startOrderedApp(t, queueType)
 				o.startHangingJobs()

@@ -148,6 +148,12 @@ func TestLimitsWithRelease070(t *testing.T) {
 	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "4fb3c83a"), "magne-actors"))
 }
 
+func TestLimitsWithThePreviousRelease(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	testLimitsWithRelease(t, filepath.Join(instance.Release(t, instance.PreviousRelease), "magne-actors"))
+}
+
 func testLimitsWithRelease(t *testing.T, released string) {
 	t.Run("a mixed fleet", func(t *testing.T) {
 		onBoth(t, func(t *testing.T, r *instance.Queues) {

@@ -42,16 +42,16 @@ func TestPython(t *testing.T) {
 	run(t, "sdk/python", python, args...)
 }
 
-// TestPythonVersions runs all modules with the newest supported Python and Celery, and in CI also
-// with the oldest. tools/conda lists the versions.
+// TestPythonVersions runs all modules with the newest and the oldest supported Python and Celery.
+// tools/conda lists the versions.
 func TestPythonVersions(t *testing.T) {
 	t.Parallel()
 	for _, env := range []string{"python-new", "python-old"} {
 		t.Run(env, func(t *testing.T) {
-			python := testenv.Conda(t, env, "python3")
-			if env == "python-old" && os.Getenv("CI") != "true" {
-				t.Skip("the oldest supported versions are tested when CI=true")
+			if env == "python-old" {
+				testenv.Extended(t)
 			}
+			python := testenv.Conda(t, env, "python3")
 			t.Parallel()
 			run(t, "sdk/python", python, "-B", "-m", "unittest")
 		})

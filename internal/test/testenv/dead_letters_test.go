@@ -9,6 +9,7 @@ import (
 )
 
 func TestAWorkerWithoutAQueueDoesNotStopDeadLettering(t *testing.T) {
+	testenv.Extended(t)
 	for name, node := range map[string]func(testing.TB) *testenv.Node{"default": testenv.SharedNode, "3.10": testenv.Node310} {
 		t.Run(name, func(t *testing.T) {
 			n := node(t)

@@ -14,7 +14,7 @@ import (
 // A node with a damaged names.dets accepts clients but cannot create quorum queues. Clients are told
 // only "cluster_not_formed"; the cause is in the log.
 func TestInternalErrors(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	n := testenv.Private(t, testenv.Options{})
 	declare := func(name, kind string) error {
 		conn, err := amqp.Dial(n.URL)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestAFailedBootLeavesNoData(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	parent := t.TempDir()
 	t.Setenv("TMPDIR", parent)
 	address, err := testenv.FreeAddress()

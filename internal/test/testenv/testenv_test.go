@@ -57,6 +57,7 @@ func listens(addr string) bool {
 }
 
 func TestSharedNodeIsShared(t *testing.T) {
+	testenv.Extended(t)
 	one, two := testenv.RabbitMQ(t), testenv.RabbitMQ(t)
 	if one != two {
 		t.Errorf("got two brokers, %s and %s", one, two)
@@ -67,6 +68,7 @@ func TestSharedNodeIsShared(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
+	testenv.Extended(t)
 	n := testenv.SharedNode(t)
 	if got, err := n.Eval(t.Context(), "rabbit_misc:version()"); err != nil || got != `"`+string(n.Version)+`"` {
 		t.Errorf("the node reports %s, %v, want %s", got, err, n.Version)
@@ -74,6 +76,7 @@ func TestVersion(t *testing.T) {
 }
 
 func TestDenyingNode(t *testing.T) {
+	testenv.Extended(t)
 	conn, err := amqp.Dial(testenv.DenyingNode(t).URL)
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +99,7 @@ func TestNames(t *testing.T) {
 
 // TestLife takes a node through all that its methods promise.
 func TestLife(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	ctx := t.Context()
 	n := testenv.Private(t, testenv.Options{})
 	addr := address(t, n.URL)
@@ -170,7 +173,7 @@ func TestLife(t *testing.T) {
 }
 
 func TestStartGivesUp(t *testing.T) {
-	testenv.Slow(t)
+	testenv.Extended(t)
 	fmt.Fprintln(os.Stderr, t.Name(), "expects the next boots to fail")
 	if _, err := testenv.Start(t.Context(), testenv.Options{Config: "no_such_key = 1"}); err == nil {
 		t.Error("started with a broken configuration")
@@ -184,6 +187,7 @@ func TestStartGivesUp(t *testing.T) {
 
 // TestNodeDiesWithItsProcess kills a process that has a node.
 func TestNodeDiesWithItsProcess(t *testing.T) {
+	testenv.Extended(t)
 	testenv.RabbitMQ(t) // skips where there is no RabbitMQ
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), "TESTENV_ORPHAN=1")

@@ -145,6 +145,7 @@ func line(trace []string, i int) string {
 
 // This validates the comparison. Any difference here is nondeterministic behaviour.
 func TestRabbitMQComparedWithItselfShowsNoDifference(t *testing.T) {
+	testenv.Extended(t)
 	for name, quorum := range map[string]bool{"classic": false, "quorum": true} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Slow(t)
