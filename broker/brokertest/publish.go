@@ -218,7 +218,11 @@ func testBlocked(e *env) {
 	accepted := 0
 	answers := make(chan error, 10_000)
 	var refused error
-	for refused == nil {
+	wasOnlySlow := func() bool { // on a busy machine, a publish can time out before the broker blocks it
+		_, since := s.Blocked()
+		return since.IsZero() && errors.Is(refused, context.DeadlineExceeded) && e.ctx.Err() == nil
+	}
+	for refused == nil || wasOnlySlow() {
 		ctx, cancel := context.WithTimeout(e.ctx, timeout/60)
 		refused = s.Publish(ctx, &broker.Publication{RoutingKey: q.Name, Body: []byte("blocked")}, func(err error) { answers <- err })
 		cancel()
