@@ -383,7 +383,7 @@ class Limits(CeleryCase):
             @app.task(soft_time_limit=0.2, time_limit=30)
             def slow(catch):
                 try:
-                    time.sleep(20)
+                    wait_for_signal()
                 except SoftTimeLimitExceeded:
                     if not catch: raise
                     return "cleaned up"
@@ -401,7 +401,7 @@ class Limits(CeleryCase):
 
     def test_limits_of_the_application(self):
         s = self.worker("    app.conf.task_time_limit = 7\n    app.conf.task_soft_time_limit = 0.1")
-        send(s, "late", "time.sleep(20)")
+        send(s, "late", "wait_for_signal()")
         self.assertEqual(s.read()[0], {"t": "begin", "id": 1, "limit_ms": 7000})
         self.assertEqual(answer(s)[1]["kind"], "SoftTimeLimitExceeded")
 
