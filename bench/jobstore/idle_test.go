@@ -11,6 +11,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/magnetest"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -31,9 +32,7 @@ func BenchmarkIdleHour(b *testing.B) {
 
 // TestIdleHour runs a job after a simulated hour without any. It opens the store as an application's test does.
 func TestIdleHour(t *testing.T) {
-	if testing.Short() {
-		t.Skip("not applicable: it is the workload of a benchmark")
-	}
+	testenv.Slow(t) // it is the workload of a benchmark
 	synctest.Test(t, func(t *testing.T) {
 		db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "jobs.db")+"?_pragma=journal_mode(WAL)")
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 var (
 	// otherTarget matches the reason of a skipped test that another make target runs.
 	otherTarget = regexp.MustCompile("`(make [a-z0-9-]+)` runs it")
-	// intended matches the reason of a test that every target skips, whatever is installed.
+	// intended matches the reason of a test that is skipped on purpose, and not because something is missing.
 	intended = regexp.MustCompile(`^(not applicable|run by hand): `)
 )
 
@@ -37,10 +37,10 @@ func (r *report) printSkipped() {
 	}
 	var counts []string
 	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
-		counts = append(counts, fmt.Sprintf("%d by `%s`", byTarget[target], target))
+		counts = append(counts, fmt.Sprintf("%d in `%s`", byTarget[target], target))
 	}
 	if len(counts) > 0 {
-		fmt.Fprintf(r.out, "Tests that are slow or need a server are run by other targets: %s.\n", strings.Join(counts, ", "))
+		fmt.Fprintf(r.out, "Other targets run the tests that are slow or need a server: at least %s.\n", strings.Join(counts, ", "))
 	}
 }
 

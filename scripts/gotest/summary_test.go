@@ -22,7 +22,7 @@ func TestSummaryNamesOnlyTheTestsThatCouldNotRun(t *testing.T) {
 	r.handle(event{result: result{"pass", "a", "TestQuick"}})
 	r.summarize()
 	const want = "\nSKIPPED: node is missing (a.TestNode)\n" +
-		"Tests that are slow or need a server are run by other targets: 1 by `make check-release`, 2 by `make test-all`.\n" +
+		"Other targets run the tests that are slow or need a server: at least 1 in `make check-release`, 2 in `make test-all`.\n" +
 		"Tests: 1 passed, 0 failed\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", &out, want)
