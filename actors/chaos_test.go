@@ -53,7 +53,7 @@ func (w *chaosWorker) Receive(ctx actor.Context) {
 // have refused; and every message must end acked, once.
 func TestChaos(t *testing.T) {
 	t.Run("coroutine", func(t *testing.T) {
-		testenv.Extended(t)
+		testenv.Slow(t)
 		chaos(t, Coroutine, 80_000, 0)
 	})
 	t.Run("waiting", func(t *testing.T) { chaos(t, Coroutine, 20_000, shortTask) }) // see worker.run

@@ -48,10 +48,7 @@ func TestConformance(t *testing.T) {
 			return func() { ctl(t, "set_vm_memory_high_watermark", "0.4") }
 		},
 	}
-	t.Run("classic", func(t *testing.T) {
-		testenv.Extended(t)
-		brokertest.Run(t, f, dial)
-	})
+	t.Run("classic", func(t *testing.T) { brokertest.Run(t, f, dial) })
 	t.Run("quorum", func(t *testing.T) {
 		f.Queue = func(name string) broker.Queue {
 			return broker.Queue{Name: name, Durable: true, Args: map[string]any{"x-queue-type": "quorum", "x-expires": int32(600_000)}}

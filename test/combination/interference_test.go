@@ -81,9 +81,6 @@ func TestATimeoutOrCancellationInterruptsNoOtherJob(t *testing.T) {
 		{"broker process", dramatiq, threads, cancelBesideOther},
 	} {
 		t.Run(strings.Join(features, ", "), func(t *testing.T) {
-			if slices.Contains(features, rabbitMQ) || slices.Contains(features, celery) {
-				testenv.Extended(t)
-			}
 			if slices.Contains(features, dramatiq) && exec.Command(debianPython, "-c", "import dramatiq, pika").Run() != nil {
 				t.Skipf("%s cannot import dramatiq; PYTHONPATH can name a copy", debianPython)
 			}

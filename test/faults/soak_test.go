@@ -5,13 +5,10 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
-
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // The counts of a run are added to those of earlier runs.
 func TestSoakGoesOn(t *testing.T) {
-	testenv.Extended(t)
 	path := filepath.Join(t.TempDir(), "soak.json")
 	s, err := readSoak(path)
 	if err != nil || s.Laps != 0 {
