@@ -32,8 +32,9 @@ type fakePostgres struct {
 func (f *fakePostgres) Connect(context.Context) (driver.Conn, error) { return f, nil }
 func (*fakePostgres) Driver() driver.Driver                          { return nil }
 func (*fakePostgres) Prepare(string) (driver.Stmt, error)            { return nil, errors.ErrUnsupported }
-func (*fakePostgres) Begin() (driver.Tx, error)                      { return nil, errors.ErrUnsupported }
-func (*fakePostgres) Close() error                                   { return nil }
+
+func (*fakePostgres) Begin() (driver.Tx, error) { return nil, errors.ErrUnsupported }
+func (*fakePostgres) Close() error              { return nil }
 
 func (f *fakePostgres) QueryContext(_ context.Context, text string, _ []driver.NamedValue) (driver.Rows, error) {
 	n := len(f.statements)
