@@ -68,11 +68,8 @@ func TestAFullPoolKeepsBufferedDeliveriesOnlyIfItOrdersJobs(t *testing.T) {
 		holder.Define(map[string]Throttle{"api": {Running: running}})
 		p := new(pool)
 		p.Store = true
-		p.recorder = noRecords{}
+		p.initFeatures()
 		p.stop = new(shutdownState)
-		p.overrides = new(fleetOverrides)
-		p.policies.current.Store(new(policySet))
-		p.limits.pool = p
 		p.limits.throttle = poolThrottle{pool: p, task: "t", gate: holder.Open("work", "api", func() {})}
 		full := &generation{pool: p, watermark: credit.NewWatermark(1, 0)}
 		full.watermark.Add()

@@ -35,7 +35,7 @@ func TestChaosOfOperators(t *testing.T) {
 	b := fakebroker.New()
 	s, err := New(Options{
 		Dialer: b, Pools: []Pool{pool}, Logger: slog.New(slog.DiscardHandler), Root: unlimitedRoot(), PoolsSupervisor: unlimited,
-		Reconnect: supervisor.Backoff{Initial: time.Millisecond, Max: 5 * time.Millisecond},
+		Reconnect: supervisor.Backoff{Initial: time.Millisecond, Max: 5 * time.Millisecond}, Observe: failOnPanics(t),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func operate(ctx context.Context, s *System, b *fakebroker.Broker, pool Pool, do
 			what, err = "replace", s.ReplacePool(ctx, pool)
 		case 6:
 			what = "crash"
-			s.tellBroker(&crashed{errors.New("chaos")})
+			s.tellBroker(&crashed{errPlannedCrash})
 		case 7:
 			b.CutSessions()
 		}
@@ -146,7 +146,7 @@ func TestACrashOfTheBrokerActorRestartsItsLaterSiblings(t *testing.T) {
 		mu.Lock()
 		up := len(seen)
 		mu.Unlock()
-		r.system.tellBroker(&crashed{errors.New("chaos")})
+		r.system.tellBroker(&crashed{errPlannedCrash})
 		r.until("all are acked", func() bool { return r.broker.Acked() == 30 })
 		mu.Lock()
 		got := strings.Join(seen[up:], ", ")

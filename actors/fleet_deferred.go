@@ -128,6 +128,6 @@ func (p *pool) endPurgePause(client string) {
 	if timer, found := p.purges.timers.LoadAndDelete(client); found {
 		timer.(*time.Timer).Stop()
 		p.log.Info("the pause for a purge has ended")
-		p.send(p.broker, &intakeChanged{pool: p})
+		p.send(p.broker, &intakeChanged{pool: p.pools.current(p)})
 	}
 }

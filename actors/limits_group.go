@@ -13,17 +13,21 @@ func (pl *poolLimits) groupSlots() *credit.Slots {
 	if !pl.pool.hasGroupLimit() {
 		return nil
 	}
-	return pl.pool.scaling.groups.Slots(pl.pool.Size.Share)
+	return pl.pool.scaling.groups.Slots(pl.pool.groupLimit().Share)
 }
 
-func (p *Pool) hasGroupLimit() bool { return p.Size != nil && p.Size.Share != "" && p.Size.Running > 0 }
+func (p *Pool) hasGroupLimit() bool { return p.groupLimit().Running > 0 }
 
-// groupLimit returns the part of Size that cannot change while the pool's tasks hold slots.
+// groupLimit returns the pool's Share and Running, which cannot change while its tasks hold slots.
 func (p *Pool) groupLimit() Size {
-	if !p.hasGroupLimit() {
+	limit := Size{Share: p.Share, Running: p.Running}
+	if p.Size != nil {
+		limit = Size{Share: p.Size.Share, Running: p.Size.Running}
+	}
+	if limit.Share == "" || limit.Running <= 0 {
 		return Size{}
 	}
-	return Size{Share: p.Size.Share, Running: p.Size.Running}
+	return limit
 }
 
 // enterPool acquires what all tasks of the pool need: a slot of its group, and a permit of its throttle.
@@ -33,7 +37,7 @@ func (lm *limiter) enterPool(l *waitQueue) bool {
 	if slots == nil {
 		return lm.enterThrottle(l)
 	}
-	if !slots.Acquire(p.Name, p.Size.Running, time.Now(), p.wakeRouter) {
+	if !slots.Acquire(p.Name, p.groupLimit().Running, time.Now(), p.wakeRouter) {
 		lm.wantsSlot = true
 		lm.workers.alarm.within(recheckAfter)
 		return false

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
@@ -21,7 +22,7 @@ type poolFeatures struct {
 	eta       etaStatus
 	ages      deliveryAges
 	abandoned abandonedTasks
-	purges    purgePauses
+	purges    *purgePauses // shared with the pool that replaces this one
 	health    poolHealth
 	outcomes  outcomes
 
@@ -51,6 +52,8 @@ func (p *pool) initFeatures() {
 	p.health.consumer.Store(&consumerState{state: LiveConnecting, since: time.Now()})
 	p.outcomes.durations.setBounds(bounds())
 	p.outcomes.waits.setBounds(waitBounds())
+	p.pausedByOperator = new(atomic.Bool)
+	p.purges = new(purgePauses)
 	p.overrides = new(fleetOverrides)
 	p.crashes = new(crashEvidence)
 }

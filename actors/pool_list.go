@@ -15,6 +15,8 @@ type poolList struct {
 	list    atomic.Pointer[[]*pool]
 	byName  atomic.Pointer[map[string]*pool]
 	readers atomic.Pointer[map[string]*Pool]
+
+	replaced *pool // see keepName; guarded by System.changes
 }
 
 func (l *poolList) all() []*pool {
@@ -30,6 +32,9 @@ func (l *poolList) put(list []*pool) {
 		maps.Copy(readers, *old)
 	}
 	byName := make(map[string]*pool, len(list))
+	if p := l.replaced; p != nil {
+		byName[p.Name] = p
+	}
 	for _, p := range list {
 		readers[p.Queue.Name] = new(p.Pool)
 		byName[p.Name] = p
@@ -54,6 +59,23 @@ func (l *poolList) find(name string) (*pool, error) {
 		return (*byName)[bare], nil
 	}
 	return nil, fmt.Errorf("actors: pool %q: %w", name, supervisor.ErrNotFound)
+}
+
+// current returns the pool that has replaced p, or else p.
+func (l *poolList) current(p *pool) *pool {
+	if next, err := l.find(p.Name); err == nil {
+		return next
+	}
+	return p
+}
+
+// keepName lets find return p after its removal, until a pool with that name is added or end is called.
+func (l *poolList) keepName(p *pool) (end func()) {
+	l.replaced = p
+	return func() {
+		l.replaced = nil
+		l.put(l.all())
+	}
 }
 
 // inFlight returns the number of unsettled deliveries of all pools.

@@ -53,7 +53,7 @@ func sameProcesses(a, b *Pool) bool {
 	x := *a.Process
 	y := *b.Process
 	x.Pool = y.Pool
-	if x.MaxConcurrency > 0 && y.MaxConcurrency > 0 { // it depends on the number of workers
+	if x.MaxConcurrency > 0 && y.MaxConcurrency > 0 {
 		x.MaxConcurrency = y.MaxConcurrency
 	}
 	return a.Store == b.Store && reflect.DeepEqual(x, y)
@@ -85,7 +85,7 @@ func (g *sharedProcesses) stopIfUnused(ctx context.Context) (err error) {
 		return nil
 	}
 	for _, c := range slices.Backward(g.children()) {
-		err = errors.Join(err, g.system.system.Remove(ctx, c.ID))
+		err = errors.Join(err, g.system.removeChild(ctx, c.ID))
 	}
 	return err
 }

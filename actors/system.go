@@ -34,6 +34,7 @@ type System struct {
 	node         string        // host name
 	host         *process.Host // the Host that the System created; nil without processes or with Options.Host
 	ready        chan struct{} // closed when all pools are consuming for the first time
+	poolsStarted chan struct{} // closed when the supervisor of the pools is up for the first time
 	broker       address
 	status       brokerStatus
 	self         osproc.Self
@@ -72,7 +73,7 @@ func New(o Options) (*System, error) {
 	s := &System{
 		opts: o, log: o.Logger, system: supervisor.NewSystem(o.Logger),
 		abort: make(chan struct{}), failed: make(chan error, 1), changes: make(changeLock, 1),
-		node: node, ready: make(chan struct{}), storeChanged: make(chan struct{}, 1),
+		node: node, ready: make(chan struct{}), poolsStarted: make(chan struct{}), storeChanged: make(chan struct{}, 1),
 	}
 	s.status.spool = o.Spool
 	if o.Observe != nil {
@@ -189,6 +190,7 @@ func (s *System) Run(ctx context.Context) error {
 	s.crashes.open(s.opts.CrashDir, s.pools.all(), s.log)
 	defer s.crashes.log.Close()
 	defer s.system.Close()
+	defer s.stop.draining.Store(true) // also if the tree gives up, so that no change waits for it
 	if s.host != nil {
 		defer s.host.Close()
 	}
@@ -268,7 +270,12 @@ func (s *System) Inspect(id string) *supervisor.Node {
 
 // Restart restarts a node of the tree, and blocks until the node is up, has failed to start, or ctx
 // ends; see supervisor.System.Restart. The deliveries of a restarted router return to their queue.
-func (s *System) Restart(ctx context.Context, id string) error { return s.system.Restart(ctx, id) }
+func (s *System) Restart(ctx context.Context, id string) error {
+	if s.stop.draining.Load() { // it would cut off the jobs that the shutdown waits for
+		return errShuttingDown
+	}
+	return s.system.Restart(ctx, id)
+}
 
 func (s *System) tellBroker(message any) {
 	if pid := s.broker.pid.Load(); pid != nil {

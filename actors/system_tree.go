@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -53,7 +54,8 @@ func (s *System) children() []supervisor.Child {
 func (s *System) poolsChild(pools []supervisor.Child) supervisor.Child {
 	spec := *s.opts.PoolsSupervisor
 	spec.OnExhausted = escalateImmediately(spec.OnExhausted)
-	return supervisor.Child{ID: "pools", Kind: treenode.Supervisor, Children: pools, Supervisor: &spec}
+	started := sync.OnceFunc(func() { close(s.poolsStarted) })
+	return supervisor.Child{ID: "pools", Kind: treenode.Supervisor, Children: pools, Supervisor: &spec, Up: func(*actor.PID, int) { started() }}
 }
 
 // escalateImmediately makes an escalated failure count at one level only, that of
@@ -137,7 +139,7 @@ func (p *pool) workerChild(n int) supervisor.Child {
 	state := p.grow(i)
 	others := int(p.scaling.growsFrom.Load())
 	state.isNew.Store(others > 0)
-	state.optional.Store(p.exceedsMinimum(max(others+1, n)))
+	state.optional.Store(others > 0 && p.Mode == Process) // its program may be broken while the others are healthy
 	state.surplus.Store(false)
 	c := supervisor.Child{
 		ID: p.workerID(i), Kind: treenode.Worker, Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown, Optional: state.optional.Load(),

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -111,4 +112,32 @@ func TestWorkersThatScaleAddsAreHealthyWhileTheyWaitToStart(t *testing.T) {
 	r.remove("slow")
 	r.expect(<-scaled)
 	r.expect(r.finish())
+}
+
+func TestScaleKeepsThePoolIfNewProcessesDoNotStart(t *testing.T) {
+	r := newGrowingRig(t, func(p *Pool) { p.Workers, p.High, p.Low = 1, 1, 0 })
+	r.sendLongJobs(1)
+	r.soon("the job runs", func() bool { return r.stats().Running == 1 })
+	r.create("broken")
+	if err := r.system.Scale(t.Context(), "work", 3); !errors.Is(err, ErrKept) {
+		t.Errorf("got %v, want ErrKept", err)
+	}
+	if s := r.stats(); s.Parked || s.Size != 1 || s.High != 1 || s.Running != 1 {
+		t.Errorf("got parked %v, %d workers, high %d and %d running jobs, want one busy worker", s.Parked, s.Size, s.High, s.Running)
+	}
+	r.remove("broken")
+	r.expect(r.system.Scale(t.Context(), "work", 3))
+	r.soon("the pool has grown", func() bool { return r.stats().Workers == 3 })
+	r.system.Abort()
+	_ = r.finish() // the job is cancelled
+}
+
+func TestAPoolBelowItsMinimumWaitsAfterAFailedStart(t *testing.T) {
+	failed := addition{time.Now(), errors.New("exit status 1")}
+	s := sizer{Size: Size{Min: 3, Max: 3}.withDefaults()}
+	for after, want := range map[time.Duration]int{time.Second: 1, growthPause: 3} {
+		if got := s.next(load{workers: 1, added: failed}, failed.at.Add(after)); got != want {
+			t.Errorf("after %v: got %d workers, want %d", after, got, want)
+		}
+	}
 }

@@ -92,7 +92,7 @@ func (p *pool) freshWorker(i int) *workerRow {
 		s.slot = process.NewSlot(p.workerID(i), *p.processes.options.Load())
 		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
 		s.slot.WatchCrashes(func(c process.Crash) {
-			if !s.optional.Load() { // otherwise the warning program_not_starting reports it
+			if !s.optional.Load() { // otherwise Scale or the warning program_not_starting reports it
 				noteCrash(c)
 			}
 		})

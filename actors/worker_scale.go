@@ -67,16 +67,17 @@ func (s *sizer) next(l load, now time.Time) int {
 	waited := since(&s.waitingSince, l.waiting > 0)
 	idled := since(&s.idleSince, l.waiting == 0 && l.idle > s.Spare)
 	failed := l.added.err != nil
+	mustWait := failed && now.Before(l.added.at.Add(growthPause))
 	needsMore := waited >= s.ScaleUpAfter || l.idle < s.Spare || failed
 	switch {
-	case l.workers < s.Min:
+	case l.workers < s.Min && !mustWait:
 		return s.Min
 	case l.workers > s.Max:
 		return s.Max
 	case l.workers > s.Min && idled >= s.IdleTTL:
 		s.idleSince = time.Time{}
 		return l.workers - 1
-	case failed && now.Before(l.added.at.Add(growthPause)):
+	case mustWait:
 	case l.workers < s.Max && needsMore:
 		s.waitingSince = time.Time{}
 		if s.Share == "" && now.Before(l.added.at.Add(trustStartFor)) {

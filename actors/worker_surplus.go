@@ -19,18 +19,34 @@ import (
 // surplusCheckEvery is how often a pool with surplus workers looks for idle ones.
 const surplusCheckEvery = 100 * time.Millisecond
 
-// scale sets the number of workers. It blocks until the new workers are up, or the idle surplus ones are down.
-// A pool whose supervisor has given up keeps the old number.
+// scale sets the number of workers of an autoscaled pool; see setSize.
 func (p *pool) scale(ctx context.Context, workers int) error {
-	return p.changeWorkers(ctx, func() error {
-		old := p.size.Swap(int64(workers))
-		err := p.resize(ctx, old, workers)
-		if errors.Is(err, supervisor.ErrNotRunning) {
-			p.size.Store(old)
-			return fmt.Errorf("actors: scale %s: %w: it keeps its %d workers, restart it first", p.Name, supervisor.ErrNotRunning, old)
-		}
+	return p.changeWorkers(ctx, func() error { return p.setSize(ctx, workers) })
+}
+
+// setSize blocks until the new workers are up, or the idle surplus ones are down. It waits for a supervisor that is
+// restarting. A pool whose supervisor has given up keeps the old number. The caller holds scaling.changes.
+func (p *pool) setSize(ctx context.Context, workers int) error {
+	old := p.size.Swap(int64(workers))
+	staysDown := func() bool { return p.parked.Load() || p.gaveUp.Load() != nil || p.isDraining() }
+	err := retryDuringRestart(ctx, staysDown, func() error { return p.resize(ctx, old, workers) })
+	if errors.Is(err, supervisor.ErrNotRunning) {
+		p.size.Store(old)
+		return fmt.Errorf("actors: scale %s: %w: it keeps its %d workers, restart it first", p.Name, supervisor.ErrNotRunning, old)
+	}
+	return err
+}
+
+// setFixedSize is like setSize, but returns to the old number if a new worker does not start. It continues after ctx
+// has ended.
+func (p *pool) setFixedSize(ctx context.Context, workers int) error {
+	ctx = context.WithoutCancel(ctx)
+	old := int(p.size.Load())
+	err := p.setSize(ctx, workers)
+	if err == nil || errors.Is(err, supervisor.ErrNotRunning) {
 		return err
-	})
+	}
+	return errors.Join(fmt.Errorf("actors: pool %q: %w: %w", p.Name, ErrKept, err), p.setSize(ctx, old))
 }
 
 // changeWorkers calls change once no other is in progress, and blocks until it has returned or ctx ends. The

@@ -9,11 +9,17 @@ import (
 // wait for a backoff.
 
 var (
-	errStopping   = errors.New("its supervisor is stopping")
+	errStopping   = stoppingError{}
 	errTerminated = errors.New("the child was terminated")
 	errRestarted  = errors.New("the child was restarted")
 	errNoChild    = errors.New("the child has been removed")
 )
+
+// stoppingError counts as ErrNotRunning, so that a caller can treat all stages of a restart alike.
+type stoppingError struct{}
+
+func (stoppingError) Error() string { return "its supervisor is stopping" }
+func (stoppingError) Unwrap() error { return ErrNotRunning }
 
 // requests tracks the operator requests that have no reply yet.
 type requests struct {

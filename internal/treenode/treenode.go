@@ -43,6 +43,7 @@ const (
 const (
 	HeldByOperator  = "operator"   // the pool is paused on this instance
 	HeldByFleet     = "fleet"      // the pool is paused on all instances
+	HeldByPurge     = "purge"      // a command is purging the pool's queue
 	HeldByParking   = "parked"     // the pool's workers have crashed too often
 	HeldByNoWorkers = "no_workers" // no worker is up yet
 )

@@ -1,0 +1,57 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/treenode"
+)
+
+// replaceWhileBusy starts to replace a pool whose job takes 10 s. A second job waits in the queue.
+func replaceWhileBusy(t *testing.T) (r *rig, replaced <-chan error) {
+	t.Helper()
+	pool := withQueue(Pool{Workers: 1, Slots: 1, Fair: "task", Mux: naps(10 * time.Second)})
+	r = start(t, pool)
+	r.put(2, "nap")
+	synctest.Wait()
+	result := make(chan error, 1)
+	go func() { result <- r.system.ReplacePool(t.Context(), pool) }()
+	synctest.Wait()
+	return r, result
+}
+
+func TestAChangeThatTimesOutBeforeItsTurnSaysThatNothingHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replaced := replaceWhileBusy(t)
+		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errors.New("it continues in the background"))
+		defer cancel()
+		err := r.system.Scale(ctx, "work", 3)
+		if !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "continues") {
+			t.Errorf("got %v", err)
+		}
+		r.expect(<-replaced)
+		if size := r.stats().Size; size != 1 {
+			t.Errorf("got %d workers, want 1", size)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestThePauseForAPurgeOutlastsAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replaced := replaceWhileBusy(t)
+		wait(9 * time.Second)
+		_, err := r.system.pauseForPurge(t.Context(), "work", "client")
+		r.expect(errors.Join(err, <-replaced))
+		synctest.Wait()
+		if s, n := r.stats(), r.system.Inspect("router:work"); !s.Purging || s.Delivered > 0 || n.HeldBy != treenode.HeldByPurge {
+			t.Errorf("got purging %v, %d deliveries, and held by %q", s.Purging, s.Delivered, n.HeldBy)
+		}
+		r.until("the pause has expired", func() bool { return r.stats().Acked == 1 })
+		r.expect(r.finish())
+	})
+}
