@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -60,7 +61,7 @@ func Diff(old, next *File) []Change {
 		if was.Mode != p.Mode {
 			d = d.common()
 		}
-		text := cmp.Or(d.text(), "unchanged") + bindingNotes(was, p)
+		text := cmp.Or(d.text(), "unchanged") + declarationNote(was, p) + bindingNotes(was, p)
 		all = append(all, Change{Pool: p.Name, Action: d.action(next.read.root.child("pools").each, was, p), Keys: d.keys(), Text: text})
 	}
 	for i := range old.Pools {
@@ -86,6 +87,19 @@ func (f *File) leftBy(p *Pool) string {
 		names += " " + dead.Name
 	}
 	return fmt.Sprintf("%s: `magne-actors queue delete %s` removes them", stay, names)
+}
+
+// declarationNote warns if the broker will refuse the pool's new declaration of its existing queue.
+func declarationNote(old, next *Pool) string {
+	before := old.BrokerQueue()
+	after := next.BrokerQueue()
+	sameValue := func(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) } // the types of numbers may differ
+	unchanged := before.Durable == after.Durable && maps.EqualFunc(before.Args, after.Args, sameValue)
+	if unchanged || old.Queue != next.Queue || old.Declare == "passive" || next.Declare == "passive" {
+		return ""
+	}
+	return fmt.Sprintf(". Warning: an existing queue cannot change, so the pool stops if %s has the old settings: "+
+		"give the pool a new queue, or empty and delete that one", next.Queue)
 }
 
 // bindingNotes describes the changes to a queue's bindings that a reload does not make.
@@ -134,10 +148,10 @@ func compare(old, next []setting) differences {
 	var d differences
 	for _, s := range next {
 		switch was := before[s.key]; {
+		case was.auto != s.auto && was.value != "" && s.value != "": // setting a key to its default fixes it at that value
+			d = append(d, difference{s.key, was.explained(), s.explained()})
 		case was.value != s.value:
 			d = append(d, difference{s.key, was, s})
-		case was.auto != s.auto && s.value != "": // setting a key to its default fixes it at that value
-			d = append(d, difference{s.key, was.explained(), s.explained()})
 		}
 		delete(before, s.key)
 	}
@@ -194,8 +208,8 @@ func (d differences) action(pool *node, old, next *Pool) string {
 	for _, e := range d {
 		strongest = max(strongest, slices.Index(order, pool.reloadOf(e.key, next.Mode)))
 	}
-	if len(d) > 0 && old.autoscales() != next.autoscales() {
-		return ActionRestart // switching between a fixed size and autoscaling needs a restart
+	if len(d) > 0 && old.sizing() != next.sizing() {
+		return ActionRestart
 	}
 	if next.Shared && order[strongest] == ActionRoll {
 		return ActionRestart // other pools may still need the shared processes with their old settings
@@ -203,5 +217,16 @@ func (d differences) action(pool *node, old, next *Pool) string {
 	return order[strongest]
 }
 
-// autoscales reports whether the number of workers scales with the load.
-func (p *Pool) autoscales() bool { return p.Size != nil && p.Size.Mode != "static" }
+// sizing has the effects of workers and size that only a restart of the pool can change.
+type sizing struct {
+	autoscales, sharesProcesses bool
+	limitedGroup                string // size.share, if size.running applies to it
+}
+
+func (p *Pool) sizing() sizing {
+	s := sizing{autoscales: p.Size != nil && p.Size.Mode != "static", sharesProcesses: p.Shared && p.MinWorkers() > 1}
+	if p.Size != nil && p.Size.Running > 0 {
+		s.limitedGroup = p.Size.Share
+	}
+	return s
+}

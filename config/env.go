@@ -43,7 +43,9 @@ func (r *reader) overrides(all []leaf) map[string]any {
 		r.hidden[l.path.String()] = s.hidden
 		if v, ok := r.parsed(l.node, l.path, s); ok {
 			values[l.home.String()] = v
-			r.overridden = append(r.overridden, overrideOf(l.path, s, v))
+			o := overrideOf(l.path, s, v)
+			o.Variable = name
+			r.overridden = append(r.overridden, o)
 		}
 	}
 	r.checkUnknownVariables(known, links)
@@ -52,8 +54,9 @@ func (r *reader) overrides(all []leaf) map[string]any {
 
 // Override is a key that an environment variable sets.
 type Override struct {
-	Path  []string
-	Value any // as a file would have it; for a secret, a reference to the variable
+	Path     []string
+	Value    any    // as a file would have it; for a secret, a reference to the variable
+	Variable string // its name
 }
 
 // Overrides returns the keys that environment variables have set.

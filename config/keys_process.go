@@ -37,7 +37,8 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.watchdog", kind: duration, reload: ActionRoll, def: "0s", lo: "0s", hi: "24h", modes: process,
-			doc: "A busy worker is killed if it sends nothing for this long; 0s means never. This applies only to workers that support heartbeats.",
+			doc: "A busy worker is killed if it sends nothing for this long; 0s means never. This applies only to workers that support heartbeats. " +
+				"Heartbeats can continue while a task sleeps or is deadlocked, so use timeout to limit a job.",
 		},
 		{
 			path: "pools.<pool>.max_lost", kind: whole, reload: ActionRoll, def: "3", lo: "1", hi: "1000", modes: withProcess(),
@@ -179,6 +180,7 @@ func processKeys() []key {
 		{
 			path: at + ".env_inherit", kind: list, def: "[PATH, LANG, TZ]",
 			doc: "The environment variables that the process inherits from magne-actors. `\"*\"` inherits all of them, which most applications need. " +
+				"Under systemd, that includes NOTIFY_SOCKET and WATCHDOG_USEC unless processes is above 1. " +
 				"Unless the list is empty, the process also inherits HOME, USER, TMPDIR, SSL_CERT_FILE and a few similar ones; see docs/workers.md.",
 		},
 		{path: at + ".secrets", kind: names, doc: "Environment variables whose values are never shown, not even in what the process prints."},

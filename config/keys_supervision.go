@@ -82,7 +82,8 @@ func poolSupervisionKeys() []key {
 			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: shutdownKeywords(), shown: "5s",
 			rule: "supervision.defaults.shutdown",
 			doc: "How long a worker may take to stop when it is restarted or its pool is parked. A worker process has this long to finish its jobs. " +
-				"It then gets SIGTERM, and SIGKILL after timeout.kill_after. With brutal_kill, it gets SIGKILL immediately.",
+				"It then gets SIGTERM, and SIGKILL after timeout.kill_after. With brutal_kill, it gets SIGKILL immediately. " +
+				"The top-level shutdown applies instead when the instance stops, or a reload restarts or removes the pool.",
 		},
 	}
 }

@@ -30,6 +30,8 @@ func (l *linter) all() {
 		l.times(p)
 		l.httpRetries(p)
 		l.sizes(p)
+		l.staticSize(p)
+		l.appRetries(p)
 		l.magne(p)
 		l.delayed(p)
 		l.process(p)
@@ -133,6 +135,29 @@ func (l *linter) sizes(p *Pool) {
 	if p.Watermarks.High < capacity {
 		l.read.warn(poolPath(p.Name)+".watermarks.high", "%d is below %s (%d): %d jobs at most run at once and the rest of the %s idle; "+
 			"raise high or lower %s", p.Watermarks.High, p.capacityName(), capacity, p.Watermarks.High, idle, lower)
+	}
+}
+
+// staticSize warns about the keys for autoscaling in a pool that does not use it.
+func (l *linter) staticSize(p *Pool) {
+	if p.Size == nil || p.Size.Mode != "static" {
+		return
+	}
+	ignored := []string{"spare", "idle_ttl", "scale_up_after"}
+	if p.Size.Running == 0 {
+		ignored = append(ignored, "share")
+	}
+	for _, key := range ignored {
+		if at := poolPath(p.Name) + ".size." + key; l.read.given(at) {
+			l.read.warn(at, "it has no effect with mode static, which always has max (%d) processes: remove it, or use mode dynamic", p.Size.Max)
+		}
+	}
+}
+
+// appRetries warns about retries that a Celery or Dramatiq application will not get.
+func (l *linter) appRetries(p *Pool) {
+	if at := poolPath(p.Name) + ".retry.max_attempts"; p.App != "" && l.read.given(at) && p.Retry.MaxAttempts > 1 {
+		l.read.warn(at, "with app, this does not retry a task that raises an exception: set the retries in the application")
 	}
 }
 
