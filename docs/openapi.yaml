@@ -222,10 +222,18 @@ paths:
   /v1/reload:
     post:
       summary: Read the configuration again, and change what is different.
+      parameters:
+        - {name: wait, in: query, schema: {type: boolean}, description: "Respond when the reload has ended and its pools have started, without the limit of 59 seconds."}
       responses:
         "200": {$ref: "#/components/responses/Changes"}
         "409": {$ref: "#/components/responses/Problem"}
         "422": {$ref: "#/components/responses/Problem"}
+        "501": {$ref: "#/components/responses/Problem"}
+  /v1/stop:
+    post:
+      summary: Start a graceful shutdown, unless one has begun. Not available over TCP.
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
         "501": {$ref: "#/components/responses/Problem"}
   /v1/diff:
     post:
@@ -520,7 +528,7 @@ components:
         address: {type: string, description: "The address of the broker, while it is connected."}
         blocked: {type: string, description: The broker's reason for blocking publishers.}
         tls_failed: {type: boolean, description: The instance cannot connect to the broker because of a certificate or the TLS settings.}
-        held_by: {enum: [operator, fleet, parked, no_workers], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, parked, or has no worker up yet."}
+        held_by: {enum: [operator, fleet, parked, no_workers, purge], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, paused for a purge, parked, or has no worker up yet."}
         oneshot: {type: boolean, description: "The worker starts a new process for each job."}
         crash_signal: {type: string, description: "For a router, the signal that caused the last crash of a worker process of its pool, such as SIGKILL. Absent if magne-actors sent it, or the process is known to have run out of memory."}
         fleet_pause: {type: string, description: "Who paused the pool on all instances, until when and why."}
@@ -724,6 +732,7 @@ components:
         config: {type: string, description: The absolute path of the instance's configuration file. Absent if it has none.}
         dir: {type: string, description: The instance's working directory.}
         program: {type: boolean, description: "It was started with `run PROGRAM`, so a reload loads that program again."}
+        stopping: {type: boolean, description: The shutdown has begun.}
         in_flight: {type: integer, description: Sum over the pools.}
         running: {type: integer, description: Sum over the workers.}
         settled: {type: integer, description: Sum over the pools.}

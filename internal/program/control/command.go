@@ -24,6 +24,7 @@ type Command struct {
 	High, Low int    // for limit: the watermarks; a negative Low means half of High
 	Signal    string // for signal: its name or number
 	YAML      []byte // for diff: the configuration to compare with
+	Wait      bool   // for reload: respond when it has ended, however long that takes
 }
 
 // Result is the outcome of a Command.
@@ -84,6 +85,9 @@ func (o *Command) path() string {
 	case "reload", "diff":
 		path = "/v1/" + o.Verb
 	}
+	if o.Wait {
+		v.Set("wait", "true")
+	}
 	if len(v) > 0 {
 		path += "?" + v.Encode()
 	}
@@ -135,6 +139,8 @@ func commandOf(verb string, r *http.Request) (Command, error) {
 		if _, err := ParseSignal(o.Signal); err != nil {
 			return o, badRequest("%w", err)
 		}
+	case "reload":
+		o.Wait = q.Get("wait") == "true"
 	case "diff":
 		var err error
 		if o.YAML, err = io.ReadAll(http.MaxBytesReader(nil, r.Body, maxYAML)); err != nil {
@@ -182,6 +188,10 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 		defer cancel()
 		var result Result
 		command, err := commandOf(verb, r)
+		if command.Wait {
+			ctx = r.Context()
+			_ = deadlines.SetWriteDeadline(time.Time{})
+		}
 		if err == nil {
 			result, err = s.Operator.Do(ctx, command)
 		}

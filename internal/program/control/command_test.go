@@ -29,6 +29,7 @@ func TestOrders(t *testing.T) {
 	for _, id := range []string{"mail", "a b#c%2f?d=é"} {
 		for _, command := range []Command{
 			{Verb: "restart", On: id},
+			{Verb: "reload", Wait: true},
 			{Verb: "scale", On: id, Workers: 3},
 			{Verb: "pause", On: id},
 			{Verb: "resume", On: id},

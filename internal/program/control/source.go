@@ -62,6 +62,11 @@ type Source struct {
 
 	// Operator executes commands that change the instance.
 	Operator Operator
+	// Stop starts a graceful shutdown, and does nothing if one has begun. It does not block. ServeTCP does not
+	// offer it.
+	Stop func()
+	// Stopping reports whether the shutdown has begun.
+	Stopping func() bool
 }
 
 // Change is one difference between the configuration that runs and another one.

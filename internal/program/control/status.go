@@ -17,6 +17,8 @@ type Status struct {
 	Nodes   int        `json:"nodes"`
 	Origin
 
+	Stopping bool `json:"stopping,omitempty"` // the shutdown has begun
+
 	InFlight int64 `json:"in_flight"`               // accepted and not settled, sum over the routers
 	Running  int64 `json:"running"`                 // tasks that run, sum over the workers and slots
 	Settled  int64 `json:"settled"`                 // sum over the routers
@@ -56,6 +58,7 @@ func (src Source) status() (Status, error) {
 	}
 	s := summary(src.Version, os.Getpid(), root)
 	s.Origin = src.Origin
+	s.Stopping = src.Stopping != nil && src.Stopping()
 	for _, p := range pools {
 		p.Hour = nil
 		s.Pools = append(s.Pools, p)

@@ -42,8 +42,9 @@ type watch struct {
 }
 
 // newWatch creates a watch and adds its services to o. The caller must attach it to the System that
-// it makes from o.
-func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
+// it makes from o. The probes and the watchdog outlast restarts in the tree, because a slow restart of the pools would
+// otherwise look like a hung instance.
+func newWatch(ctx context.Context, f *config.File, o *actors.Options, api *servers, log *slog.Logger) (*watch, error) {
 	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
 	w := &watch{Monitor: monitor.New(monitor.Options{
 		Dialer: dialer, Queues: queuesOf(f), Store: o.Store, Logger: log,
@@ -57,10 +58,10 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 		if err != nil {
 			return nil, exit.Failed(exit.CodeError, err, "metrics.listen must be a free address of this machine")
 		}
-		o.Services = append(o.Services, actors.Service{ID: metricsID, Kind: treenode.Control, Run: s.Run})
+		o.Services = append(o.Services, actors.Service{ID: metricsID, Kind: treenode.Control, Run: api.keep(s.Run)})
 	}
 	if w.notify.Enabled() {
-		o.Services = append(o.Services, actors.Service{ID: notifyID, Kind: treenode.Control, Run: w.notify.Run})
+		o.Services = append(o.Services, actors.Service{ID: notifyID, Kind: treenode.Control, Run: api.keep(w.notify.Run)})
 	}
 	return w, nil
 }

@@ -49,7 +49,7 @@ type instance struct {
 
 	system  *actors.System // set before it runs
 	reloads *reloader
-	api     *servers // the control API's servers
+	api     *servers // the control API, the probes and systemd's watchdog
 }
 
 // tcpOf returns the TCP settings of the control API. A replica has none.
@@ -73,7 +73,6 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 		defer host.Close()
 	}
 	introduce(&in.options.Fleet)
-	in.api = newServers(ctx)
 	in.serveControl(socket, tcp, func(id string, run func(ctx context.Context) error) {
 		in.options.Services = append(in.options.Services, actors.Service{ID: id, Kind: treenode.Control, Run: run})
 	})
@@ -142,7 +141,7 @@ func (in *instance) operator(diff func(ctx context.Context, yaml []byte) ([]cont
 	return func(ctx context.Context, c control.Command) (r control.Result, err error) {
 		switch {
 		case c.Verb == "reload":
-			r.Changes, err = in.reloads.reload(ctx)
+			r.Changes, err = in.reloads.reload(ctx, c.Wait)
 		case c.Verb == "diff":
 			r.Changes, err = diff(ctx, c.YAML)
 		case c.Verb == "restart" && isControl(c.On):

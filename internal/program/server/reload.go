@@ -1,23 +1,20 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/align"
-	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -33,6 +30,8 @@ type pools interface {
 	ReplacePool(ctx context.Context, o actors.Pool) error
 	Restart(ctx context.Context, id string) error
 	Stats() []actors.PoolStats
+	Exclusively(ctx context.Context, _ durable.Access, change func(context.Context) error) error
+	ShuttingDown(durable.Access) bool
 }
 
 // reloader applies a changed configuration to a running System. One goroutine runs all reloads in
@@ -68,8 +67,9 @@ type reloader struct {
 
 // outcome is the result of a reload.
 type outcome struct {
-	changes []control.Change
-	err     error
+	changes  []control.Change
+	err      error
+	starting []startingPool // those that have neither started nor failed within poolStartLimit
 }
 
 func newReloader(in *instance) *reloader {
@@ -138,17 +138,25 @@ func (r *reloader) signal() {
 	}
 }
 
-// reload requests a reload and waits for it. The reload continues if ctx ends first.
-func (r *reloader) reload(ctx context.Context) ([]control.Change, error) {
+// reload requests a reload and waits for it. The reload continues if ctx ends first. Without wait, a pool that is
+// still starting after poolStartLimit counts as a failure.
+func (r *reloader) reload(ctx context.Context, wait bool) ([]control.Change, error) {
 	answer := make(chan outcome, 1)
 	select {
 	case r.asked <- answer:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("earlier reloads have not finished: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("earlier reloads have not finished; try again later: %w", ctx.Err())
 	}
 	select {
 	case o := <-answer:
-		return o.changes, o.err
+		errs := []error{o.err}
+		for _, p := range o.starting { // on this goroutine, so that a reload with a correction need not wait
+			if wait {
+				p = r.awaitSlowStart(ctx, p)
+			}
+			errs = append(errs, p.err())
+		}
+		return o.changes, joined(errs)
 	case <-ctx.Done():
 		return nil, fmt.Errorf("reload: %w", context.Cause(ctx))
 	}
@@ -178,9 +186,24 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	if err != nil {
 		return outcome{err: err}
 	}
+	err = r.system.Exclusively(ctx, durable.Access{}, func(ctx context.Context) error {
+		o = r.applyAll(ctx, next, options)
+		return o.err
+	})
+	starting, failures := r.awaitStarts(ctx, options)
+	o.starting = starting
+	o.err = joined(append([]error{err}, failures...))
+	if o.err == nil && len(o.changes) == 0 {
+		r.log.Info("nothing differs in the configuration")
+	}
+	return o
+}
+
+// applyAll makes the changes that planAll lists, until a shutdown begins.
+func (r *reloader) applyAll(ctx context.Context, next *config.File, options map[string]actors.Pool) (o outcome) {
 	r.accept(next)
-	if o.changes, err = r.rethrottle(next); err != nil {
-		return outcome{err: err}
+	if o.changes, o.err = r.rethrottle(next); o.err != nil {
+		return outcome{err: o.err}
 	}
 	running := maps.Clone(*r.running.Load())
 	var errs []error
@@ -213,18 +236,16 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 		}
 	}
 	r.running.Store(&running)
+	if r.system.ShuttingDown(durable.Access{}) {
+		o.err = errors.New("the instance is shutting down, so the reload was not completed; the next start reads the new configuration")
+		return o
+	}
 	changes, failed := r.outboxes.reload(ctx, next)
 	o.changes = append(o.changes, changes...)
 	errs = append(errs, failed...)
-	changes, err = r.reschedule(next)
+	changes, err := r.reschedule(next)
 	o.changes = append(o.changes, changes...)
-	if err != nil {
-		errs = append(errs, err)
-	}
-	errs = append(errs, r.awaitStarts(ctx)...)
-	if o.err = joined(errs); o.err == nil && len(o.changes) == 0 {
-		r.log.Info("nothing differs in the configuration")
-	}
+	o.err = joined(append(errs, err))
 	return o
 }
 
@@ -233,6 +254,7 @@ func (r *reloader) accept(next *config.File) {
 	for _, w := range next.Warnings() {
 		r.log.Warn("configuration", "warning", w.Error())
 	}
+	logOverrides(next, r.log)
 	r.latest.Store(next)
 }
 
@@ -240,6 +262,7 @@ func (r *reloader) latestConfig() *config.File { return cmp.Or(r.latest.Load(), 
 
 // joined combines errors into one line.
 func joined(errs []error) error {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(errs) < 2 {
 		return errors.Join(errs...)
 	}
@@ -251,7 +274,12 @@ func (r *reloader) next(f *config.File, err error) (*config.File, map[string]act
 	if f == nil {
 		return nil, nil, invalid(err)
 	}
-	o, err := f.Options(r.log, nil)
+	inForce := *f // the options of a pool depend on these keys, which only a restart of the program changes
+	inForce.Supervision.Defaults.Backoff = r.first.Supervision.Defaults.Backoff
+	inForce.Shutdown = r.first.Shutdown
+	inForce.StateDir = r.first.StateDir
+	inForce.Tracing = r.first.Tracing
+	o, err := inForce.Options(r.log, nil)
 	if err != nil {
 		return nil, nil, invalid(err)
 	}
@@ -279,115 +307,6 @@ func invalid(err error) error {
 	}
 	return &control.InvalidError{Mistakes: mistakes}
 }
-
-// diff returns what reloading the given text would change. Relative paths in the text are resolved
-// against the real file. Errors call the text "stdin", because the caller knows it by that name.
-func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error) {
-	name := display.FileName(r.file)
-	next, options, err := r.next(config.Parse(bytes.NewReader(yaml), name, os.Environ()))
-	if wrong, ok := errors.AsType[*control.InvalidError](err); ok {
-		for i, each := range wrong.Mistakes {
-			if place, ok := strings.CutPrefix(each, name+":"); ok {
-				wrong.Mistakes[i] = display.FileName("-") + ":" + place
-			}
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return r.planAll(next, options), nil
-}
-
-// planAll lists everything that a reload would do, in its order.
-func (r *reloader) planAll(next *config.File, options map[string]actors.Pool) []control.Change {
-	outboxes, _ := r.outboxes.plan(next)
-	return slices.Concat(r.planThrottles(next), r.plan(next, options), outboxes, r.planSchedules(next))
-}
-
-// plan lists the steps of a reload: first the changes that need a restart, then the pools of next in
-// order, then the pools that were removed.
-func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []control.Change {
-	var all []control.Change
-	for _, c := range config.Diff(r.first, next) {
-		if c.Pool == "" {
-			all = append(all, shownChange(c))
-		}
-	}
-	running := *r.running.Load()
-	stats := r.statsByPool()
-	for i := range next.Pools {
-		name := next.Pools[i].Name
-		c := r.planPool(running, next, name)
-		if c.Action == config.ActionKeep {
-			c.Text += byOperator(options[name], stats)
-		} else if undoesOperator(c) && byOperator(options[name], stats) != "" {
-			c.Text += "; this undoes what `scale` or `limit` has set"
-		}
-		all = append(all, c)
-	}
-	for _, name := range slices.Sorted(maps.Keys(running)) {
-		if _, stays := options[name]; !stays {
-			all = append(all, r.planPool(running, next, name))
-		}
-	}
-	return all
-}
-
-// undoesOperator reports whether c resets a pool's size and watermarks, although the file does not change them.
-func undoesOperator(c control.Change) bool {
-	resizes := slices.ContainsFunc(c.Keys, func(key string) bool {
-		section, _, _ := strings.Cut(key, ".")
-		return slices.Contains([]string{"mode", "workers", "size", "watermarks"}, section)
-	})
-	return (c.Action == config.ActionRoll || c.Action == config.ActionRestart) && len(c.Keys) > 0 && !resizes
-}
-
-// byOperator describes what `scale` or `limit` has changed in a pool, or returns "". Such a change
-// stays in force while the pool's configuration is unchanged.
-func byOperator(want actors.Pool, running map[string]*actors.PoolStats) string {
-	switch s := running[want.Name]; {
-	case s == nil:
-	case want.Size == nil && s.Size != int64(want.Workers):
-		return fmt.Sprintf("; it keeps the %d workers of `scale`, the file says %d", s.Size, want.Workers)
-	case want.Size != nil && s.MaxSize > 0 && s.MaxSize != int64(want.Size.Max):
-		return fmt.Sprintf("; it keeps the maximum of %d workers of `scale`, the file says %d", s.MaxSize, want.Size.Max)
-	case want.Rise > 0 && s.Rise > 0: // the watermarks adapt to the pool's speed, so they may differ
-	case want.Size == nil && (s.High != int64(want.High) || s.Low != int64(want.Low)):
-		return fmt.Sprintf("; it keeps the watermarks %d/%d of `limit`, the file says %d/%d", s.High, s.Low, want.High, want.Low)
-	}
-	return ""
-}
-
-// statsByPool returns the statistics of the running pools by name.
-func (r *reloader) statsByPool() map[string]*actors.PoolStats {
-	all := r.system.Stats()
-	byName := map[string]*actors.PoolStats{}
-	for i := range all {
-		byName[all[i].Pool] = &all[i]
-	}
-	return byName
-}
-
-// planPool returns the step of a reload for one pool.
-func (r *reloader) planPool(running map[string]*config.File, next *config.File, name string) control.Change {
-	old, there := running[name]
-	failed := there && old == nil
-	if old == nil {
-		old = r.none
-	}
-	for _, c := range config.Diff(old, next) {
-		switch {
-		case c.Pool != name:
-		case failed:
-			return control.Change{Pool: name, Action: config.ActionRestart, Text: "the last reload of it has failed"}
-		default:
-			return shownChange(c)
-		}
-	}
-	return control.Change{Pool: name, Action: config.ActionRemove, Text: "gone, and the last reload of it has failed"}
-}
-
-func shownChange(c config.Change) control.Change { return control.Change(c) }
 
 func (r *reloader) limit(ctx context.Context, pool string, p *actors.Pool) error {
 	if p.Rise > 0 {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -53,6 +55,12 @@ func (f *fakePools) Limit(_ context.Context, pool string, high, low int) error {
 }
 
 func (f *fakePools) Restart(_ context.Context, id string) error { return f.do("restart %s", id) }
+
+func (f *fakePools) Exclusively(ctx context.Context, _ durable.Access, change func(context.Context) error) error {
+	return change(ctx)
+}
+
+func (f *fakePools) ShuttingDown(durable.Access) bool { return false }
 
 func (f *fakePools) Stats() []actors.PoolStats { return f.stats }
 
@@ -288,12 +296,12 @@ func TestReloadsTakeTurns(t *testing.T) {
 		r.start(life)
 		hasty, leave := context.WithTimeout(t.Context(), time.Second)
 		defer leave()
-		if _, err := r.reload(hasty); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := r.reload(hasty, false); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want DeadlineExceeded", err)
 		}
 		r.signal()
 		r.signal() // both are one
-		if _, err := r.reload(hasty); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := r.reload(hasty, false); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("while others wait: got %v, want DeadlineExceeded", err)
 		}
 		close(system.hold)
@@ -302,11 +310,11 @@ func TestReloadsTakeTurns(t *testing.T) {
 			t.Errorf("got %v, want one replacement", system.done)
 		}
 		next = parsed(t, echo("a", ""))
-		if changes, err := r.reload(t.Context()); actions(changes) != "restart a" || err != nil {
+		if changes, err := r.reload(t.Context(), false); actions(changes) != "restart a" || err != nil {
 			t.Errorf("got %v, %v", changes, err)
 		}
 		r.read = func() (*config.File, error) { panic("lost my head") }
-		if _, err := r.reload(t.Context()); err == nil || !strings.Contains(err.Error(), "lost my head") {
+		if _, err := r.reload(t.Context(), false); err == nil || !strings.Contains(err.Error(), "lost my head") {
 			t.Errorf("a panic: got %v", err)
 		}
 		over()
@@ -326,14 +334,15 @@ func TestReloadFailsUntilTheRestartedPoolRuns(t *testing.T) {
 			system := &fakePools{stats: []actors.PoolStats{stats}}
 			next := parsed(t, echo("a", ", timeout: 5s"))
 			r := reloading(t, parsed(t, echo("a", "")), system, &next)
+			r.start(t.Context())
 			for _, changes := range []string{"restart a", ""} {
-				if o := r.once(t.Context()); !strings.Contains(fmt.Sprint(o.err), want) || actions(o.changes) != changes {
-					t.Errorf("got %v and %v, want %q and an error with %q", o.changes, o.err, changes, want)
+				if got, err := r.reload(t.Context(), false); !strings.Contains(fmt.Sprint(err), want) || actions(got) != changes {
+					t.Errorf("got %v and %v, want %q and an error with %q", got, err, changes, want)
 				}
 			}
 			system.stats = []actors.PoolStats{{Pool: "a", Workers: 1, Suspended: true}}
-			if o := r.once(t.Context()); o.err != nil {
-				t.Errorf("got %v for a paused pool with a worker", o.err)
+			if _, err := r.reload(t.Context(), false); err != nil {
+				t.Errorf("got %v for a paused pool with a worker", err)
 			}
 		})
 	}
@@ -354,5 +363,15 @@ func TestPlanSaysThatARollUndoesScale(t *testing.T) {
 		if text := r.plan(next, mustOptions(t, r, next))[0].Text; strings.Contains(text, "undoes what `scale`") != c.want {
 			t.Errorf("%+v: got %q", c, text)
 		}
+	}
+}
+
+func TestKeysThatNeedARestartDoNotChangeAReloadedPool(t *testing.T) {
+	const pool = "  a: {mode: process, process: {command: [/bin/cat]}}\n"
+	first := parsed(t, pool)
+	next := parsed(t, pool, "supervision: {defaults: {backoff: {max: 7s}}}\n")
+	r := reloading(t, first, &fakePools{}, &next)
+	if got, want := mustOptions(t, r, next)["a"], mustOptions(t, r, first)["a"]; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got.Supervise, want.Supervise)
 	}
 }

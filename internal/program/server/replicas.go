@@ -145,10 +145,10 @@ func (s *parent) serve(ctx context.Context, socket string, tcp control.TCP) (err
 		if err != nil {
 			return exit.Failed(exit.CodeError, err, "metrics.listen must be a free address of this machine")
 		}
-		after(metricsID, m.Run)
+		after(metricsID, s.api.keep(m.Run))
 	}
 	if s.notify.Enabled() {
-		after(notifyID, s.notify.Run)
+		after(notifyID, s.api.keep(s.notify.Run))
 	}
 	if s.group, err = multiproc.New(s.options); err != nil {
 		return err
@@ -191,6 +191,7 @@ func (s *parent) offer() {
 		return r, r.Err()
 	}
 	src.Fleet = g.Fleet
+	src.Stopping = g.Stopping
 	if jobs := s.instance.options.Store; jobs != nil {
 		src.Jobs = jobs
 	}
@@ -213,7 +214,7 @@ func (s *parent) reloader() *reloader {
 		for _, c := range o.changes {
 			r.log.Warn("a reload cannot change this", "change", c.Text)
 		}
-		r, err := s.group.Do(ctx, control.Command{Verb: "reload"})
+		r, err := s.group.Do(ctx, control.Command{Verb: "reload", Wait: true})
 		o.changes = append(o.changes, r.Changes...)
 		o.err = err
 		return o

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// server is an HTTP server that keeps running when its node in the supervision tree is restarted.
+// server is a service, such as an HTTP server, that keeps running when its node in the supervision tree is restarted.
 // Under rest_for_one, restarting an earlier node restarts this one too, and the operator who
 // requested that restart must still get a response.
 type server struct {

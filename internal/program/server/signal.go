@@ -22,17 +22,31 @@ type Signals struct {
 	watched bool // the process has a terminal, and shuts down when that is closed
 }
 
-// CatchSignals starts to collect the signals that Run will handle.
-func CatchSignals() Signals {
-	s := Signals{got: make(chan os.Signal, 8), watched: !signal.Ignored(syscall.SIGHUP) && hasTerminal()} // nohup ignores SIGHUP
-	signal.Notify(s.got, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP)
+// CatchHangups starts to collect SIGHUP, for the time in which a program loads. Run reloads if one has arrived.
+func CatchHangups() Signals {
+	s := Signals{got: make(chan os.Signal, 8)}
+	if !signal.Ignored(syscall.SIGHUP) { // under nohup, the program that loads must ignore it too
+		s.watched = hasTerminal()
+		signal.Notify(s.got, syscall.SIGHUP)
+	}
 	return s
 }
 
-// stop starts a graceful shutdown, as SIGTERM does.
+// CatchAll starts to collect all signals that Run will handle.
+func (in Signals) CatchAll() {
+	signal.Notify(in.got, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP)
+}
+
+// stopRequest is handled like a first SIGTERM, but never forces a shutdown.
+type stopRequest struct{}
+
+func (stopRequest) String() string { return "stop" }
+func (stopRequest) Signal()        {}
+
+// stop starts a graceful shutdown, unless one has begun.
 func (in Signals) stop() {
 	select {
-	case in.got <- syscall.SIGTERM:
+	case in.got <- stopRequest{}:
 	default: // the buffer is already full of signals
 	}
 }
@@ -78,6 +92,10 @@ func (in Signals) until(ctx context.Context, s signalled) error {
 		for {
 			select {
 			case sig := <-in.got:
+				if sig == (stopRequest{}) {
+					onStopRequest(ctx, s, warm)
+					continue
+				}
 				if last.repeats(sig, time.Now()) {
 					continue
 				}
@@ -131,6 +149,13 @@ func (l *lastSignal) repeats(sig os.Signal, now time.Time) bool {
 	l.Signal = sig
 	l.at = now
 	return false
+}
+
+func onStopRequest(ctx context.Context, s signalled, warm func()) {
+	if ctx.Err() == nil {
+		s.log.Info("starting a graceful shutdown on request; send SIGINT to force it")
+		warm()
+	}
 }
 
 // onSignal handles one signal.

@@ -48,7 +48,8 @@ func TestCtrlCForwardedByNpm(t *testing.T) {
 func TestALateSignalIsCaughtUnlessTheExitHangs(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		for after, want := range map[time.Duration]int{exitTime - time.Second: 1, exitTime + time.Second: 0} {
-			in := CatchSignals()
+			in := CatchHangups()
+			in.CatchAll()
 			synctest.Test(t, func(t *testing.T) {
 				s := signalled{run: func(context.Context) error { return nil }, reloads: new(reloader), stopping: func() {}}
 				if err := in.until(t.Context(), s); err != nil {

@@ -33,8 +33,9 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			"the program is shown as manual. Only the configuration is compared: to deploy a new version of a\n" +
 			"worker program, use `worker restart POOL`.\n\n" +
 			"After `run PROGRAM` there is no file: reload loads the program again, and applies changes to its queues.\n\n" +
-			"reload waits up to 45 s for the pools that it has added or restarted. It fails if one of them has no\n" +
-			"worker or cannot consume its queue, and so does each further reload until that pool runs.\n\n" +
+			"reload waits until the pools that it has added or restarted run, for as long as their start_timeout\n" +
+			"allows. It fails if one of them has no worker or cannot consume its queue, and so does each further\n" +
+			"reload until that pool runs.\n\n" +
 			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",
 		Example: "  magne-actors diff -c magne.yaml && magne-actors reload",
 		Args:    term.NoArgs,
@@ -46,7 +47,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			asked, cancel = context.WithTimeout(ctx, reloadFromTaskTimeout)
 		}
 		defer cancel()
-		r, err := l.client.Do(asked, control.Command{Verb: "reload"})
+		r, err := l.client.Do(asked, control.Command{Verb: "reload", Wait: true})
 		if asked.Err() != nil && ctx.Err() == nil {
 			return l.Print([]control.Change{}, "the reload continues in the background, because it may wait for this task to finish; `magne-actors logs` shows what it changes\n")
 		}
@@ -79,7 +80,25 @@ func (l *runner) nothingDiffers(ctx context.Context) string {
 	if l.withoutFile(ctx) {
 		return "the program needs the same pools as before"
 	}
-	return "nothing differs in the file that the instance was started with"
+	if names := l.poolVariables(ctx); names != "" {
+		return "nothing differs in the configuration, in which the instance's environment (" + names + ") overrides the file"
+	}
+	return "nothing differs in the configuration of the instance"
+}
+
+// poolVariables lists the instance's environment variables that set keys of pools. It returns "" over TCP.
+func (l *runner) poolVariables(ctx context.Context) string {
+	c, err := l.client.Configuration(ctx)
+	if err != nil {
+		return ""
+	}
+	var names []string
+	for _, entry := range c.Environment {
+		if name, value, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "MAGNE_POOLS_") && value != "" {
+			names = append(names, treeview.Clean(name))
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // reloadFailed is like invalid, but does not suggest correcting a file that does not exist.
@@ -128,7 +147,11 @@ func NewDiffCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return l.invalid(err, display.FileName(file))
 		}
-		return l.Print(r.Changes, treeview.Changes(r.Changes, l.options()))
+		shown := treeview.Changes(r.Changes, l.options())
+		if names := l.poolVariables(ctx); names != "" {
+			shown += "the instance's environment (" + names + ") overrides the file\n"
+		}
+		return l.Print(r.Changes, shown)
 	})
 	return cmd
 }

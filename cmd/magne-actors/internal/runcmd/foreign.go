@@ -37,6 +37,7 @@ func (f *foreign) addFlags(cmd *cobra.Command) {
 
 // run derives a configuration from the application's settings and runs it.
 func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error {
+	signals := server.CatchHangups()
 	f.wishes.Listen = os.Getenv("MAGNE_BROKER_EMBEDDED_LISTEN")
 	f.wishes.Records = f.wishes.Store != "" || os.Getenv("MAGNE_STORE_URL") != ""
 	app, err := framework.Ask(ctx, e.Stderr, f.env, f.module, f.app...)
@@ -59,7 +60,7 @@ func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error 
 	}
 	defer remove()
 	e.Stdin = bytes.NewReader(text)
-	return runInstance(ctx, e, server.Options{File: "-", Logger: log, App: app})
+	return runInstance(ctx, e, server.Options{File: "-", Logger: log, App: app, Signals: signals})
 }
 
 // refuse returns one error with everything that keeps the worker from starting, or nil. app is nil if

@@ -54,6 +54,7 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 		if *onlyPrint {
 			return program.print(ctx)
 		}
+		o.Signals = server.CatchHangups()
 		if program.Given() {
 			if *watch {
 				o.Changes = make(chan struct{}) // there is no file that could change
@@ -74,9 +75,9 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// runInstance loads a configuration and runs its instance. o has what the flags have set.
+// runInstance loads a configuration and runs its instance. o has its Signals, and what the flags have set.
 func runInstance(ctx context.Context, e *term.Env, o server.Options) error {
-	o.Signals = server.CatchSignals()
+	o.Signals.CatchAll()
 	stdin, err := connect.Stdin(e, o.File)
 	if err != nil {
 		return err

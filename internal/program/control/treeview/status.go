@@ -96,6 +96,10 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
+		if p.HeldBy == treenode.HeldByPurge {
+			fmt.Fprintf(&b, "%s is not consuming until the purge of its queue has ended\n", clean(pool))
+			continue
+		}
 		fmt.Fprintf(&b, "%s is not consuming: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.HeldBy)))
 	}
 	for _, w := range s.Warnings {

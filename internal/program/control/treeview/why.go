@@ -229,6 +229,10 @@ func (w *why) suspended(n *supervisor.Node) {
 		w.addf("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, n.FleetPause, running, toResume(pool, n.HeldBy))
 		return
 	}
+	if n.HeldBy == treenode.HeldByPurge {
+		w.addf("%s is paused%s: %s until the purge of its queue has ended.", n.ID, w.lasting(n), running)
+		return
+	}
 	if byOperator(n) {
 		w.addf("%s is paused by an operator%s: %s until `magne-actors resume %s`.", n.ID, w.lasting(n), running, pool)
 		return

@@ -306,8 +306,12 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 		return Parked, false, because("is parked after too many crashes and keeps trying to start a worker", lastError)
 	case s.Parked:
 		return Parked, false, because("is parked after too many crashes and waits for `magne-actors restart`", lastError)
+	case s.Removing:
+		return Draining, false, "is draining: it is being restarted or removed"
 	case intake == "draining":
 		return Draining, false, "is draining: the instance is shutting down"
+	case s.Purging:
+		return Suspended, true, "is paused until the purge of its queue has ended"
 	case s.Suspended:
 		return Suspended, true, "was paused by an operator; `magne-actors resume` resumes it"
 	case v.noWorkersLeft:

@@ -72,9 +72,9 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case p.State == Parked:
 		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up."
 	case p.State == Draining:
-		return control.Stopped, control.AtQueue, "The instance is shutting down. Running jobs may finish."
+		return control.Stopped, control.AtQueue, whyDraining(s) + " Running jobs may finish."
 	case p.State == Suspended:
-		return control.Paused, control.AtQueue, "By an operator, since " + display.Clock(s.Liveness.Since, v.now) + "." + stored(w.Backlog)
+		return control.Paused, control.AtQueue, whyPaused(s) + ", since " + display.Clock(s.Liveness.Since, v.now) + "." + stored(w.Backlog)
 	case v.offline && v.tlsFailed:
 		return control.Stuck, control.AtBroker, "The TLS connection to the broker fails."
 	case v.offline && atConnectionLimit(s):
@@ -97,6 +97,20 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 		return control.Busy, "", "No other job starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
 	return flow(w, v.now, v.failure)
+}
+
+func whyDraining(s *actors.PoolStats) string {
+	if s.Removing {
+		return "It is being restarted or removed."
+	}
+	return "The instance is shutting down."
+}
+
+func whyPaused(s *actors.PoolStats) string {
+	if s.Purging {
+		return "For a purge of its queue"
+	}
+	return "By an operator"
 }
 
 // flow returns the condition of a pool that is not stopped, paused or stuck. failure says how its

@@ -186,6 +186,7 @@ func TestConditions(t *testing.T) {
 		{"no worker", 2, func(d *day) { d.Running, d.Workers, d.Queued = 0, 0, 4 }, "Stuck. None of its workers is up."},
 		{"no broker", 0, func(d *day) { d.broker, d.Consuming = "connecting", false }, "Stuck. The broker does not answer."},
 		{"paused", 9, func(d *day) { d.waiting, d.Suspended, d.Liveness.Since = 5, true, noon }, "Paused. By an operator, since 12:00."},
+		{"purged", 9, func(d *day) { d.Purging, d.Suspended, d.Liveness.Since = true, true, noon }, "Paused. For a purge of its queue, since 12:00."},
 		{"parked", 0, func(d *day) { d.Parked = true }, "Stopped. Its workers crashed too often, so it was given up."},
 	} {
 		r := live(c.minutes, c.each)

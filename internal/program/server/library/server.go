@@ -10,6 +10,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -76,6 +77,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	}
 	s.monitor.Collector.Meet(system.Tree())
 	s.source.Operator = control.OperatorFunc(s.do)
+	s.source.Stop = sync.OnceFunc(s.terminate)
 	if b := o.Broker; b != nil {
 		s.source.Broker = func() any { return b.Status() }
 		s.source.DialBroker = b.Dial
@@ -83,6 +85,20 @@ func New(system *actors.System, o Options) (*Server, error) {
 		s.source.DialBroker = s.dialTunnel
 	}
 	return s, nil
+}
+
+// terminate sends SIGTERM to this process, whose own code decides how it stops. A second signal usually kills it.
+func (s *Server) terminate() {
+	if s.source.Stopping() {
+		return
+	}
+	self, err := os.FindProcess(os.Getpid())
+	if err == nil {
+		err = self.Signal(syscall.SIGTERM)
+	}
+	if err != nil {
+		s.options.Logger.Error("cannot stop on request: stop the program in another way", "err", err)
+	}
 }
 
 // Close stops recording events and log records.

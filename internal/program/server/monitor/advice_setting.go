@@ -36,7 +36,7 @@ type setting struct {
 // advice says how to run up to factor times as many jobs at once. It returns "" unless their number would at
 // least double. A pool that runs one job at a time gets no advice, because its jobs may depend on that.
 func (o origin) advice(w *workers, s *actors.PoolStats, factor int) string {
-	sharesLimit := w.pool.Size != nil && w.pool.Size.Running > 0 && (!o.flags || s.Workers < s.MaxSize)
+	sharesLimit := w.pool.Running > 0 || w.pool.Size != nil && w.pool.Size.Running > 0 && (!o.flags || s.Workers < s.MaxSize)
 	// Busy pools that share a maximum never reach it. The measurement has shown that their size is stable.
 	sharesMax := w.pool.Size != nil && w.pool.Size.Share != ""
 	mayGrow := s.Workers < s.MaxSize && !sharesMax

@@ -19,6 +19,9 @@ func (g *Group) Do(ctx context.Context, o control.Command) (r control.Result, er
 	m := g.replica(number)
 	of := o
 	of.On = base
+	if g.Stopping() && slices.Contains([]string{"reload", "restart", "scale", "limit", "resume"}, o.Verb) {
+		return r, errors.New("the instance is shutting down, and accepts no more changes")
+	}
 	switch o.Verb {
 	case "reload", "diff":
 		r.Changes, err = g.compare(ctx, o)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
@@ -20,10 +21,11 @@ func (g *Group) compare(ctx context.Context, o control.Command) ([]control.Chang
 			return nil, fmt.Errorf("another reload is still in progress: %w", context.Cause(ctx))
 		}
 	}
+	began := time.Now()
 	answers := each(g.replicas, func(m *replica) (control.Result, error) {
 		r, err := m.client.Do(ctx, o)
 		if o.Verb == "reload" {
-			m.overrides.reloaded(r.Changes)
+			m.overrides.reloaded(r.Changes, began)
 		}
 		return r, err
 	})

@@ -46,7 +46,7 @@ type replica struct {
 }
 
 func newReplica(g *Group, number int) *replica {
-	m := &replica{g: g, number: number, id: nodeID(number), overrides: overrides{all: map[string][]control.Command{}}}
+	m := &replica{g: g, number: number, id: nodeID(number), overrides: overrides{all: map[string][]override{}}}
 	m.client = control.Client{Socket: socketPath(g.o.Dir, number)}
 	m.exits.Store(new([]osproc.Exit))
 	return m

@@ -43,6 +43,9 @@ func (g *Group) Run(ctx context.Context) error {
 	return errors.Join(err, early, g.killed())
 }
 
+// Stopping reports whether the shutdown has begun.
+func (g *Group) Stopping() bool { return chans.IsClosed(g.draining) }
+
 // drain stops the replicas but keeps the rest of the supervision tree running, so that the control
 // API works during the shutdown. It reports whether the tree ended meanwhile, and with which error.
 func (g *Group) drain(ended <-chan error) (over bool, err error) {

@@ -24,9 +24,6 @@
 // Reloading and Stopping pass their message to Run and never block. Run sends datagrams, which blocks
 // only if systemd itself hangs.
 //
-// Run is a service in the supervision tree that it monitors. If the tree can no longer run services,
-// the watchdog pings stop too.
-//
 // Without NOTIFY_SOCKET in the environment, nothing is sent and Run only waits.
 //
 // To test code that uses this package, set Options.Send to a function that records the messages.
