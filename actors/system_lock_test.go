@@ -55,3 +55,18 @@ func TestThePauseForAPurgeOutlastsAReload(t *testing.T) {
 		r.expect(r.finish())
 	})
 }
+
+func TestAPoolIsFoundBetweenItsRemovalAndItsReplacement(t *testing.T) {
+	var pools poolList
+	p := new(pool)
+	p.Name = "work"
+	end := pools.keepName(p)
+	pools.put(nil)
+	if got, err := pools.find("work"); got != p {
+		t.Errorf("during the replacement: got %v", err)
+	}
+	end()
+	if _, err := pools.find("work"); err == nil {
+		t.Error("the pool is still found after its replacement has failed")
+	}
+}
