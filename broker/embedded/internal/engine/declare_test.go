@@ -55,6 +55,27 @@ func TestDeclareQueue(t *testing.T) {
 	refused(t, err, "406 cannot declare queue 'third': queue limit in vhost '/' (2) is reached")
 }
 
+func TestOnlyAQuorumQueueIsKeptForItsUnackedMessages(t *testing.T) {
+	c := connect(t, open(t, engine.Options{}))
+	for _, kind := range []string{"quorum", "classic"} {
+		c.declare(kind, wire.Table{"x-queue-type": kind})
+		c.publish(kind, "a")
+		c.consume(kind, kind)
+		c.expect("a")
+		c.ch.Cancel(kind)
+	}
+	_, err := c.e.DeleteQueue(c.owner, "quorum", true, false)
+	refused(t, err, "406 queue 'quorum' in vhost '/' in use")
+	_, err = c.e.DeleteQueue(c.owner, "quorum", false, true)
+	refused(t, err, "406 queue 'quorum' in vhost '/' not empty")
+	_, err = c.e.DeleteQueue(c.owner, "classic", true, true)
+	c.must(err)
+
+	c.must(c.ch.Ack(1, false))
+	_, err = c.e.DeleteQueue(c.owner, "quorum", true, true)
+	c.must(err)
+}
+
 func TestDeleteQueue(t *testing.T) {
 	c := connect(t, open(t, engine.Options{}))
 	c.declare("q", nil)

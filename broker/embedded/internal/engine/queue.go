@@ -86,9 +86,9 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 	switch {
 	case q.deleted:
 		return 0, nil
-	case ifEmpty && q.ready > 0:
+	case ifEmpty && (q.ready > 0 || q.settings.quorum && q.unacked > 0): // RabbitMQ's classic queues ignore unacked messages
 		return 0, errorf(wire.CodePreconditionFailed, "%s not empty", routing.QueueText(q.name))
-	case ifUnused && len(q.consumers.all) > 0:
+	case ifUnused && q.consumerCount() > 0:
 		return 0, errorf(wire.CodePreconditionFailed, "%s in use", routing.QueueText(q.name))
 	}
 	n := q.ready
@@ -141,8 +141,10 @@ func (q *Queue) declareOK() (QueueOK, error) {
 		return QueueOK{}, routing.NoQueue(q.name)
 	}
 	q.touch(q.e.now())
-	return QueueOK{Name: q.name, Messages: q.ready, Consumers: len(q.consumers.all) + q.heldByGet()}, nil
+	return QueueOK{Name: q.name, Messages: q.ready, Consumers: q.consumerCount()}, nil
 }
+
+func (q *Queue) consumerCount() int { return len(q.consumers.all) + q.heldByGet() }
 
 // heldByGet returns the number of unacked messages of a quorum queue that no current consumer holds,
 // such as those fetched with Get. RabbitMQ counts each of them as a consumer.

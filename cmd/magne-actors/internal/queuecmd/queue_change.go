@@ -98,7 +98,8 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 		Short: "Delete queues and their messages",
 		Long: "delete removes queues, their messages and bindings, and their jobs that wait for a limit in the job store.\n" +
 			"This cannot be undone: it asks first on a terminal, and elsewhere needs --yes.\n" +
-			"RabbitMQ's quorum queues support neither --if-empty nor --if-unused.",
+			"RabbitMQ's quorum queues support neither --if-empty nor --if-unused. In a classic queue, both flags ignore the jobs\n" +
+			"that a paused or stopping pool is running. In a quorum queue of the embedded broker, both count those jobs.",
 		Example: "  magne-actors queue delete old\n  magne-actors queue delete --if-empty --if-unused --yes old",
 		Args:    cobra.MinimumNArgs(1),
 	}
