@@ -40,6 +40,11 @@ func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
 	}
 	for i, stillEmpty := range []bool{false, true} {
 		check(runtime{s}.Emptied(t.Context(), durable.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
+		for queue, want := range map[string]bool{"q": !stillEmpty, "other": false} {
+			if got, err := (runtime{s}).AnyResumed(t.Context(), queue); got != want || err != nil {
+				t.Errorf("StillEmpty %v, a resumed job is in %s: got %v, %v, want %v", stillEmpty, queue, got, err, want)
+			}
+		}
 		for _, j := range jobs {
 			if got, err := s.Get(t.Context(), j.id); got.State != j.want[i] {
 				t.Errorf("%s, StillEmpty %v: got %s, %v, want %s", j.id, stillEmpty, got.State, err, j.want[i])
