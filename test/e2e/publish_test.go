@@ -216,7 +216,8 @@ func TestPublishReachesOnlyTheNamedQueue(t *testing.T) {
 		said(a, 0, "publish hello --queue topic --exchange topic")
 		r.Take("audit", 1)
 		said(a, 1, "publish hello --queue topic --in 1h --exchange missing", "does not exist", "nothing was published")
-		said(a, 2, "spool flush --spool-dir "+a.Dir+"/missing", "does not exist")
+		said(a, 0, "spool flush --spool-dir "+a.Dir+"/missing", "does not exist")
+		said(a, 2, "spool drop --yes --spool-dir "+a.Dir+"/missing", "does not exist")
 		a.Stop()
 	})
 }
