@@ -23,7 +23,7 @@ func (missingError) Unwrap() error   { return supervisor.ErrNotFound }
 func (l *leader) applyCommand(c Command, by string, answer func(result any, err error)) {
 	switch c.Op {
 	case OpStatus:
-		answer(l.state.status(l.wall()), nil)
+		answer(LeaderStatus{Status: *l.state.status(l.wall()), Starting: l.firing.awaitsSchedules()}, nil)
 	case OpTrigger:
 		l.firing.trigger(c.On, answer)
 	default:

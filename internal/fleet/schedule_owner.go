@@ -49,6 +49,16 @@ func (f *firing) currentHosts() (all []host) {
 	return all
 }
 
+// longestStart limits how long a member counts as starting, because one of its pools may never start a worker.
+const longestStart = 5 * time.Minute
+
+// awaitsSchedules reports whether the workers of a new member may still add schedules.
+func (f *firing) awaitsSchedules() bool {
+	return slices.ContainsFunc(f.currentHosts(), func(h host) bool {
+		return !h.AllSchedules && f.leader.wall().Sub(time.UnixMilli(h.Joined)) < longestStart
+	})
+}
+
 // readNotes records who has a schedule, and whether one of them lacks its task.
 func (f *firing) readNotes(key string) {
 	p := f.state.Progress[key]

@@ -2,8 +2,10 @@ package clienttest_test
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -34,4 +36,40 @@ func TestSchedulesOfWorkers(t *testing.T) {
 			a.Stop()
 		})
 	}
+}
+
+func TestScheduleCommandsWhileTheWorkersStart(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
+	hold := filepath.Join(t.TempDir(), "hold")
+	script := fmt.Sprintf("while test -e %s; do sleep 0.1; done; exec node worker.js '30 2 * * *'", hold)
+	setup := instance.Setup{
+		URL:   serveEmbedded(t),
+		Top:   "schedules: {report-from-file: {task: report, cron: '0 0 29 2 *'}}", // the instance joins the fleet at once
+		Pools: fmt.Sprintf("work: {mode: process, process: {command: [sh, -c, %q], cwd: %s}}", script, testenv.File(t, "test/clienttest/testdata/scheduled")),
+	}
+	a := instance.Start(t, setup)
+	await := func(code int, text string, args ...string) {
+		t.Helper()
+		testenv.Eventually(t, fmt.Sprintf("%v exits with %d and prints %q", args, code, text), func() (bool, any) {
+			got := instance.Command(t, nil, append(args, "-c", a.Config)...)
+			return got.Code == code && strings.Contains(got.Stdout+got.Stderr, text), got
+		})
+	}
+	await(0, "fires first", "schedule", "resume", "nightly")
+	await(2, "no instance has a schedule", "schedule", "trigger", "unknown")
+	a.Stop()
+
+	if err := os.WriteFile(hold, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a.Again(t, setup)
+	await(75, "workers are still starting", "schedule", "trigger", "unknown")
+	await(75, "workers are still starting", "schedule", "trigger", "nightly")
+	await(0, "the pause also applies", "schedule", "pause", "nightly")
+	if err := os.Remove(hold); err != nil {
+		t.Fatal(err)
+	}
+	await(0, "schedule resume nightly", "schedule", "list")
+	await(0, "schedule/nightly/", "schedule", "trigger", "nightly")
 }

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not answer."
+	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not answer,\nor workers that may define the schedule are still starting."
 	schedulesHint   = "magne-actors schedule list shows the schedules"
 	scheduleTimeout = 30 * time.Second
 )
@@ -57,16 +57,25 @@ func onFleet(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, c *fl
 	return cmd
 }
 
-func schedulesOf(ctx context.Context, c *fleet.Client) ([]fleet.ScheduleStatus, error) {
-	s, err := askLeader[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
-	return s.Schedules, err
+func leaderStatus(ctx context.Context, c *fleet.Client) (fleet.LeaderStatus, error) {
+	return askLeader[fleet.LeaderStatus](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
 }
 
 func scheduleOf(ctx context.Context, c *fleet.Client, name string) (*fleet.ScheduleStatus, error) {
-	all, err := schedulesOf(ctx, c)
+	status, err := leaderStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+	return findSchedule(&status, name)
+}
+
+func notDefinedYet(name string) error {
+	return exit.Failed(exit.CodeTemporary, fmt.Errorf("no instance has a schedule %s yet, but workers are still starting", display.Printable(name)),
+		"try again when they have started; `magne-actors status --all` shows them")
+}
+
+func findSchedule(status *fleet.LeaderStatus, name string) (*fleet.ScheduleStatus, error) {
+	all := status.Schedules
 	var choices []string
 	found := fleet.SchedulesNamed(all, name)
 	for _, s := range found {
@@ -76,6 +85,9 @@ func scheduleOf(ctx context.Context, c *fleet.Client, name string) (*fleet.Sched
 		return &found[0], nil
 	} else if len(found) > 1 {
 		return nil, exit.UsageError(errors.New("several applications have a schedule "+display.Printable(name)), "write %s", strings.Join(choices, " or "))
+	}
+	if status.Starting {
+		return nil, notDefinedYet(name)
 	}
 	hint := schedulesHint
 	for _, s := range all {
@@ -94,11 +106,11 @@ func newScheduleListCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors schedule list -o json",
 		Args:    term.NoArgs,
 	}, func(ctx context.Context, c *fleet.Client, _ []string) error {
-		all, err := schedulesOf(ctx, c)
+		status, err := leaderStatus(ctx, c)
 		if err != nil {
 			return err
 		}
-		return e.Print(all, treeview.Schedules(all, treeview.Options{}))
+		return e.Print(status.Schedules, treeview.Schedules(status.Schedules, treeview.Options{}))
 	})
 }
 
@@ -110,11 +122,18 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors schedule trigger nightly",
 		Args:    term.Exactly("a schedule"),
 	}, func(ctx context.Context, c *fleet.Client, args []string) error {
-		s, err := scheduleOf(ctx, c, args[0])
+		status, err := leaderStatus(ctx, c)
+		if err != nil {
+			return err
+		}
+		s, err := findSchedule(&status, args[0])
 		if err != nil {
 			return err
 		}
 		id, err := askLeader[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
+		if status.Starting && exit.Status(err) == exit.CodeUsage { // the fleet knows the schedule only from an earlier instance
+			return notDefinedYet(args[0])
+		}
 		if errors.Is(err, fleet.ErrUncertain) {
 			return exit.Failed(exit.CodeTemporary, err, "check whether the job has run before you trigger it again, or it may run twice")
 		}

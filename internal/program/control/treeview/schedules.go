@@ -75,8 +75,10 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 func WhySchedule(s *fleet.ScheduleStatus) string {
 	var text string
 	switch {
+	case s.State == fleet.ScheduleOrphaned && s.Pause != nil:
+		text = fmt.Sprintf("is paused %s. No running instance defines it at present, and the pause also applies when one does.", s.Pause.Told())
 	case s.State == fleet.ScheduleOrphaned:
-		text = "does not fire: no running instance defines it. It is removed after a week."
+		text = "does not fire: no running instance defines it at present. It is removed after a week, unless an instance or a starting worker defines it."
 	case s.State == fleet.ScheduleDisabled:
 		text = "is disabled. Remove `enabled: false` from its definition to run it again."
 	case s.Pause != nil:
