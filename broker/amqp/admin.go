@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +44,8 @@ type Admin struct {
 	limit   int      // see SetDeliveryLimit
 	copies  *session // publishes copies of messages that were read; nil until it is needed
 
+	locks map[string]bool // the names of the locks that this connection holds
+
 	hasOtherReader atomic.Bool   // a consumer has stayed on a dead-letter queue for longer than an instance does
 	renewalLasts   time.Duration // tests set it; 0 means the constant
 }
@@ -69,7 +72,7 @@ func (d Dialer) Admin(ctx context.Context) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Admin{d: d, connection: l}, nil
+	return &Admin{d: d, connection: l, locks: map[string]bool{}}, nil
 }
 
 // Product returns the product name and version that the broker reports.
@@ -144,6 +147,12 @@ func (a *Admin) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool)
 	return messages, err
 }
 
+// refusesConditions recognizes RabbitMQ's reply to ifUnused or ifEmpty for a quorum queue. It closes the connection,
+// but the outcome is known.
+func refusesConditions(reply *amqp091.Error) bool {
+	return reply.Code == amqp091.NotImplemented && strings.Contains(reply.Reason, "cannot delete")
+}
+
 // Purge removes the ready messages of a queue and returns their number. Unsettled deliveries are not
 // removed.
 func (a *Admin) Purge(ctx context.Context, name string) (messages int, err error) {
@@ -200,7 +209,7 @@ func (a *Admin) explain(what string, err error) error {
 		sentinel = ErrLocked
 	case reply.Code == amqp091.NotFound:
 		sentinel = ErrNoQueue
-	case reply.Code == amqp091.PreconditionFailed:
+	case reply.Code == amqp091.PreconditionFailed, refusesConditions(reply):
 		sentinel = ErrConflict
 	case reply.Code == amqp091.AccessRefused:
 		return fmt.Errorf("amqp: %s: %w: %s%s", what, broker.ErrForbidden, errorText(err), permissionHint(what))

@@ -43,6 +43,7 @@ type Taking struct {
 	unconfirmedAcks int                // number of acks sent since the last reply from the queue
 	next            []*broker.Delivery // fetched messages that Next has not returned yet
 	release         func() bool
+	releaseLock     func() // nil until the Taking has tried to lock the queue
 	ctx             context.Context
 
 	prepared bool
@@ -64,8 +65,8 @@ const (
 
 // Take starts reading the messages of a queue. When ctx ends, the connection is closed, the messages
 // are requeued, and the Admin can no longer be used. The error wraps ErrCannotRepublish if reading
-// could make the broker drop messages. For a delay queue on RabbitMQ, Take waits up to 5 s for another
-// reader to finish.
+// could make the broker drop messages. Take waits for another reader as [Admin.Lock] does. If that reader
+// does not finish in time, the Taking is Shared.
 func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 	t, err := a.begin(ctx, queue)
 	if err != nil {
@@ -88,22 +89,17 @@ func (t *Taking) countByGet() error {
 		return err
 	}
 	t.Ready = t.taken + t.remaining
-	if t.delayed != nil && t.delayed.lock == "" {
-		t.lockDelayed()
-	}
+	t.lock() // a delay queue that seemed empty is not locked yet
 	return nil
 }
 
 // begin opens the channel of a Taking, and decides whether its messages need republishing.
 func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
-	t := &Taking{admin: a, queue: queue, ctx: ctx, uncopied: map[uint64]struct{}{}}
+	t := &Taking{admin: a, queue: queue, ctx: ctx, uncopied: map[uint64]struct{}{}, delayed: a.delayReaderFor(queue)}
 	t.release = context.AfterFunc(ctx, a.connection.socket.abort)
 	var err error
 	if t.ch, err = a.connection.Channel(); err == nil {
-		err = t.count()
-	}
-	if err == nil {
-		err = t.beginDelayed()
+		err = t.lockAndCount()
 	}
 	if err != nil {
 		t.unlock()

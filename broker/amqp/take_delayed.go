@@ -2,12 +2,9 @@ package amqp
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 	"time"
-
-	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
@@ -19,78 +16,24 @@ import (
 // It delivers them first, and only the first of them can expire. So that this list stays in the order
 // of arrival, one reader at a time takes all of it, and requeues the oldest message first.
 
-const (
-	// lockPrefix begins the name of the exclusive queue that the reader of a delay queue holds.
-	lockPrefix = "magne.v1.lock.delay."
-	// lockTimeout is how long a reader waits for another one.
-	lockTimeout = 5 * time.Second
-	// lockInterval is the time between two attempts. RabbitMQ logs each refusal.
-	lockInterval = 250 * time.Millisecond
-	// arrivalTolerance is how far the estimated arrival times may be out of order before the messages
-	// are sorted. The header x-death has only whole seconds, and clocks differ.
-	arrivalTolerance = 2 * time.Second
-)
+// arrivalTolerance is how far the estimated arrival times may be out of order before the messages
+// are sorted. The header x-death has only whole seconds, and clocks differ.
+const arrivalTolerance = 2 * time.Second
 
 // delayReader is the part of a Taking that reads a delay queue on RabbitMQ.
 type delayReader struct {
 	ttl          time.Duration
-	lock         string  // the exclusive queue, or "" if it is not held
 	pastRequeued bool    // a message was delivered for the first time, so no requeued one is left
 	priority     uint8   // the highest priority of any message
 	arrivals     []int64 // when each message entered the queue, in Unix milliseconds; the index is its tag - 1
 }
 
-// beginDelayed prepares the reading of a delay queue on RabbitMQ, and does nothing for other queues. If
-// another reader does not finish in time, the Taking is Shared and reads no message.
-func (t *Taking) beginDelayed() error {
-	isDelayQueue := strings.HasPrefix(t.queue, delayExchanges)
-	if product, _ := t.admin.Product(); !isDelayQueue || product != rabbitMQ {
+// delayReaderFor returns nil unless the queue is a delay queue on RabbitMQ.
+func (a *Admin) delayReaderFor(queue string) *delayReader {
+	if product, _ := a.Product(); !strings.HasPrefix(queue, delayExchanges) || product != rabbitMQ {
 		return nil
 	}
-	t.delayed = &delayReader{ttl: delayqueue.TTL(t.queue)}
-	if t.Ready == 0 && !t.Shared {
-		return nil
-	}
-	t.lockDelayed()
-	if t.picked {
-		return nil
-	}
-	return t.count()
-}
-
-// lockDelayed ends the fetching if another reader keeps the lock. After any other error, such as a missing permission
-// or a queue limit, reading continues unlocked.
-func (t *Taking) lockDelayed() {
-	if errors.Is(t.lock(lockPrefix+strings.TrimPrefix(t.queue, delayExchanges)), ErrLocked) {
-		t.Shared = true
-		t.picked = true
-	}
-}
-
-// lock declares an exclusive queue, which the broker also deletes if the process is killed.
-func (t *Taking) lock(name string) error {
-	for end := time.Now().Add(lockTimeout); ; <-time.After(lockInterval) {
-		err := t.admin.step(t.ctx, "lock a delay queue", func(ch *amqp091.Channel) error {
-			_, err := ch.QueueDeclare(name, false, false, true, false, amqp091.Table{"x-queue-type": "classic"})
-			return err
-		})
-		if err == nil {
-			t.delayed.lock = name
-		}
-		if !errors.Is(err, ErrLocked) || time.Now().After(end) {
-			return err
-		}
-	}
-}
-
-func (t *Taking) unlock() {
-	if t.delayed == nil || t.delayed.lock == "" {
-		return
-	}
-	_ = t.admin.try(t.ctx, func(ch *amqp091.Channel) error { // after an error, the lock ends with the connection
-		_, err := ch.QueueDelete(t.delayed.lock, false, false, false)
-		return err
-	})
+	return &delayReader{ttl: delayqueue.TTL(queue)}
 }
 
 // note records a delivery. One whose arrival time is unknown stays behind the previous one.

@@ -120,6 +120,23 @@ func TestCommandsOnAStoredBacklog(t *testing.T) {
 	})
 }
 
+// Otherwise `delayed reschedule` could publish a job that the purge reports as deleted.
+func TestAPurgeOfStoredJobsWaitsForADelayedCommand(t *testing.T) {
+	t.Parallel()
+	r := instance.Dial(t, instance.StartBroker(t).URL)
+	a := instance.Start(t, instance.Setup{URL: r.URL, Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}", Top: sqliteStore(t, "") + hourlyHello})
+	sendHellos(r, "j", 21)
+	awaitOutput(t, a, "20 jobs wait in the job store", "status")
+	const lock = "magne.v1.lock.delay.all"
+	must(r.Ch.QueueDeclare(lock, false, false, true, false, nil))(t)
+	purge := instance.Spawn(t, t.TempDir(), nil, nil, "queue", "purge", "work", "--yes", "-c", a.Config)
+	purge.Says("waiting for another command")
+	awaitRecords(t, a, store.Filter{State: store.Waiting}, 20)
+	must(r.Ch.QueueDelete(lock, false, false, false))(t)
+	want(t, "the exit status", purge.Wait(), 0)
+	awaitRecords(t, a, store.Filter{State: store.Cancelled}, 20)
+}
+
 func cancelLikeTheWebUI(t *testing.T, r *instance.Queues, id string) int {
 	service := messages.Service{Dialer: amqp.Dialer{URL: r.URL}}
 	var found []messages.DelayedJob

@@ -36,6 +36,8 @@ type deadRow struct {
 	// Oldest and Groups are nil if the queue was not read completely.
 	Oldest *time.Time `json:"oldest"`
 	Groups *int       `json:"groups"`
+
+	incomplete error // set if another client has held messages that Ready may not count
 }
 
 func newDlqListCmd(e *term.Env) *cobra.Command {
@@ -80,7 +82,7 @@ func (br *browser) listAll(ctx context.Context) error {
 	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
 	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: delayqueue.UndeliveredQueue}) {
 		row, err := br.rowOf(ctx, q)
-		if q.Pool == "" && (err != nil || row.Ready == 0) {
+		if q.Pool == "" && (err != nil || row.Ready == 0 && row.incomplete == nil) {
 			continue // the queue is empty or missing, or the user may not read it
 		}
 		if errors.Is(err, amqp.ErrNoQueue) {
@@ -107,10 +109,12 @@ func (br *browser) rowOf(ctx context.Context, q messages.DeadQueue) (deadRow, er
 
 func (br *browser) printRows(rows []deadRow) error {
 	t := term.NewTable("POOL", "DEAD LETTERS IN", "READY", "OLDEST", "GROUPS")
+	var incomplete error
 	for _, r := range rows {
+		incomplete = errors.Join(incomplete, r.incomplete)
 		t.Row(display.Word(r.Pool), display.Printable(r.Name), r.Ready, display.When(r.Oldest), display.Known(r.Groups))
 	}
-	return br.Env.Print(rows, t.String())
+	return errors.Join(br.Env.Print(rows, t.String()), incomplete)
 }
 
 // fill adds a queue's figures to its row. It reads either all messages or none, because a partial
@@ -133,10 +137,10 @@ func (br *browser) fill(ctx context.Context, row *deadRow) error {
 	}
 	row.Ready = s.Ready
 	row.Groups = new(len(groups.List()))
-	if more := s.Incomplete(); more != nil {
+	row.incomplete = s.Incomplete()
+	if row.incomplete != nil {
 		row.Oldest = nil
 		row.Groups = nil
-		fmt.Fprintln(br.Env.Stderr, more)
 	}
 	return nil
 }

@@ -99,6 +99,11 @@ func (f *DelayedFilter) match(m *DelayedMessage) bool {
 
 // CountDelayed counts the delayed messages that match filter.
 func (c *Client) CountDelayed(ctx context.Context, filter *DelayedFilter) (*DelayedScan, error) {
+	unlock, err := c.lockDelayed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	s := &DelayedScan{filter: filter}
 	s.omitBodies(c)
 	return s, s.run(ctx, c)
@@ -106,6 +111,16 @@ func (c *Client) CountDelayed(ctx context.Context, filter *DelayedFilter) (*Dela
 
 // ListDelayed calls see once for each delayed message that matches filter, and changes nothing.
 func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
+	unlock, err := c.lockDelayed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	return c.listDelayed(ctx, filter, see)
+}
+
+// listDelayed locks each queue only while it reads it, so it can miss the jobs that a command moves meanwhile.
+func (c *Client) listDelayed(ctx context.Context, filter *DelayedFilter, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
 	type identity struct {
 		id       string
 		due      int64
@@ -129,6 +144,11 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 
 // FindDelayed calls see for the delayed messages with these ids, and changes nothing.
 func (c *Client) FindDelayed(ctx context.Context, ids []string, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
+	unlock, err := c.lockDelayed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	marked := c.withStates(ctx, see)
 	defer marked.close(ctx)
 	s := &DelayedScan{filter: &DelayedFilter{IDs: ids}, headsFirst: true, records: marked.records}

@@ -56,6 +56,11 @@ func changeScan(filter *DelayedFilter, r *records, dryRun bool) *DelayedScan {
 // run only counts them.
 func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool) (*DelayedChange, error) {
 	out := &DelayedChange{Cancelled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}, Kinds: KindCounts{}}
+	unlock, err := c.lockDelayed(ctx)
+	if err != nil {
+		return out, err
+	}
+	defer unlock()
 	records := new(records)
 	if !dryRun {
 		records = c.openRecords(ctx)
@@ -88,7 +93,7 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 			batch.note(m.describe(d))
 		})
 	}
-	err := batch.finish(nil, s.change(ctx, c, cutoffNow(records.ahead)))
+	err = batch.finish(nil, s.change(ctx, c, cutoffNow(records.ahead)))
 	if err := records.close(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
 		c.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
 	}
@@ -103,10 +108,15 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 // Reschedule gives the delayed messages that match filter, and their records, a new due time. A dry run only
 // counts them. The result is nil if Reschedule could not connect for publishing.
 func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time.Time, dryRun bool) (*DelayedChange, error) {
+	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}
+	unlock, err := c.lockDelayed(ctx)
+	if err != nil {
+		return out, err
+	}
+	defer unlock()
 	var mv *mover // nil in a dry run
 	records := new(records)
 	if !dryRun {
-		var err error
 		if mv, err = c.newMover(ctx, 0); err != nil {
 			return nil, err
 		}
@@ -117,7 +127,6 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		})
 	}
 	var expiring, imminent int
-	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}
 	s := changeScan(filter, records, dryRun)
 	s.finish = mv.finish
 	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
@@ -146,7 +155,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		mv.onConfirm = records.afterConfirm(remove, d.Tag, records.describe(d, m.Queue))
 		return mv.publish(ctx, d.Tag, p)
 	}
-	err := s.change(ctx, c.withDuplicates(), cutoffNow(records.ahead))
+	err = s.change(ctx, c.withDuplicates(), cutoffNow(records.ahead))
 	if !dryRun {
 		*out.Rescheduled = mv.confirmed
 		out.Failed = mv.failed

@@ -50,6 +50,7 @@ type removal struct {
 	records   *records
 	instances *instances
 	deletions *deletions
+	unlocks   []func()
 }
 
 // purge is the part of a removal for one queue.
@@ -73,6 +74,9 @@ type purge struct {
 func (c *Client) removeFrom(ctx context.Context, queues []string, begin func(*purge) error, finish func([]*purge) error) (results []PurgeResult, err error) {
 	r, done := c.newRemoval(ctx, queues)
 	defer done()
+	if err := r.lockQueues(ctx, queues); err != nil {
+		return nil, err
+	}
 	var begun []*purge
 	for i, name := range queues {
 		if slices.Contains(queues[:i], name) { // both would count the same messages
@@ -116,6 +120,9 @@ func (c *Client) newRemoval(ctx context.Context, queues []string) (*removal, fun
 	return r, func() {
 		_ = r.records.close(ctx) // endRecords has reported a failure
 		r.instances.close(ctx)
+		for _, unlock := range r.unlocks { // only now, or this purge would end the pause of the next one
+			unlock()
+		}
 		cancel()
 	}
 }
@@ -194,10 +201,25 @@ func (p *purge) conclude(ctx context.Context) error {
 	if err := p.endRecords(ctx); err != nil {
 		return p.warnIfStopped(storeError{err}.explained("the messages are deleted, but " + leftInStore))
 	}
-	if consumed && p.Messages+p.Deferred > 0 {
-		p.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(p.Name)))
+	if warning := p.heldWarning(); consumed && warning != "" {
+		p.warn(warning)
 	}
 	return nil
+}
+
+// heldWarning says which messages stay in a queue that still has consumers, or returns "". A quorum queue also counts
+// a paused pool as a consumer while it runs a job.
+func (p *purge) heldWarning() string {
+	name := display.Printable(p.Name)
+	switch {
+	case isDeadQueue(p.Name):
+		return fmt.Sprintf("Another client is reading %s, and the dead letters that it holds were not removed. Purge again when it has ended.", name)
+	case p.Messages+p.Deferred == 0:
+		return ""
+	case p.paused:
+		return fmt.Sprintf("Jobs of %s that are running, or that a consumer outside the paused pools holds, were not removed.", name)
+	}
+	return fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", name)
 }
 
 func (p *purge) isConsumed(ctx context.Context) bool {

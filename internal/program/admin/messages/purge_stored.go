@@ -20,6 +20,15 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 	}
 	var b *backlog
 	b, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.Name)
+	if b == nil {
+		return 0
+	}
+	unlock, err := p.lockDelayed(ctx) // otherwise Reschedule could publish a job that counts as deleted
+	if err != nil {
+		p.storeErr = err
+		return 0
+	}
+	defer unlock()
 	query := durable.BacklogQuery{Queues: []string{p.Name}, After: durable.ArrivedBy(p.lastArrival.at), Omit: durable.OmitMessage}
 	for page, err := range b.pages(ctx, query) {
 		for i := 0; err == nil && i < len(page.jobs); i++ {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -89,6 +90,7 @@ func TestWhichQueuesAPurgeReads(t *testing.T) {
 		{alwaysRead, records, true},
 		{alwaysRead + 1, records, false},
 		{alwaysRead + 1, waiting, true},
+		{alwaysRead + 1, job.ReportResult{HasRecords: true, HasWaiting: true, NoneResumed: true}, false},
 	} {
 		if got := needsReading(c.ready, c.inStore); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
@@ -131,7 +133,7 @@ func (s *scene) startStore(stall time.Duration) *fakeStore {
 		var body struct{ Kwargs job.Report }
 		_ = json.Unmarshal(d.Body, &body)
 		if d.Type == store.TaskCancel && f.failsWrites.Load() {
-			return object{"v": 1, "state": job.Failed, "error": job.Failure{Kind: store.KindUnavailable}}
+			return object{"v": 1, "state": job.Failed, "error": job.Failure{Kind: store.KindUnavailable, Message: `store: read job "-": it is locked`}}
 		}
 		f.reported.Add(int64(len(body.Kwargs.Purged) + len(body.Kwargs.Deleted)))
 		f.emptied.Store(body.Kwargs.Emptied)
@@ -229,4 +231,26 @@ func TestDeletingAQueueAgainEndsItsRecords(t *testing.T) {
 			s.Errorf("got %v and the report %v, want a report", err, f.emptied.Load())
 		}
 	})
+}
+
+func TestAnErrorOfTheStoreHasNoPlaceholderID(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.startStore(0).failsWrites.Store(true)
+		s.delay("a", time.Hour)
+		if _, err := s.cancelAll(); !strings.Contains(fmt.Sprint(err), "store: it is locked") {
+			s.Errorf("got %v, want the store's error without an id", err)
+		}
+	})
+}
+
+func TestAPurgeAdvisesPausingOnlyIfThatHelps(t *testing.T) {
+	for want, p := range map[string]*purge{
+		"pause the pool":            {PurgeResult: PurgeResult{Name: "work", Messages: 1}},
+		"that are running":          {PurgeResult: PurgeResult{Name: "work", Messages: 1}, paused: true},
+		"Another client is reading": {PurgeResult: PurgeResult{Name: amqp.DeadQueue("work")}},
+	} {
+		if got := p.heldWarning(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -123,9 +124,18 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 		return fmt.Errorf("%w within %v", errNoReply, timeout)
 	}
 	if err != nil || len(raw) == 0 {
-		return job.WithoutRequestID(err, m.ID)
+		return withoutPlaceholder(job.WithoutRequestID(err, m.ID))
 	}
 	return json.Unmarshal(raw, result)
+}
+
+// withoutPlaceholder removes the id "-" of callWithin from an error of the store, because it names no job.
+func withoutPlaceholder(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := strings.Replace(err.Error(), `read job "-": `, "", 1)
+	return fmt.Errorf("%s%.0w", text, err) // wraps err without printing it
 }
 
 // ask sends a request with a job.Report, unless an earlier one has failed.

@@ -168,8 +168,9 @@ func (s Service) ReadDelayed(ctx context.Context, see func(*broker.Delivery, Del
 	return cov, err
 }
 
+// readDelayedJobs does not call lockDelayed, because a web page must not keep commands waiting.
 func (c *Client) readDelayedJobs(ctx context.Context, see func(*broker.Delivery, DelayedJob)) (Coverage, error) {
-	scan, err := c.ListDelayed(ctx, &DelayedFilter{}, func(d *broker.Delivery, m *DelayedMessage) { see(d, m.job()) })
+	scan, err := c.listDelayed(ctx, &DelayedFilter{}, func(d *broker.Delivery, m *DelayedMessage) { see(d, m.job()) })
 	cov := Coverage{Partial: scan.Limited || scan.Shared, Warning: scan.unreached}
 	if scan.unread != nil {
 		cov.Warning = "Jobs that wait for a limit in the job store are missing: " + scan.unread.Error() + "."

@@ -84,7 +84,7 @@ func transferred(d *broker.Delivery, l *dlq.Letter, queue string) (p *broker.Pub
 		delayqueue.Postpone(p, m.Queue, *due, time.Now())
 		return p, m.Queue
 	}
-	if strings.HasPrefix(queue, amqp.DeadQueue("")) {
+	if isDeadQueue(queue) {
 		p, _ = dlq.Copy(d, queue)
 		return p, queue
 	}

@@ -59,7 +59,8 @@ func Permissions(want []Object) []Permission {
 	}
 	delay := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]`}}[delays]
 	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[delays]
-	locks := map[bool][]string{true: {`magne\.v1\.lock\.delay\..+`}}[delays] // the reader of a delay queue declares one
+	locks := map[bool][]string{true: {`magne\.v1\.lock\.delay\..+`}}[delays]
+	locks = append(locks, `magne\.v1\.lock\.queue\..+`) // see amqp.Admin.Lock
 	exit := map[bool][]string{true: {deliverExchange}}[delays]
 	bound := map[bool][]string{true: queues}[delays]
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(userNames(exchanges), queues))

@@ -205,6 +205,9 @@ func TestReadersOfDelayQueuesMayTakeTheLock(t *testing.T) {
 	for _, p := range topology.Permissions(want) {
 		reads := regexp.MustCompile(p.Read).MatchString("magne.v1.delay.2.a")
 		locks := regexp.MustCompile(p.Configure).MatchString("magne.v1.lock.delay.2.a")
+		if reads && !regexp.MustCompile(p.Configure).MatchString("magne.v1.lock.queue.0a") {
+			t.Errorf("%s: got no permission to lock other queues, want it", p.Identity)
+		}
 		if reads != locks || p.Identity == "operator" && !reads {
 			t.Errorf("%s: may read a delay queue: %v; may declare its lock: %v", p.Identity, reads, locks)
 		}
