@@ -1,5 +1,5 @@
 import { Jobs, RESULT, job } from 'magne-actors'
-import { charge, price } from './tasks.js'
+import { charge, price } from './tasks.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

@@ -1,5 +1,5 @@
 import { Worker, current } from 'magne-actors'
-import { charge, mail, price } from './tasks.js'
+import { charge, mail, price } from './tasks.ts'
 
 const worker = new Worker()
 

@@ -1,5 +1,5 @@
 import { Jobs } from 'magne-actors'
-import { payments } from './payments.js'
+import { payments } from './payments.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

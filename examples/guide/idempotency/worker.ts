@@ -1,5 +1,5 @@
 import { Discard, Worker, current } from 'magne-actors'
-import { payments } from './payments.js'
+import { payments } from './payments.ts'
 
 function jobKey(): string {
   const { jobId, headers } = current()

@@ -1,5 +1,5 @@
 import { Jobs, job } from 'magne-actors'
-import { exportCsv, mail } from './tasks.js'
+import { exportCsv, mail } from './tasks.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Jobs } from 'magne-actors'
-import { worker } from './handlers.js'
-import { exportCsv } from './tasks.js'
+import { worker } from './handlers.ts'
+import { exportCsv } from './tasks.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

@@ -1,6 +1,6 @@
 // handlers.ts
 import { Worker, current } from 'magne-actors'
-import { exportCsv, mail } from './tasks.js'
+import { exportCsv, mail } from './tasks.ts'
 
 export const worker = new Worker({ concurrency: 20 })
 

@@ -1,4 +1,4 @@
 // worker.ts
-import { worker } from './handlers.js'
+import { worker } from './handlers.ts'
 
 void worker.run()

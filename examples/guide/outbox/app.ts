@@ -1,5 +1,5 @@
 import { Jobs } from 'magne-actors'
-import { client } from './database.js'
+import { client } from './database.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

@@ -1,5 +1,5 @@
 import { Jobs } from 'magne-actors'
-import { count, mail } from './tasks.js'
+import { count, mail } from './tasks.ts'
 
 const jobs = new Jobs({ queue: 'work' })
 

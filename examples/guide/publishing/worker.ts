@@ -1,5 +1,5 @@
 import { Worker } from 'magne-actors'
-import { count, mail } from './tasks.js'
+import { count, mail } from './tasks.ts'
 
 const worker = new Worker()
 

@@ -1,5 +1,5 @@
 import { Jobs } from 'magne-actors'
-import { charge, exportCsv, reindex, remind, scan } from './tasks.js'
+import { charge, exportCsv, reindex, remind, scan } from './tasks.ts'
 
 const jobs = new Jobs({ queue: 'work', recordQueued: true })
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { Worker, current } from 'magne-actors'
-import { charge, exportCsv, reindex, remind, scan } from './tasks.js'
+import { charge, exportCsv, reindex, remind, scan } from './tasks.ts'
 
 const worker = new Worker()
 
