@@ -56,7 +56,8 @@ func (h durableHandler) Handle(ctx context.Context, m *Message) error {
 		m.Kwargs = a.Kwargs
 		ctx = context.WithValue(ctx, CurrentKey{}, m)
 	}
-	err = callDurable(context.WithValue(ctx, durableKey{}, d), h.Handler, m)
+	d.handler.Context = context.WithValue(ctx, durableKey{}, d)
+	err = callDurable(&d.handler, h.Handler, m) //nolint:contextcheck // it wraps ctx
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stop != nil {
@@ -82,6 +83,7 @@ type durableRun struct {
 	durable.Start
 	runner          StepRunner
 	task            context.Context
+	handler         observedContext // the context that the handler gets
 	cancelled       cancelledOperations
 	othersHaveBegun sync.Once
 
@@ -178,7 +180,7 @@ func (d *durableRun) wait(ctx context.Context, r StepRequest) (json.RawMessage, 
 }
 
 // step returns the result of the next step with this name. call runs its function.
-func (d *durableRun) step(ctx context.Context, name string, call func() (json.RawMessage, error)) (json.RawMessage, error) {
+func (d *durableRun) step(ctx context.Context, name string, call stepCall) (json.RawMessage, error) {
 	n, release, err := d.use(StepBegin, name)
 	if err != nil {
 		return nil, err
@@ -195,8 +197,9 @@ func (d *durableRun) step(ctx context.Context, name string, call func() (json.Ra
 		}
 		began := time.Now()
 		wasActive := ctx.Err() == nil
-		if value, err = call(); err == nil {
-			value, err = d.runner.RunStep(StepRequest{Op: StepRecord, Name: begin.Name, Value: value})
+		value, complete, err := call()
+		if err == nil {
+			value, err = d.runner.RunStep(StepRequest{Op: StepRecord, Name: begin.Name, Value: value, Complete: complete})
 			return value, d.note(err)
 		}
 		if err := d.attemptFailed(ctx, begin, err, wasActive); err != nil {

@@ -25,6 +25,7 @@ func (d *durableRun) await(ctx context.Context, r StepRequest) (json.RawMessage,
 	if err := d.saveCancelled(); err != nil {
 		return nil, d.note(err)
 	}
+	ctx = d.unobserved(ctx)
 	wasActive := ctx.Err() == nil
 	for first := true; ; first = false {
 		value, err := d.runner.RunStep(r)

@@ -48,18 +48,22 @@ var ErrStepFailed = errors.New("a step has failed")
 //
 // If the job is interrupted while f runs, f is called again. The result passes through JSON, and must not
 // be changed by that. f must not send child jobs, wait, or run other steps.
+//
+// If f returns after the job's timeout, its result is recorded only if f has not used its context. So f must use
+// the context that it gets, and not one from outside the step.
 func Step[R any](ctx context.Context, name string, f func(context.Context) (R, error)) (result R, err error) {
 	d := durableOf(ctx)
-	value, err := step(ctx, name, func() (json.RawMessage, error) {
-		result, err := callStep(ctx, name, f)
+	ctx = d.unobserved(ctx)
+	value, err := step(ctx, name, func() (json.RawMessage, bool, error) {
+		result, complete, err := callStep(ctx, name, f)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		value, err := encodeUnchanged(result)
 		if err != nil {
-			return nil, StepError(fmt.Errorf("the step %q has run, but its result cannot be recorded: %w", name, err))
+			return nil, false, StepError(fmt.Errorf("the step %q has run, but its result cannot be recorded: %w", name, err))
 		}
-		return value, nil
+		return value, complete, nil
 	})
 	if err != nil {
 		return result, err
@@ -68,7 +72,10 @@ func Step[R any](ctx context.Context, name string, f func(context.Context) (R, e
 	return result, d.note(err)
 }
 
-func step(ctx context.Context, name string, call func() (json.RawMessage, error)) (json.RawMessage, error) {
+// stepCall runs the function of a step, and returns the fields for StepRecord.
+type stepCall func() (value json.RawMessage, complete bool, err error)
+
+func step(ctx context.Context, name string, call stepCall) (json.RawMessage, error) {
 	if d := durableOf(ctx); d != nil && checkOutsideStep(ctx, "") == nil {
 		return d.step(ctx, name, call)
 	}
@@ -76,11 +83,12 @@ func step(ctx context.Context, name string, call func() (json.RawMessage, error)
 	if err != nil || value != nil {
 		return value, err
 	}
-	if value, err = call(); err != nil {
+	value, complete, err := call()
+	if err != nil {
 		_, _ = requestStep(ctx, StepRequest{Op: StepFail, Name: name, Message: ErrorKind(err)}) // the function's error matters more
 		return nil, err
 	}
-	return requestStep(ctx, StepRequest{Op: StepRecord, Name: name, Value: value})
+	return requestStep(ctx, StepRequest{Op: StepRecord, Name: name, Value: value, Complete: complete})
 }
 
 // IsRecorded reports whether an earlier run of a durable task has recorded the result or the failure of the
@@ -247,6 +255,8 @@ type StepRequest struct {
 	Timeout time.Duration
 	Value   json.RawMessage
 	Message string // for StepFail: the kind of the error
+
+	Complete bool // for StepRecord: the function cannot have noticed the job's timeout
 }
 
 // StepRunner carries out the steps of a running task. It is safe for concurrent use.

@@ -262,6 +262,7 @@ func (d *decoder) worker(f *Frame) {
 		f.Message = d.str(keyMsg)
 		f.Name = d.str(keyName)
 		f.Timeout = d.millis(keyTimeout)
+		f.Partial = d.boolean(keyPartial)
 	case Log:
 		f.ID = d.integer(keyID, 0, maxInt, 0)
 		f.Level = d.str(keyLevel)

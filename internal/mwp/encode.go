@@ -216,6 +216,7 @@ func (e *encoder) worker(f *Frame) {
 		e.exchange(f)
 		e.str(keyName, f.Name)
 		e.millis(keyTimeout, f.Timeout)
+		e.flag(keyPartial, f.Partial)
 	case Log:
 		e.integer(keyID, f.ID)
 		e.str(keyLevel, f.Level)

@@ -75,7 +75,7 @@ const (
 	Begin    Type = "begin"    // ID, Settle, Limit, After, Timeout, Keep
 	Send     Type = "send"     // ID, Body: a job, which is published if the task succeeds
 	Progress Type = "progress" // ID, Percent, Message
-	Request  Type = "request"  // ID, N, Kind (a task.StepOp), Name, Timeout, Message, Body: about a durable step
+	Request  Type = "request"  // ID, N, Kind (a task.StepOp), Name, Timeout, Message, Partial, Body: about a durable step
 	Beat     Type = "beat"     //
 	Log      Type = "log"      // ID, Level, Message, Fields
 	Pong     Type = "pong"     // N
@@ -94,6 +94,7 @@ const (
 	CapDecline      = "decline"       // like CapPull, but the worker also reads during a long task, and declines tasks that it cannot start; the welcome frame confirms it
 	CapSchedules    = "schedules"     // the body of the hello frame is a JSON array of schedules
 	CapPolicies     = "policies"      // the body of the hello frame is a JSON object instead; see Declarations
+	CapPartial      = "partial"       // the worker sets Frame.Partial, so its other results of steps are recorded after a timeout too
 )
 
 // CapSend in a welcome frame tells the worker that the supervisor supports send frames. Older
@@ -159,6 +160,7 @@ type Frame struct {
 	Unconfirmed bool // the task has published a message on its own connection, and the broker has not confirmed it
 	Reject      bool // reject the message instead of acking it; with Permanent, publish a dead letter first
 	Expected    bool // the application has declared the error as expected
+	Partial     bool // the function of the step could have noticed a timeout, so it may have stopped early
 }
 
 // Limits are the maximum sizes of the frames that are read and written. The zero value uses the

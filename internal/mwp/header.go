@@ -50,6 +50,7 @@ const (
 	keyExpected
 	keyTimeout
 	keyBases
+	keyPartial
 	numKeys
 )
 
@@ -57,7 +58,7 @@ const (
 var keyNames = [numKeys]string{
 	"t", "len", "id", "name", "attempt", "deadline_ms", "ct", "hdr", "proto", "tasks", "concurrency", "caps", "sdk", "pid",
 	"slot", "max_header", "max_body", "beat_ms", "kind", "msg", "permanent", "after_ms", "pct", "reason", "level", "f", "n",
-	"settle", "limit_ms", "mark", "signal", "keep", "unconfirmed", "reject", "expected", "timeout_ms", "bases",
+	"settle", "limit_ms", "mark", "signal", "keep", "unconfirmed", "reject", "expected", "timeout_ms", "bases", "partial",
 }
 
 func (k key) String() string { return keyNames[k] }

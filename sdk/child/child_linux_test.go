@@ -22,7 +22,7 @@ func TestHandshake(t *testing.T) {
 	if got, want := strings.Join(f.Tasks, ","), strings.Join(handlers().Names(), ","); got != want {
 		t.Errorf("tasks %s, want %s", got, want)
 	}
-	if strings.Join(f.Caps, ",") != "cancel,beat" {
+	if strings.Join(f.Caps, ",") != "cancel,beat,partial" {
 		t.Errorf("caps %v", f.Caps)
 	}
 	p.in.Close() // the supervisor is gone

@@ -19,7 +19,9 @@ func (w *worker) onRequestFrame(f *mwp.Frame) {
 		p.stopQueueing()
 	}
 	c := p.find(f.ID)
-	w.do(effRequest{w.key, f, c, w.stopReason(c)})
+	// An SDK cannot know whether SIGTERM has stopped a step's function or one of its subprocesses.
+	complete := w.marksPartial && !f.Partial && !w.terminated
+	w.do(effRequest{w.key, f, c, w.stopReason(c), complete})
 }
 
 // orderedRunner is a task.StepRunner that records outcomes in the order of their requests.
@@ -35,7 +37,7 @@ func (c *child) request(e effRequest) {
 	done := make(chan struct{})
 	e.call.requests++
 	sequence := e.call.requests
-	r := task.StepRequest{Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message)}
+	r := task.StepRequest{Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message), Complete: e.complete}
 	if r.Op != task.StepRecord {
 		e.call.lastRequest = done
 	}
@@ -56,7 +58,7 @@ func (c *child) request(e effRequest) {
 		if before != nil {
 			<-before
 		}
-		if !e.stopped.Allows(r.Op) {
+		if !e.stopped.Allows(r) {
 			respond(nil, fmt.Errorf("%s %q is refused, because the task is cancelled (%s)", r.Op, r.Name, e.stopped))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(orderedRunner); ok {
 			respond(runner.RunNthStep(r, sequence))

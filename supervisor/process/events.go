@@ -146,10 +146,11 @@ type (
 		limit time.Duration
 	}
 	effRequest struct { // carry out a request about a durable step
-		key     int
-		frame   *mwp.Frame
-		call    *call
-		stopped stop.Reason // why the task had been told to stop when the frame arrived
+		key      int
+		frame    *mwp.Frame
+		call     *call
+		stopped  stop.Reason // why the task had been told to stop when the frame arrived
+		complete bool        // see task.StepRequest
 	}
 	effProgress struct {
 		key   int

@@ -226,8 +226,8 @@ func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 		return frame(mwp.Frame{Type: mwp.Error, Message: "boom"})
 	case "stopped":
 		return frame(mwp.Frame{Type: mwp.Error, Kind: kindCancelled, Message: cancelShutdown})
-	case "record":
-		return frame(mwp.Frame{Type: mwp.Request, N: 1, Kind: "record", Name: "copy"})
+	case "record", "record-partial":
+		return frame(mwp.Frame{Type: mwp.Request, N: 1, Kind: "record", Name: "copy", Partial: verb == "record-partial"})
 	case "all-signalled":
 		return evExited{key, osproc.WithSigtermToAll(osproc.Exit{PID: key, Code: 143}, true), 0}
 	case "discard":
@@ -330,7 +330,7 @@ func (g *golden) format(e effect) string {
 		}
 		return fmt.Sprintf("cancel %d#%d %s", e.key, e.call.frameID, e.reason)
 	case effRequest:
-		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(task.StepOp(e.frame.Kind)))
+		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(task.StepRequest{Op: task.StepOp(e.frame.Kind), Complete: e.complete}))
 	case effOverdue:
 		return fmt.Sprintf("%s is overdue beside %d", e.call.name, e.others)
 	case effPing:

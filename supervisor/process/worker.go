@@ -24,6 +24,7 @@ type worker struct {
 	leaving         bool   // it is being drained and gets no more tasks
 	asked           bool   // it was asked to exit, so its exit is not a failure
 	hearsCancel     bool   // it can read a cancel frame before the task has ended, unlike a shell worker
+	marksPartial    bool   // it says which results of steps may be partial
 	terminated      bool   // it has been sent SIGTERM
 	why             string // why it was stopped by force, as in LostError; otherwise ""
 	err             error  // details of why

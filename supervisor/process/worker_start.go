@@ -104,6 +104,7 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	w.tasks.keep = slices.Contains(f.Caps, mwp.CapKeep)
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)
 	w.tasks.canCancel = !w.tasks.pull || w.tasks.canSignal || slices.Contains(f.Caps, mwp.CapCancel)
+	w.marksPartial = slices.Contains(f.Caps, mwp.CapPartial)
 	w.hearsCancel = slices.Contains(f.Caps, mwp.CapCancel) || slices.Contains(f.Caps, mwp.CapCancelSignal) || f.Concurrency > 1
 	if life := w.opts.Recycle.Lifetime; life > 0 {
 		w.expires = w.now.Add(time.Duration(w.jittered(float64(life), w.opts.Recycle.Jitter)))

@@ -101,7 +101,7 @@ const maxRecordedName = 1024
 
 func (s *Run) check(r request) error {
 	switch {
-	case !stop.ReasonOf(s.job).Allows(r.Op):
+	case !stop.ReasonOf(s.job).Allows(r.StepRequest):
 		return context.Cause(s.job)
 	case r.Timeout > delayqueue.MaxDelay:
 		return misuse(fmt.Sprintf("a job can wait for at most 366 days at a time, not %.0f", r.Timeout.Hours()/24))
@@ -316,7 +316,9 @@ func (s *Run) put(rows ...durable.Row) (json.RawMessage, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	if err := s.store.RecordRows(s.job, s.claim, rows); err != nil {
+	ctx, release := commitContext(s.job)
+	defer release()
+	if err := s.store.RecordRows(ctx, s.claim, rows); err != nil {
 		return nil, err
 	}
 	last := rows[len(rows)-1]
@@ -325,6 +327,32 @@ func (s *Run) put(rows ...durable.Row) (json.RawMessage, error) {
 		s.progressed.Store(true)
 	}
 	return last.Value, nil
+}
+
+// commitGrace is how long a task that has reached its timeout still waits for a commit. It is shorter than the
+// default time after which such a task is abandoned.
+const commitGrace = 2 * time.Second
+
+// commitContext returns a context that ends with the task's, or commitGrace later if the reason is a timeout.
+// A run that ended before the commit would use up an attempt although it has recorded a step.
+func commitContext(job context.Context) (ctx context.Context, release func()) {
+	if _, limited := job.Deadline(); !limited {
+		return job, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(job))
+	unregister := context.AfterFunc(job, func() {
+		if stop.ReasonOf(job) == stop.Timeout {
+			select {
+			case <-time.After(commitGrace):
+			case <-ctx.Done():
+			}
+		}
+		cancel(context.Cause(job))
+	})
+	return ctx, func() {
+		unregister()
+		cancel(nil)
+	}
 }
 
 // warnOfFailedStep is called before a wait. It warns if the function of a step has failed and has not begun

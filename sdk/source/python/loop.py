@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
     from .worker import Worker
 
+_RECORD_GRACE = 2.0  # seconds for which the reply to a task that has timed out waits for the job store
+
 
 class _Loop:
     """Several tasks at a time, or async ones, on an asyncio loop."""
@@ -94,6 +96,7 @@ class _Loop:
         if running is not None:
             running[0].cancelled = reason
             if running[0]._interrupt is not None:  # otherwise the task has not started, or runs in a thread
+                running[0]._may_stop_early = True
                 running[0]._interrupt()
 
     async def _run(self, ctx: Context) -> None:
@@ -114,6 +117,8 @@ class _Loop:
             error = run.failure(e)
         if ctx._steps is not None and ctx.cancelled is None:
             await ctx._steps.finish()
+        elif ctx.cancelled == "timeout":
+            await self._await_records(ctx)
         if ctx._mark:
             _mark("")
         _reply(self.channel, ctx, result, error, run.encode_result)
@@ -121,6 +126,14 @@ class _Loop:
         self._advance()
         if isinstance(error, KeyboardInterrupt):
             raise error
+
+    async def _await_records(self, ctx: Context) -> None:
+        """A timeout can cancel a step whose result is being recorded. An earlier reply could lose that result."""
+        responses = [
+            asyncio.wrap_future(response) for response, id in self.channel.records.copy().items() if id == ctx.id
+        ]
+        if responses:
+            await asyncio.wait(responses, timeout=_RECORD_GRACE)
 
     async def _beat(self, every: float) -> None:
         while True:
