@@ -4,7 +4,7 @@ const chains = require('./chain')
 const { Endpoint, defaultURL } = require('./endpoint')
 const { FakeBroker } = require('./fake')
 const { PartlySent, SendError, TimeoutError, Unsent, encode, resultOf } = require('./job')
-const { current, internal } = require('./magne-worker')
+const { internal } = require('./magne-worker')
 const { Outbox } = require('./outbox')
 const { Recorder } = require('./recorder')
 const { sendRevised } = require('./revisions')
@@ -196,7 +196,7 @@ class Jobs {
       call: async () => this.#call(this.#buildChain(resolved)),
       onSuccess: () => {
         const [first, ...then] = resolved.map(chains.written)
-        return current().handOver({ ...first, then })
+        return internal.currentContext().handOver({ ...first, then })
       },
     }
   }

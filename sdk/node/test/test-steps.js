@@ -73,3 +73,9 @@ test('a step that is not awaited still fails its job', async () => {
     /declined/,
   )
 })
+
+test('the fake refuses a child job of a task that has ended', async () => {
+  const fake = Jobs.fake({ queue: 'q' })
+  const ended = [await fake.run(current), await fake.run(() => Promise.reject(current())).catch((ctx) => ctx)]
+  for (const ctx of ended) assert.throws(() => ctx.send('mail'), /has ended/)
+})

@@ -19,7 +19,7 @@ from typing import (
     overload,
 )
 
-from magne_worker import Seconds, StepError, _job_fields, _options, _refuse_options, current
+from magne_worker import Seconds, StepError, _current, _job_fields, _options, _refuse_options
 
 from ._job import Options, refuse_revision
 from ._status import Record, Status, status_of
@@ -177,4 +177,4 @@ class Chain:
         """Inside a task, like current().send: the chain is sent if the task succeeds. It needs no broker connection."""
         options, then = self._jobs._resolve(self._steps)
         refuse_revision(options, "on_success")
-        return current()._send({**self._steps[0]._written(options), "then": then})
+        return _current.get()._send({**self._steps[0]._written(options), "then": then})

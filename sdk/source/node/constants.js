@@ -14,6 +14,7 @@ const TASKS = Symbol.for('magne-actors.tasks') // how Jobs.fake reaches the task
 const QUEUE = Symbol.for('magne-actors.queue') // how a Worker reads the default queue and the limits of a Jobs
 const HOOK = ':on_failure' // ends the task name of a failure hook
 const MEMBER = Symbol.for('magne-actors.member') // how gather reads what job() returns
+const ENDED = Symbol.for('magne-actors.ended') // how current() asks a Context whether its task has ended
 const UNCONFIRMED = Symbol.for('magne-actors.unconfirmed') // marks the errors of Jobs that a broker outage can cause
 const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1') // the global under which an OpenTelemetry SDK registers
 // Milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10.
@@ -35,6 +36,7 @@ module.exports = {
   CAUSES,
   DEFINITION,
   EMPTY,
+  ENDED,
   FLUSH,
   HEADERS,
   HOOK,

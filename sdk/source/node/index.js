@@ -43,7 +43,7 @@ try {
     .createRequire(process.argv[1] ?? process.execPath)
 }
 const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION, shared } = require('./constants')
-const { Context, current, storage } = require('./context')
+const { Context, current, currentContext, storage } = require('./context')
 const { AFTER } = require('./durable')
 const { argument, encode } = require('./encoding')
 const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
@@ -82,6 +82,7 @@ const internal = {
   checkOptions,
   checkText,
   checkTime,
+  currentContext,
   definitionOf,
   delayOf,
   describeError,

@@ -2,7 +2,7 @@
 // Sends the output of console to the log of magne-actors.
 const net = require('node:net')
 const util = require('node:util')
-const { current } = require('./context')
+const { currentContext } = require('./context')
 const { withoutErrors } = require('./error-text')
 /** @import { Channel } from './protocol' */
 
@@ -27,7 +27,7 @@ function bridge(channel) {
   })) {
     // @ts-ignore: by name
     console[method] = (...args) =>
-      channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
+      channel.log(currentContext().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
   }
 }
 

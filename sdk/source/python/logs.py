@@ -14,7 +14,7 @@ import weakref
 from typing import TYPE_CHECKING, Callable
 
 from .constants import _TEXT
-from .context import current
+from .context import _current
 
 if TYPE_CHECKING:
     from .protocol import _Channel
@@ -26,7 +26,7 @@ class LogHandler(logging.Handler):
     _standard = set(logging.makeLogRecord({}).__dict__) | {"message", "asctime", "taskName"}
     _sent: weakref.WeakSet[logging.LogRecord] = weakref.WeakSet()  # a record may reach the handlers of several loggers
 
-    def __init__(self, channel: _Channel, task: Callable[[], int] = lambda: current().id) -> None:
+    def __init__(self, channel: _Channel, task: Callable[[], int] = lambda: _current.get().id) -> None:
         super().__init__()
         self._channel = channel
         self._task = task
