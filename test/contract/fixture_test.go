@@ -26,10 +26,12 @@ type fixture struct {
 	*instance.App
 	kind    kind
 	reason  reason
-	patient bool // grace periods outlast the test
+	patient bool   // grace periods outlast the test
+	program string // the path of magne-actors, if it is not that of this commit
 	jobs    []*job
 
 	workers int
+	effects string // the directory of the jobs' files
 	queues  *instance.Queues
 	dead    map[string]bool    // the ids of the dead letters that have been read
 	next    *instance.Endpoint // the next step of each chain
@@ -38,10 +40,11 @@ type fixture struct {
 type job struct {
 	arguments
 	id, task string
+	released bool // its task does not wait for release
 }
 
 func newJob(task string, r reaction, size int) *job {
-	return &job{arguments{reaction: r, size: size}, fmt.Sprintf("%s-%s-%d", task, r, size), task}
+	return &job{arguments: arguments{reaction: r, size: size}, id: fmt.Sprintf("%s-%s-%d", task, r, size), task: task}
 }
 
 func (j *job) effects() []string {
@@ -60,24 +63,32 @@ func (j *job) release(t testing.TB) {
 // start starts the instance, and waits until all jobs run.
 func (f *fixture) start(t *testing.T, queues *instance.Queues) {
 	t.Helper()
-	dir := t.TempDir()
+	f.effects = t.TempDir()
 	f.queues = queues
 	f.dead = map[string]bool{}
 	f.next = instance.NewEndpoint(t)
 	f.App = f.setup(t, queues.URL).Write(t)
 	f.launch(t)
 	for _, j := range f.jobs {
-		j.path = filepath.Join(dir, j.id)
-		t.Cleanup(func() { j.release(t) })
-		queues.Publish("p", amqp091.Publishing{
-			MessageId: j.id, ContentType: "application/vnd.magne.job", Headers: amqp091.Table{"x-magne-needs": "then"},
-			Body: fmt.Appendf(nil, `{"task":%q,"id":%q,"args":[%q,%q,%d],"then":[{"queue":"next","task":"next","args":[%[2]q,null],"into":"1"}]}`,
-				j.task, j.id, j.path, j.reaction, j.size),
-		})
+		f.send(t, j)
 	}
 	for _, j := range f.jobs {
 		testenv.Eventually(t, j.id+" runs", func() bool { return j.effects()[0] != "" })
 	}
+}
+
+func (f *fixture) send(t *testing.T, j *job) {
+	t.Helper()
+	j.path = filepath.Join(f.effects, j.id)
+	if j.released {
+		j.release(t)
+	}
+	t.Cleanup(func() { j.release(t) })
+	f.queues.Publish("p", amqp091.Publishing{
+		MessageId: j.id, ContentType: "application/vnd.magne.job", Headers: amqp091.Table{"x-magne-needs": "then"},
+		Body: fmt.Appendf(nil, `{"task":%q,"id":%q,"args":[%q,%q,%d],"then":[{"queue":"next","task":"next","args":[%[2]q,null],"into":"1"}]}`,
+			j.task, j.id, j.path, j.reaction, j.size),
+	})
 }
 
 func (f *fixture) setup(t *testing.T, url string) instance.Setup {
@@ -101,7 +112,7 @@ func (f *fixture) setup(t *testing.T, url string) instance.Setup {
 		f.kind.settings(t, slots), f.workers, grace, f.timeout())
 	pools += fmt.Sprintf("next: {store: true, tasks: {next: {http: {url: %q}}}}\n", f.next.URL)
 	if f.reason.supervision != "" {
-		pools += fmt.Sprintf("other: {mode: process, intensity: 0, on_exhausted: escalate, %s}\n", processSettings(t, "sh worker.sh"))
+		pools += fmt.Sprintf("other: {mode: process, intensity: 0, on_exhausted: escalate, %s}\n", kind{command: "sh worker.sh"}.processSettings(t))
 	}
 	top := fmt.Sprintf("shutdown: %s\nstore: {url: %q}\nsupervision: {defaults: {backoff: {max: 200ms}}, %s}", shutdown, storeURL, f.reason.supervision)
 	return instance.Setup{URL: url, Pools: pools, Top: top}
@@ -124,9 +135,14 @@ func (f *fixture) timeout() string {
 
 func (f *fixture) launch(t *testing.T) {
 	t.Helper()
-	if f.kind.inProgram {
+	switch {
+	case f.kind.inProgram:
 		f.Process = instance.Follow(t, instance.Prepare(f.Dir, testBinary(t), "program", f.Config, f.Socket))
-	} else {
+	case f.program != "":
+		cmd := instance.Prepare(f.Dir, f.program, "run", "-c", f.Config)
+		cmd.Env = instance.Environment("XDG_CACHE_HOME=" + f.Dir)
+		f.Process = instance.Follow(t, cmd)
+	default:
 		f.Again(t, instance.Setup{})
 	}
 	f.Healthy()

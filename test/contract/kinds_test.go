@@ -3,6 +3,7 @@
 package contract
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +22,7 @@ type kind struct {
 	name    string
 	mode    string
 	command string // a program and its arguments; the first argument is a file in testdata, except for Go
+	sdk     string // the directory of the SDKs, if they are not those of this commit
 
 	inProgram  bool // its tasks run inside a Go program
 	concurrent bool // one worker runs several jobs
@@ -51,27 +53,27 @@ func (k kind) settings(t *testing.T, slots int) string {
 	t.Helper()
 	switch {
 	case k.hasProcess():
-		return fmt.Sprintf("mode: process, concurrency: %d, pipeline: %[1]d, start_timeout: 1m, %s", slots, processSettings(t, k.command))
+		return fmt.Sprintf("mode: process, concurrency: %d, pipeline: %[1]d, start_timeout: 1m, %s", slots, k.processSettings(t))
 	case k.inProgram:
 		return fmt.Sprintf("mode: %s, slots: %d", k.mode, slots)
 	case k.command != "":
-		return "mode: oneshot, " + processSettings(t, k.command)
+		return "mode: oneshot, " + k.processSettings(t)
 	}
 	server := httptest.NewServer(http.HandlerFunc(serveWork))
 	t.Cleanup(server.Close)
 	return fmt.Sprintf("slots: %d, tasks: {plain: {http: {url: %q}}}", slots, server.URL)
 }
 
-func processSettings(t *testing.T, command string) string {
+func (k kind) processSettings(t *testing.T) string {
 	t.Helper()
-	words := strings.Fields(command)
+	words := strings.Fields(k.command)
 	if words[0] == "go" {
 		words[0] = testBinary(t)
 	} else {
 		words[0] = testenv.Program(t, words[0])
 		words[1] = testenv.File(t, "test/contract/testdata/"+words[1])
 	}
-	sdk := testenv.File(t, "sdk")
+	sdk := cmp.Or(k.sdk, testenv.File(t, "sdk"))
 	return fmt.Sprintf(`process: {command: ["%s"], env_inherit: ["*"], env: {SDK: %q, PYTHONPATH: %q}}`, strings.Join(words, `", "`), sdk, sdk+"/python")
 }
 

@@ -25,6 +25,7 @@ const (
 	raises   reaction = "raises"
 	ignores  reaction = "ignores" // finishes its work after it was told to stop
 	hangs    reaction = "hangs"
+	outlasts reaction = "outlasts" // works for longer than the timeout, and never checks for a stop
 )
 
 // arguments are those of each task.
@@ -59,6 +60,10 @@ func work(ctx context.Context, a arguments, attempt int) (string, error) {
 	waits := !exists(a.path)
 	if err := a.note(fmt.Sprint("attempt ", attempt)); err != nil {
 		return "", err
+	}
+	if waits && a.reaction == outlasts {
+		<-time.After(4200 * time.Millisecond)
+		return strings.Repeat("x", a.size), a.note("finished")
 	}
 	told := ctx.Done()
 	for waits && !exists(a.path+".go") {

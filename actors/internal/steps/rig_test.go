@@ -71,8 +71,8 @@ func (m *memoryStore) MarkSignals(context.Context, *store.Claim, []durable.Row, 
 	return nil
 }
 
-// RecordRows keeps the first value of each row.
-func (m *memoryStore) RecordRows(_ context.Context, _ *store.Claim, rows []durable.Row) error {
+// RecordRows keeps the first value of each row. Like the real store, it writes them even if ctx has ended.
+func (m *memoryStore) RecordRows(ctx context.Context, _ *store.Claim, rows []durable.Row) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.refusal != nil {
@@ -87,7 +87,7 @@ func (m *memoryStore) RecordRows(_ context.Context, _ *store.Claim, rows []durab
 		}
 		rows[i].Value = m.rows[k].Value
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 func (m *memoryStore) DeleteRows(_ context.Context, _ *store.Claim, rows []durable.Row) error {

@@ -1,5 +1,6 @@
 'use strict'
 // The tasks of tasks_test.go. The argument is the concurrency.
+const { AsyncResource } = require('node:async_hooks')
 const fs = require('node:fs')
 const { setTimeout: pause } = require('node:timers/promises')
 
@@ -8,20 +9,35 @@ const worker = new Worker({ concurrency: Number(process.argv[2]) })
 const note = (path, line) => fs.appendFileSync(path, `${line}\n`)
 
 async function work(path, reaction, size) {
-  const { signal, attempt } = current()
+  const t = current()
   let waits = !fs.existsSync(path)
-  note(path, `attempt ${attempt}`)
+  note(path, `attempt ${t.attempt}`)
+  if (waits && reaction === 'outlasts') {
+    await pause(4200)
+    waits = false
+  }
   while (waits && !fs.existsSync(`${path}.go`)) {
     await pause(50)
-    if (!signal.aborted) continue
+    if (!t.signal.aborted) continue
     if (reaction === 'returns') return 'partial'
-    if (reaction === 'raises') signal.throwIfAborted()
+    if (reaction === 'raises') t.signal.throwIfAborted()
     waits = reaction === 'hangs'
   }
   note(path, 'finished')
   return 'x'.repeat(size)
 }
 
+let inFirstJob // calls a function in the context of the first job, as a shared limiter does
+
+worker.task('parent', (path, reaction, size) => {
+  const t = current()
+  note(path, `attempt ${t.attempt}`)
+  inFirstJob ??= AsyncResource.bind((f) => f())
+  const isLate = reaction === 'calls-current-late' && t.attempt === 1
+  inFirstJob(() => (isLate ? current() : t).send('note', path, 'child'))
+  return 'x'.repeat(size)
+})
+worker.task('note', note)
 worker.task('plain', work)
 worker.task('step', (...args) => current().step('work', () => work(...args)), { durable: true })
 worker.onFailure('step', async (path) =>

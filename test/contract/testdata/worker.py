@@ -1,6 +1,7 @@
 """The tasks of tasks_test.go. The arguments are the kind (plain, threads or asyncio) and the concurrency."""
 
 import asyncio
+import contextvars
 import os
 import sys
 import time
@@ -29,6 +30,9 @@ def work(path, reaction, size):
             if not started:
                 started = True
                 note(path, f"attempt {current().attempt}")
+            if waits and reaction == "outlasts":
+                time.sleep(4.2)
+                break
             while waits and not os.path.exists(path + ".go"):
                 nap()
             break
@@ -45,6 +49,9 @@ def work(path, reaction, size):
 async def awork(path, reaction, size):
     waits = not os.path.exists(path)
     note(path, f"attempt {current().attempt}")
+    if waits and reaction == "outlasts":
+        time.sleep(4.2)  # the timeout would cancel an await
+        waits = False
     while waits and not os.path.exists(path + ".go"):
         try:
             await asyncio.sleep(0.05)
@@ -66,6 +73,21 @@ async def astep(path, reaction, size):
     return await current().astep("work", awork, path, reaction, size)
 
 
+contexts: "list[contextvars.Context]" = []
+
+
+@worker.task
+def parent(path, reaction, size):
+    """Sends its child job in the context of the first job, as a shared thread does."""
+    t = current()
+    note(path, f"attempt {t.attempt}")
+    contexts.append(contextvars.copy_context())
+    is_late = reaction == "calls-current-late" and t.attempt == 1
+    contexts[0].run(lambda: (current() if is_late else t).send("note", path, "child"))
+    return "x" * size
+
+
+worker.add(note)
 is_async = sys.argv[1] == "asyncio"
 worker.task(name="plain")(awork if is_async else work)
 durable = worker.task(name="step", durable=True)(astep if is_async else step)
