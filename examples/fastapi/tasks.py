@@ -26,11 +26,12 @@ class Report(BaseModel):
 
 @worker.task
 async def export(request: Export) -> Report:
+    t = current()
     for day in range(request.days):
-        current().progress(100 * day / request.days, f"day {day + 1} of {request.days}")
+        t.progress(100 * day / request.days, f"day {day + 1} of {request.days}")
         await asyncio.sleep(0.1)  # the real work goes here
     report = Report(until=request.since + timedelta(days=request.days), total=request.rate * request.days)
-    current().send(mail, request.account, report)  # sent only if this task succeeds
+    t.send(mail, request.account, report)  # sent only if this task succeeds
     return report
 
 

@@ -14,13 +14,14 @@ CHUNK = 1 << 20
 @worker.task
 def compress(source: str, target: str) -> dict:
     """Write source, compressed, to target. Safe to run twice."""
+    t = current()
     partial = f"{target}.{os.getpid()}"
     try:
         size = os.stat(source).st_size
         with open(source, "rb") as plain, gzip.open(partial, "wb") as packed:
             while chunk := plain.read(CHUNK):
                 packed.write(chunk)
-                current().progress(100 * plain.tell() / max(size, 1), source)
+                t.progress(100 * plain.tell() / max(size, 1), source)
         os.replace(partial, target)
     except FileNotFoundError as e:
         raise Discard(str(e)) from e  # a retry would not help

@@ -12,12 +12,13 @@ worker.use((task, run) => {
 
 worker.task(exportCsv, async ({ account, since }) => {
   // since is a Date
+  const t = current()
   for (let page = 1; page <= 4; page++) {
-    await sleep(750, null, { signal: current().signal }) // the real work goes here; cancelling aborts it
-    current().progress(25 * page, `page ${page} of 4`)
+    await sleep(750, null, { signal: t.signal }) // the real work goes here; cancelling aborts it
+    t.progress(25 * page, `page ${page} of 4`)
   }
-  const url = `/files/${since.getUTCFullYear()}/${current().jobId}.csv`
-  current().send(mail, `${account}@example.com`, `Your export is at ${url}`) // sent if this task succeeds
+  const url = `/files/${since.getUTCFullYear()}/${t.jobId}.csv`
+  t.send(mail, `${account}@example.com`, `Your export is at ${url}`) // sent if this task succeeds
   return { url }
 })
 

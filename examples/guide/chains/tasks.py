@@ -11,7 +11,8 @@ def price(items: list[str]) -> int:
 
 @worker.task
 def charge(cents: int) -> str:
-    current().send(mail, f"you have paid {cents}")
+    t = current()
+    t.send(mail, f"you have paid {cents}")
     return f"receipt for {cents}"
 
 

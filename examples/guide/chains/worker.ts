@@ -6,7 +6,8 @@ const worker = new Worker()
 worker.task(price, (items) => 450 * items.length)
 
 worker.task(charge, (cents) => {
-  current().send(mail, `you have paid ${cents}`)
+  const t = current()
+  t.send(mail, `you have paid ${cents}`)
   return `receipt for ${cents}`
 })
 

@@ -18,4 +18,5 @@ def export(export_id: int) -> str:
 
 @worker.on_failure(export)
 def export_failed(export_id: int) -> None:
-    mark_failed(export_id, current().failure.message)
+    t = current()
+    mark_failed(export_id, t.failure.message)

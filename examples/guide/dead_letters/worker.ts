@@ -13,6 +13,9 @@ worker.task(exportCsv, (exportId) => {
   return `${exportId}.csv`
 })
 
-worker.onFailure(exportCsv, (exportId) => markFailed(exportId, current().failure.message))
+worker.onFailure(exportCsv, (exportId) => {
+  const t = current()
+  markFailed(exportId, t.failure.message)
+})
 
 await worker.run()

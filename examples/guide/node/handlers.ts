@@ -7,8 +7,9 @@ export const worker = new Worker({ concurrency: 20 })
 worker.task(
   exportCsv,
   async ({ account, since }) => {
+    const t = current()
     const path = `/files/${account}-${since.getUTCFullYear()}.csv` // since is a Date
-    current().send(mail, account, path) // sent if this task succeeds
+    t.send(mail, account, path) // sent if this task succeeds
     return path
   },
   { retry: 5, timeout: 60 },

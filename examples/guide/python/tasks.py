@@ -19,8 +19,9 @@ class Export:
 
 @worker.task(retry=5, timeout=60)
 def export(request: Export) -> str:
+    t = current()
     path = f"/files/{request.account}-{request.since.year}.csv"
-    current().send(mail, request.account, path)  # sent if this task succeeds
+    t.send(mail, request.account, path)  # sent if this task succeeds
     return path
 
 

@@ -38,7 +38,8 @@ def order(order_id: int) -> str:
 
 @worker.on_failure(order)
 def undo(order_id: int) -> None:
-    done = current().results()  # by the names of the steps
+    t = current()
+    done = t.results()  # by the names of the steps
     if "charge" in done and "refund" not in done:
         refund(done["charge"])
 
@@ -50,7 +51,8 @@ def resize(width: int) -> str:
 
 @worker.task(durable=True)
 def thumbnails(widths: list[int]) -> list[str]:
-    members = current().gather("resize", [job(resize, w) for w in widths], timeout=3600)
+    t = current()
+    members = t.gather("resize", [job(resize, w) for w in widths], timeout=3600)
     return [m.result for m in members if m.result]
 
 
@@ -76,4 +78,5 @@ async def ship_all(orders: list[int]) -> None:
 
 @worker.task(durable=True)
 def track(order_id: int) -> str:
-    return current().with_timeout(30).step("locate", locate_parcel, order_id)
+    t = current()
+    return t.with_timeout(30).step("locate", locate_parcel, order_id)

@@ -30,7 +30,8 @@ worker.task('resize', (width: number) => `${width}.png`)
 worker.task(
   'thumbnails',
   async (widths: number[]) => {
-    const members = await current().gather(
+    const t = current()
+    const members = await t.gather(
       'resize',
       widths.map((w) => job('resize', w)),
       3600,

@@ -8,7 +8,8 @@ worker = Worker(jobs=jobs)
 
 @worker.task
 def export(month: str) -> str:
-    current().progress(40, "page 4 of 10")
+    t = current()
+    t.progress(40, "page 4 of 10")
     return f"{month}.csv"
 
 

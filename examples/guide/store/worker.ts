@@ -5,7 +5,8 @@ import { charge, exportCsv, reindex, remind, scan } from './tasks.ts'
 const worker = new Worker()
 
 worker.task(exportCsv, (month) => {
-  current().progress(40, 'page 4 of 10')
+  const t = current()
+  t.progress(40, 'page 4 of 10')
   return `${month}.csv`
 })
 

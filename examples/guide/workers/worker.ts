@@ -6,7 +6,8 @@ const worker = new Worker()
 worker.task(
   'slow',
   async () => {
-    await sleep(60_000, null, { signal: current().signal }) // rejects after a second
+    const t = current()
+    await sleep(60_000, null, { signal: t.signal }) // rejects after a second
   },
   { timeout: 1, retry: 1 },
 )

@@ -18,7 +18,8 @@ worker.task('price', (items) => {
   return sum
 })
 worker.task('charge', (customer, cents) => {
-  current().send('mail', customer, `you have paid ${cents}`) // sent only if this task succeeds
+  const t = current()
+  t.send('mail', customer, `you have paid ${cents}`) // sent only if this task succeeds
 })
 worker.task('ship', (customer) => `a parcel for ${customer}`)
 worker.task('mail', (to, text) => console.log(`mail to ${to}: ${text}`))

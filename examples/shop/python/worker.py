@@ -16,7 +16,8 @@ def price(items: list[str]) -> int:
 
 @worker.task
 def charge(customer: str, cents: int) -> None:
-    current().send("mail", customer, f"you have paid {cents}")  # sent only if this task succeeds
+    t = current()
+    t.send("mail", customer, f"you have paid {cents}")  # sent only if this task succeeds
 
 
 @worker.task

@@ -6,12 +6,12 @@
  *
  *     const worker = new Worker({ concurrency: 10 })
  *     worker.task('resize', async (path, width) => {
+ *       const t = current()                                   // take it first, and pass it on
  *       if (!(width > 0)) throw new Discard('no width')       // dead-letter, do not try again
- *       const { signal } = current()                          // aborted when the task is cancelled
- *       const res = await fetch(path, { signal })
+ *       const res = await fetch(path, { signal: t.signal })   // aborted when the task is cancelled
  *       if (res.status === 429) throw new Retry('rate limited', { after: 5 }) // later; no attempt is used up
- *       current().progress(50, 'downloaded')
- *       current().send('upload', path)                        // a child job, sent if this task succeeds
+ *       t.progress(50, 'downloaded')
+ *       t.send('upload', path)                                // a child job, sent if this task succeeds
  *       return { path }                                       // the result: JSON, or a Buffer as it is
  *     }, { retry: 10, rateLimit: '10/s' })
  *     worker.run()

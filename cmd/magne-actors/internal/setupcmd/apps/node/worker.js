@@ -10,9 +10,10 @@ worker.task('hello', (name) => {
 })
 
 worker.task('nap', async (seconds) => {
+  const t = current()
   // Discard sends the job to the dead-letter queue without a retry.
   if (!(seconds >= 0)) throw new Discard('seconds must be a non-negative number')
-  await setTimeout(seconds * 1000, null, { signal: current().signal })
+  await setTimeout(seconds * 1000, null, { signal: t.signal })
 })
 
 worker.run()
