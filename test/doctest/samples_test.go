@@ -75,7 +75,7 @@ func isRunAsGuideSample(t *testing.T, file string) bool {
 	t.Helper()
 	dir, name := path.Split(file)
 	module := regexp.QuoteMeta(strings.TrimSuffix(name, path.Ext(name)))
-	uses := regexp.MustCompile(`(?m)^(from|import) ` + module + `\b|from '\./` + module + `\.js'|(unittest|--test) ` + module + `\b`)
+	uses := regexp.MustCompile(`(?m)^(from|import) ` + module + `\b|from '\./` + module + `\.ts'|(unittest|--test) ` + module + `\b`)
 	if strings.HasPrefix(name, "test_") { // unittest without arguments finds it
 		uses = regexp.MustCompile(`unittest (` + module + ` )?>`)
 	}
