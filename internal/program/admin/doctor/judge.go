@@ -188,13 +188,20 @@ func (o *findings) clock(a *API) {
 	if a.Overview == nil || a.Overview.Clock.IsZero() {
 		return
 	}
-	if skew := a.Skew.Abs(); skew > bearable+a.SkewMargin {
-		word := map[bool]string{true: "ahead of", false: "behind"}[a.Skew > 0]
+	if a.Skew.Abs() > bearable+a.SkewMargin {
 		o.add(Warning, "clock", "", "synchronize both (timedatectl, chrony): times of delayed messages and of dead letters are compared between machines",
-			"the broker's clock is %v %s this machine's", skew.Round(time.Second), word)
+			"the broker's clock is %s", describeSkew(a.Skew))
 		return
 	}
 	o.add(Info, "clock", "", "", "the clocks of the broker and of this machine agree to within %v", (bearable + a.SkewMargin).Round(time.Second))
+}
+
+func describeSkew(ahead time.Duration) string {
+	amount := ahead.Abs().Round(time.Second).String()
+	if ahead > 0 {
+		return amount + " ahead of this machine's"
+	}
+	return amount + " behind this machine's"
 }
 
 // rights reports the permissions that the broker user lacks.
