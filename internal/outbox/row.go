@@ -79,7 +79,7 @@ func (r *Row) Job() (j task.Job, at time.Time, err error) {
 
 func decode(text []byte) (j task.Job, at time.Time, err error) {
 	if !utf8.Valid(text) {
-		return j, at, errors.New("it is not UTF-8")
+		return j, at, errors.New("it is not UTF-8; if the database is PostgreSQL with another encoding, add the parameter client_encoding=UTF8 to the outbox's URL")
 	}
 	var rest struct {
 		At   time.Time         `json:"at"`
