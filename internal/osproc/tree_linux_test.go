@@ -82,6 +82,20 @@ func TestTree(t *testing.T) {
 	}
 }
 
+func TestDaemonOfAFinishedCommandIsKilled(t *testing.T) {
+	if portable {
+		t.Skip("not applicable: the portable build cannot find a descendant whose parent exited before ps ran")
+	}
+	const script = "setsid sh -c 'echo up; kill -STOP $$' & read x"
+	p, l := shell(t, newHost(t, osproc.Options{}), script, func(s *osproc.Spec) { s.Stdin = true })
+	l.wait(t, "up")
+	p.Stdin.Close()
+	e := wait(t, p)
+	if left := alive(mark(t)); e.Swept != 1 || len(left) > 0 {
+		t.Errorf("got %d killed and %v alive, want 1 and none", e.Swept, left)
+	}
+}
+
 // unmarked finds this program's children in the group of an exited leader, and orphaned sleep
 // processes. No other test starts one without a mark.
 func unmarked(t *testing.T, pgrp int) []string {
