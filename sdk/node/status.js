@@ -57,6 +57,12 @@ class Store {
     }
     const { state, result, error } = JSON.parse(reply.toString())
     if (error?.kind === 'invalid_request') throw new RangeError(error.message)
+    if (state === 'expired') {
+      throw new Interrupted(
+        "the request to the job store has expired, probably because this machine's clock is more than " +
+          `${CLOCK_SKEW} s behind the instance's: synchronize the clocks`,
+      )
+    }
     if (error || state !== 'done') throw new Interrupted(`the job store is unavailable: ${error?.message ?? state}`)
     return result
   }

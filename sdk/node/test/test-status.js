@@ -101,3 +101,12 @@ test('wait sends no more requests after close', async () => {
   store.close()
   await assert.rejects(waiting, { name: 'StoreUnavailable', message: /close/ })
 })
+
+test('an expired request names the clocks', async () => {
+  const reply = Promise.resolve(Buffer.from(JSON.stringify({ state: 'expired', error: { kind: 'expired' } })))
+  const store = new Store(async () => ({ reply }))
+  await assert.rejects(store.request('magne.status', ['a'], 1), {
+    name: 'StoreUnavailable',
+    message: /synchronize the clocks/,
+  })
+})

@@ -200,6 +200,12 @@ async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
     error = data.get("error") or {}
     if error.get("kind") == "invalid_request":
         raise ValueError(error.get("message"))
+    if data["state"] == "expired":
+        raise _unavailable(
+            "the request to the job store has expired, probably because this machine's clock is more than "
+            f"{_CLOCK_SKEW:g} s behind the instance's: synchronize the clocks",
+            temporary=True,
+        )
     if error or data["state"] != "done":
         raise _unavailable(f"the job store is unavailable: {error.get('message') or data['state']}", temporary=True)
     record: Record = data["result"]

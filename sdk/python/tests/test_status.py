@@ -79,6 +79,11 @@ class Requests(unittest.TestCase):
         ):
             self.assertEqual(self.jobs.wait("a", same, timeout=600), DAY)
 
+    def test_an_expired_request_names_the_clocks(self) -> None:
+        with replying({"state": "expired", "error": {"kind": "expired"}}, record("expired")):
+            self.assertRaisesRegex(StoreUnavailable, "synchronize the clocks", self.jobs.status, "a")
+            self.assertEqual(self.jobs.status("a").state, "expired")
+
     def test_errors(self):
         dropped = record("dropped", error={"kind": "dropped", "message": "superseded"})
         with replying(
