@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/agext/levenshtein"
+
+	"github.com/magne-actors/magne-actors/internal/redact"
 )
 
 // FieldError is one mistake in a configuration, or one warning about it.
@@ -61,9 +63,16 @@ func (e Errors) Unwrap() []error {
 }
 
 // sorted sorts errors by position. Errors without a line, which come from environment variables, go
-// last.
+// last. Every error and warning leaves the package through sorted, so it also masks their passwords.
 func sorted(errs []*FieldError) Errors {
 	out := slices.Clone(errs)
+	for i, err := range out {
+		masked := *err
+		masked.Source = redact.Passwords(err.Source)
+		masked.Path = redact.Passwords(err.Path)
+		masked.Message = redact.Passwords(err.Message)
+		out[i] = &masked
+	}
 	slices.SortStableFunc(out, func(a, b *FieldError) int {
 		if (a.Line == 0) != (b.Line == 0) {
 			return cmp.Compare(b.Line, a.Line)

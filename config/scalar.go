@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/magne-actors/magne-actors/internal/redact"
 	"github.com/magne-actors/magne-actors/internal/units"
 )
 
@@ -24,13 +25,13 @@ type scalar struct {
 	hidden bool
 }
 
-// show formats the value for an error message: truncated, or "the value" if it is hidden.
+// show formats the value for an error message: truncated and without passwords, or "the value" if it is hidden.
 func (s scalar) show() string {
 	if s.hidden {
 		return "the value"
 	}
 	const most = 40
-	text := s.text
+	text := redact.Passwords(s.text)
 	if r := []rune(text); len(r) > most {
 		text = string(r[:most]) + "..."
 	}

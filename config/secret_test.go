@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,5 +46,24 @@ func TestAddress(t *testing.T) {
 	}
 	if got := (config.Broker{Embedded: config.Embedded{Listen: "[::1]:1"}}).Address(); got != "embedded at [::1]:1" {
 		t.Errorf("Address of the embedded broker: got %q", got)
+	}
+}
+
+func TestNoErrorShowsThePasswordOfAMisplacedURL(t *testing.T) {
+	url := "postgres://u:hunter2" + strings.Repeat("x", 70) + "@db/shop" // a shortened value lacks the @
+	for _, key := range config.Keys() {
+		for _, form := range []string{"%q", "[%q]", "{%q: 1}"} {
+			text := fmt.Sprintf(form, url)
+			for _, name := range slices.Backward(strings.Split(key, ".")) {
+				text = fmt.Sprintf("{%s: %s}", strings.Trim(name, "<>"), text)
+			}
+			if key != "version" {
+				text = "{version: 1, " + text[1:]
+			}
+			f, err := config.ParseBare(strings.NewReader(text), "magne.yaml", nil)
+			if shown := fmt.Sprint(err, f.Warnings()); strings.Contains(shown, "hunter2") || strings.Contains(shown, "not valid YAML") {
+				t.Errorf("%s: got %s, want errors about the value, without its password", text, shown)
+			}
+		}
 	}
 }

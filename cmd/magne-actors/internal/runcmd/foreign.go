@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/redact"
 )
 
 // foreign has what the celery and dramatiq commands share.
@@ -89,7 +90,7 @@ func (f *foreign) refuse(app *framework.App, failure error) error {
 // printDocument masks passwords on a terminal. A file or a pipe gets them, because the output must
 // work as a configuration.
 func printDocument(e *term.Env, text string) error {
-	if masked := framework.MaskPasswords(text); masked != text && term.IsTerminal(e.Stdout) {
+	if masked := redact.Passwords(text); masked != text && term.IsTerminal(e.Stdout) {
 		text = masked
 		fmt.Fprintln(e.Stderr, "passwords are masked on a terminal: redirect the output to get a working file, as in --print >magne.yaml")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/redact"
 )
 
 // Report prints an error and its advice to Stderr, and returns the exit status. An error can quote a
@@ -23,9 +24,9 @@ func (e *Env) Report(err error) int {
 		}
 		err = errors.New(display.Count(len(list), "error") + " in the configuration")
 	}
-	fmt.Fprintf(e.Stderr, "magne-actors: %s\n", display.Lines(err.Error()))
+	fmt.Fprintf(e.Stderr, "magne-actors: %s\n", display.Lines(redact.Passwords(err.Error())))
 	if isStatus && f.Hint != "" {
-		fmt.Fprintf(e.Stderr, "  %s\n", display.Lines(f.Hint))
+		fmt.Fprintf(e.Stderr, "  %s\n", display.Lines(redact.Passwords(f.Hint)))
 	}
 	return code
 }

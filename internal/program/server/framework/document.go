@@ -301,13 +301,6 @@ func brokerOf(a *App, w Wishes) (*brokerSection, error) {
 	return &brokerSection{urls[0], urls[1:], a.TLS}, nil
 }
 
-var urlPassword = regexp.MustCompile(`(://[^\s:/@]*:)\S+@`)
-
-// MaskPasswords replaces the passwords in the URLs of a document.
-func MaskPasswords(document string) string {
-	return urlPassword.ReplaceAllString(document, "${1}xxxxx@")
-}
-
 // errNoURL does not quote the URL, because any part of a malformed URL may be the password.
 var errNoURL = errors.New("the application's broker_url is not a valid URL: want amqp://user:password@host:5672/vhost, with special characters in the password percent-encoded, such as %3B for a semicolon")
 

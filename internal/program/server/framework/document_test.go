@@ -3,6 +3,8 @@ package framework
 import (
 	"strings"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/redact"
 )
 
 func TestDocument(t *testing.T) {
@@ -102,7 +104,7 @@ func TestWarnings(t *testing.T) {
 func TestMaskPasswords(t *testing.T) {
 	a := &App{Framework: "celery", Name: "proj", Queues: []Queue{{Name: "celery"}}}
 	text, err := Document(a, Wishes{Broker: "amqp://shop:s3cret@mq1//;amqp://shop:s3cret@mq2//", Backend: "redis://:s3@cret@cache/0"})
-	got := MaskPasswords(string(text))
+	got := redact.Passwords(string(text))
 	if err != nil || strings.Contains(got, "cret") || !strings.Contains(got, "amqp://shop:xxxxx@mq1/") || !strings.Contains(got, "redis://:xxxxx@cache/0") {
 		t.Errorf("got %s, %v; want the URLs without their passwords", got, err)
 	}
