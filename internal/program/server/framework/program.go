@@ -151,17 +151,33 @@ func notDescribed(ctx context.Context, command []string, failure error, output s
 		return exit.UsageError(fmt.Errorf("%s has ended without starting a worker", line), "call worker.run() after defining the tasks")
 	case !aboutOurPackage.MatchString(output):
 		return exit.UsageError(fmt.Errorf("%s: %w: %s", line, failure, reasonIn(output)), "its output above says more")
+	case command[0] == "python3" && hasInactiveVenv():
+		return exit.UsageError(fmt.Errorf("%s: %w", line, failure),
+			"the application needs the package magne-actors, and its .venv is not active: run `source .venv/bin/activate` first, or put `uv run` before the command")
 	}
 	return exit.UsageError(fmt.Errorf("%s: %w", line, failure),
 		"its output above says why; the application needs the package magne-actors, in the same version as this program")
 }
+
+// hasInactiveVenv reports whether the application has a .venv whose python3 is not the one in PATH.
+func hasInactiveVenv() bool {
+	bin := workdir.Code(".venv/bin")
+	if _, err := os.Stat(filepath.Join(bin, "python3")); err != nil {
+		return false
+	}
+	python, err := exec.LookPath("python3")
+	return err != nil || !workdir.Same(filepath.Dir(python), bin)
+}
+
+// namesError allows for the code that Node.js adds, as in "Error [ERR_MODULE_NOT_FOUND]: ".
+var namesError = regexp.MustCompile(`Error( \[\w+\])?: `)
 
 // reasonIn returns the last line of a program's output that names an error, or else its last line.
 func reasonIn(output string) string {
 	lines := strings.Split(strings.TrimSpace(output), "\n")
 	reason := lines[len(lines)-1]
 	for _, line := range lines {
-		if strings.Contains(line, "Error: ") {
+		if namesError.MatchString(line) {
 			reason = line
 		}
 	}
