@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,5 +48,27 @@ func TestInstancesShareTheDefaultSocket(t *testing.T) {
 	}
 	if _, err := Find(ctx, celery, path); err == nil || strings.Count(err.Error(), "--socket") != 2 {
 		t.Errorf("two instances in one directory: got %v, want a list of both", err)
+	}
+
+	silent := filepath.Join(dir, "magne-9.sock")
+	listener, err := net.Listen("unix", silent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	servers.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			conn.Close()
+		}
+	})
+	c, err := FindInProject(ctx, "/shop/src", "/shop", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err := c.Status(ctx); err != nil || s.Origin != shop {
+		t.Errorf("beside an instance that does not answer: got %+v, %v, want the instance %v", s, err, shop)
+	}
+	if c, err := FindInProject(ctx, "/other", "/other", path); err != nil || c.Socket != silent {
+		t.Errorf("if no instance answers for the project: got %s, %v, want %s", c.Socket, err, silent)
 	}
 }
