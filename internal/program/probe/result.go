@@ -57,6 +57,9 @@ func (r *Result) PublishWarning() supervisor.Warning {
 	case !r.Blocked:
 		w.Cause = "The broker does not accept a test message on a new connection: " + r.PublishError + ". Sending jobs, retries and dead letters may fail too."
 		w.Remedy = "Check the broker's log, its limit on connections, and the user's password."
+	case strings.Contains(r.PublishError, "data directory"): // AMQP has no code for the reason
+		w.Remedy = "Put the data directory back at its path, and publishing continues by itself. If you have renamed or moved it, you can instead restart from its new place. " +
+			"If it was deleted, let the queues drain and then restart."
 	case r.Embedded:
 		w.Remedy = "Free disk space, and publishing continues by itself. Finishing or purging queued jobs frees space too; `magne-actors broker status` shows the queues. " +
 			"If job records fill the disk, restart with a lower store.keep."
