@@ -131,3 +131,36 @@ func TestReadmeServiceIsReadyBeforeTheNextChildStarts(t *testing.T) {
 		started.expect(t, "cache", "next")
 	})
 }
+
+func TestReadmeAddWaitsForTheTree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		log := slog.New(slog.DiscardHandler)
+		started := make(startLog, 10)
+		first := supervisor.Child{ID: "first", Producer: started.producer("first")}
+		extra := supervisor.Child{ID: "extra", Producer: started.producer("extra")}
+		sys := supervisor.NewSystem(log)
+		defer sys.Close()
+		var err error
+
+		ready := make(chan struct{})
+		last := supervisor.Child{ID: "ready", Restart: supervisor.Temporary, Producer: supervisor.Service(log,
+			func(context.Context) error {
+				close(ready)
+				return nil
+			})}
+		stopped := make(chan error, 1)
+		go func() { stopped <- sys.Run(ctx, "root", supervisor.Spec{}, first, last) }()
+		select {
+		case <-ready:
+			err = sys.Add(ctx, "root", extra)
+		case err = <-stopped:
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-stopped
+		started.expect(t, "first", "extra")
+	})
+}
