@@ -99,6 +99,25 @@ func TestGuideSamples(t *testing.T) {
 	}
 }
 
+func TestNodeGuideRunsWithoutTsx(t *testing.T) {
+	testenv.Integration(t)
+	testenv.Program(t, "npm")
+	// The guide's test needs `await using`, which Node.js has since version 24.
+	if exec.CommandContext(t.Context(), testenv.Program(t, "node"), "-e", "{ using x: null = null }").Run() != nil {
+		t.Skip("this Node.js is too old: `make test-sdk-newest` runs it")
+	}
+	guide := installSamples(t)
+	dir := filepath.Join(guide, "node")
+	check := filepath.Join(dir, "check.sh")
+	native := strings.ReplaceAll(read(t, check), "--import tsx ", "")
+	if err := errors.Join(os.RemoveAll(filepath.Join(guide, "node_modules/tsx")), os.WriteFile(check, []byte(native), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if !runSample(t, dir, language{"node", "worker.ts", "worker.ts", "magne.node.yaml", []string{"node", "app.ts"}}) {
+		t.Error("the sample's output was not compared")
+	}
+}
+
 // installSamples copies examples/guide, installs the packages of examples/typescript in the copy, and
 // checks its types. It returns the copy.
 func installSamples(t *testing.T) string {
@@ -123,8 +142,11 @@ node_modules/.bin/tsc`
 func runSample(t *testing.T, dir string, l language) (compared bool) {
 	t.Helper()
 	w := newEmbeddedWorld(t)
-	// /usr/bin has the python3 that can import Debian's pika.
-	env := append(w.env(), "PATH="+bin+":/usr/bin:"+os.Getenv("PATH"), "PYTHONPATH="+testenv.File(t, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
+	path := os.Getenv("PATH")
+	if l.name == "python" {
+		path = "/usr/bin:" + path // it has the python3 that can import Debian's pika
+	}
+	env := append(w.env(), "PATH="+bin+":"+path, "PYTHONPATH="+testenv.File(t, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
 	env = append(env, "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t)) // samples that start together would choose the same port
 	command := func(ctx context.Context, words ...string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, "env", words...) // env looks the program up in the PATH above
