@@ -200,7 +200,9 @@ func testUnique(t *testing.T, db *sql.DB) {
 	testenv.Eventually(t, "the second job is deferred", func() bool { return must(magne.Status(ctx, m, second))(t).State == store.Waiting })
 	must(reindex.Send(ctx, m, "b"))(t)
 	want(t, "the next job to start", <-started, "b")
-	exec(t, db, "UPDATE magne_job SET started = started + 600000 WHERE id = '"+first+"'") // as if it had started well after the second was sent
+	later := time.Now().Add(2100 * time.Millisecond) // as if the first job had started well after the second was sent
+	exec(t, db, fmt.Sprintf("UPDATE magne_job SET started = %d WHERE id = '%s'", later.UnixMilli(), first))
+	testenv.Eventually(t, "that start is in the past", func() bool { return time.Now().After(later) })
 	close(release)
 	_, err := magne.Wait[any](ctx, m, second)
 	wantError(t, err, "was dropped")
