@@ -89,7 +89,7 @@ func TestGuideSamples(t *testing.T) {
 					if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(source))); err != nil {
 						t.Fatal(err)
 					}
-					return runSample(t, dir, l)
+					return runSample(t, dir, l, "/usr/bin:"+os.Getenv("PATH")) // /usr/bin has the python3 that can import Debian's pika
 				})
 			})
 		}
@@ -113,7 +113,7 @@ func TestNodeGuideRunsWithoutTsx(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(filepath.Join(guide, "node_modules/tsx")), os.WriteFile(check, []byte(native), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if !runSample(t, dir, language{"node", "worker.ts", "worker.ts", "magne.node.yaml", []string{"node", "app.ts"}}) {
+	if !runSample(t, dir, language{"node", "worker.ts", "worker.ts", "magne.node.yaml", []string{"node", "app.ts"}}, os.Getenv("PATH")) {
 		t.Error("the sample's output was not compared")
 	}
 }
@@ -139,13 +139,9 @@ node_modules/.bin/tsc`
 
 // runSample starts the workers, runs the application and check.sh, and compares what these print with output.txt.
 // It returns false instead if a sender warns that it has stopped waiting for a job's record, which it does after 2 s.
-func runSample(t *testing.T, dir string, l language) (compared bool) {
+func runSample(t *testing.T, dir string, l language, path string) (compared bool) {
 	t.Helper()
 	w := newEmbeddedWorld(t)
-	path := os.Getenv("PATH")
-	if l.name == "python" {
-		path = "/usr/bin:" + path // it has the python3 that can import Debian's pika
-	}
 	env := append(w.env(), "PATH="+bin+":"+path, "PYTHONPATH="+testenv.File(t, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
 	env = append(env, "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t)) // samples that start together would choose the same port
 	command := func(ctx context.Context, words ...string) *exec.Cmd {
