@@ -65,3 +65,10 @@ class UnresolvedAnnotation(unittest.TestCase):
     def test_a_parameter_that_must_be_decoded_is_refused(self) -> None:
         with self.assertRaisesRegex(TypeError, "cannot evaluate the annotation of items"):
             run(count, [1, 2])
+
+    def test_a_misspelled_key_is_refused(self) -> None:
+        def reindex(product: int) -> Sequence[int]:
+            return [product]
+
+        with self.assertRaisesRegex(ValueError, "prodcut"):
+            Worker().task(unique="kwarg:prodcut")(reindex)

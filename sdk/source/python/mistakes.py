@@ -8,6 +8,7 @@ import sys
 from typing import Any, Callable, Iterator, List, Mapping, NoReturn
 
 from .constants import _HOOK
+from .policies import _signature
 from .tasks import _Task
 
 
@@ -18,9 +19,9 @@ def _hook_mistakes(tasks: Mapping[str, _Task]) -> Iterator[str]:
         if hook is None:
             continue
         try:
-            wanted = inspect.signature(task.function)
-            has = inspect.signature(hook.function)
-        except (NameError, ValueError):
+            wanted = _signature(task.function)
+            has = _signature(hook.function)
+        except ValueError:
             continue
         every = list(wanted.parameters.values())
         if any(p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD) for p in every):
