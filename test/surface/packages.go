@@ -183,10 +183,15 @@ func (r *typeWalker) named(n *types.Named) {
 // value, so they can neither call the method nor reach its results.
 func isForRuntimeOnly(method types.Type) bool {
 	signature, ok := method.(*types.Signature)
-	if !ok || signature.Params().Len() == 0 {
+	if !ok {
 		return false
 	}
-	return strings.HasSuffix(signature.Params().At(0).Type().String(), "/internal/durable.Access")
+	for param := range signature.Params().Variables() {
+		if strings.HasSuffix(param.Type().String(), "/internal/durable.Access") {
+			return true
+		}
+	}
+	return false
 }
 
 // interfaceText describes an interface. If other packages can implement it, the text lists its
