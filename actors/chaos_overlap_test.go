@@ -134,20 +134,28 @@ func (o *overlap) choose() *operation {
 	pool.Workers, pool.High, pool.Low = n, file.high, file.low
 	node := []string{"broker", "pools", "work", "router:work", "pool:work", "work/1"}[n-1]
 	all := []*operation{
-		{name: "pause", do: func(ctx context.Context) error { return s.Pause(ctx, "work") },
-			effect: func(m operatorSettings) operatorSettings { m.paused = true; return m }},
-		{name: "resume", do: func(ctx context.Context) error { return s.Resume(ctx, "work") },
-			effect: func(m operatorSettings) operatorSettings { m.paused = false; return m }},
-		{name: fmt.Sprint("limit ", n+10), do: func(ctx context.Context) error { return s.Limit(ctx, "work", n+10, n) },
-			effect: func(m operatorSettings) operatorSettings { m.high, m.low = n+10, n; return m }},
-		{name: fmt.Sprint("scale ", n), do: func(ctx context.Context) error { return s.Scale(ctx, "work", n) },
+		{
+			name: "pause", do: func(ctx context.Context) error { return s.Pause(ctx, "work") },
+			effect: func(m operatorSettings) operatorSettings { m.paused = true; return m },
+		},
+		{
+			name: "resume", do: func(ctx context.Context) error { return s.Resume(ctx, "work") },
+			effect: func(m operatorSettings) operatorSettings { m.paused = false; return m },
+		},
+		{
+			name: fmt.Sprint("limit ", n+10), do: func(ctx context.Context) error { return s.Limit(ctx, "work", n+10, n) },
+			effect: func(m operatorSettings) operatorSettings { m.high, m.low = n+10, n; return m },
+		},
+		{
+			name: fmt.Sprint("scale ", n), do: func(ctx context.Context) error { return s.Scale(ctx, "work", n) },
 			effect: func(m operatorSettings) operatorSettings {
 				if m.high == m.size {
 					return resize(m)
 				}
 				m.size = n
 				return m
-			}},
+			},
+		},
 		{name: fmt.Sprint("reload: restart ", n), do: func(ctx context.Context) error { return s.ReplacePool(ctx, pool) }, effect: resize},
 		{name: fmt.Sprint("reload: scale ", n), do: func(ctx context.Context) error { return o.reloadWorkers(ctx, pool) }, effect: resize},
 		{name: "reload: remove other", do: func(ctx context.Context) error { return s.RemovePool(ctx, "other") }},

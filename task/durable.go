@@ -56,8 +56,8 @@ func (h durableHandler) Handle(ctx context.Context, m *Message) error {
 		m.Kwargs = a.Kwargs
 		ctx = context.WithValue(ctx, CurrentKey{}, m)
 	}
-	d.handler.Context = context.WithValue(ctx, durableKey{}, d)
-	err = callDurable(&d.handler, h.Handler, m) //nolint:contextcheck // it wraps ctx
+	d.handler.Context = context.WithValue(ctx, durableKey{}, d) //nolint:fatcontext // d is new for each job
+	err = callDurable(&d.handler, h.Handler, m)                 //nolint:contextcheck // it wraps ctx
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stop != nil {

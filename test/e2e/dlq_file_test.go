@@ -97,8 +97,12 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	}
 	var commands []*instance.Process // they run together, because each waits for the other client to finish
 	for _, args := range [][]string{
-		{"export", queue, file}, {"list", queue}, {"groups", queue}, {"show", queue, "whole"},
-		{"replay", queue, "--all", "--dry-run"}, {"drop", queue, "--all", "--dry-run"},
+		{"export", queue, file},
+		{"list", queue},
+		{"groups", queue},
+		{"show", queue, "whole"},
+		{"replay", queue, "--all", "--dry-run"},
+		{"drop", queue, "--all", "--dry-run"},
 	} {
 		commands = append(commands, instance.Spawn(t, t.TempDir(), nil, nil, append([]string{"dlq"}, append(args, "--url", r.URL)...)...))
 	}
