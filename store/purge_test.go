@@ -52,3 +52,38 @@ func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestAPurgeReadsAQueueWhoseJobWaitsForMembers(t *testing.T) {
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	db, err := database.Open("sqlite:"+filepath.Join(t.TempDir(), "jobs.db"), database.Options{})
+	check(db, err)
+	defer db.Close()
+	s, err := Open(t.Context(), db, Options{})
+	check(s, err)
+	for queue, c := range map[string]struct {
+		kind  StepKind
+		value any
+		want  bool
+	}{
+		"gathering": {StepMember, nil, true},
+		"gathered":  {StepMember, "{}", false},
+		"sleeping":  {StepSleep, nil, false},
+	} {
+		const (
+			record    = "INSERT INTO magne_job (id, state, version, claim, queue, task, updated, until) VALUES (?1, 'waiting', 1, 1, ?1, 't', 0, ?2)"
+			suspended = "INSERT INTO magne_suspended (job, claim, queue, kind, due, retry, message) VALUES (?1, 1, ?1, 'sleep', 1, 0, '')"
+			step      = "INSERT INTO magne_step (job, name, number, at, claim, value) VALUES (?, ?, 1, 1, 1, ?)"
+		)
+		check(db.ExecContext(t.Context(), record, queue, suspendedFor.Milliseconds()))
+		check(db.ExecContext(t.Context(), suspended, queue))
+		check(db.ExecContext(t.Context(), step, queue, StepKey{"a/1", c.kind}.column(), c.value))
+		if got, err := (runtime{s}).AnyResumed(t.Context(), queue); got != c.want || err != nil {
+			t.Errorf("%s: got %v, %v, want %v", queue, got, err, c.want)
+		}
+	}
+}
