@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,7 +45,7 @@ type Admin struct {
 	limit   int      // see SetDeliveryLimit
 	copies  *session // publishes copies of messages that were read; nil until it is needed
 
-	locks map[string]bool // the names of the locks that this connection holds
+	locks sync.Map // the names of the locks that this connection holds; Takings may release theirs concurrently
 
 	hasOtherReader atomic.Bool   // a consumer has stayed on a dead-letter queue for longer than an instance does
 	renewalLasts   time.Duration // tests set it; 0 means the constant
@@ -72,7 +73,7 @@ func (d Dialer) Admin(ctx context.Context) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Admin{d: d, connection: l, locks: map[string]bool{}}, nil
+	return &Admin{d: d, connection: l}, nil
 }
 
 // Product returns the product name and version that the broker reports.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -19,6 +20,8 @@ const (
 	delayLockTimeout = 5 * time.Second
 	// lockInterval is the time between two attempts. RabbitMQ logs each refusal.
 	lockInterval = 250 * time.Millisecond
+	// unlockTimeout limits the release of a lock whose context has ended.
+	unlockTimeout = 2 * time.Second
 )
 
 // lockOf returns the name of a queue's lock, and how long to wait for it.
@@ -32,30 +35,41 @@ func lockOf(queue string) (name string, timeout time.Duration) {
 
 // Lock makes Take, Pick, Peek and Lock of other clients wait for a queue, until unlock is called or the connection
 // ends. It does not affect consumers, and the queue need not exist. It waits up to 11 s for another client, or 5 s
-// for a delay queue, and then returns an error that wraps ErrLocked. unlock is never nil.
+// for a delay queue, and then returns an error that wraps ErrLocked. unlock is never nil. It can be called
+// more than once, and after ctx has ended.
 //
-// The lock is an exclusive queue. If that cannot be declared for another reason, such as a missing permission or a
+// The lock is an exclusive queue. If the broker refuses that for another reason, such as a missing permission or a
 // queue limit, Lock succeeds without it.
 func (a *Admin) Lock(ctx context.Context, queue string) (unlock func(), err error) {
 	name, timeout := lockOf(queue)
-	if a.locks[name] { // the first caller releases it
+	if _, held := a.locks.Load(name); held { // the first caller releases it
 		return func() {}, nil
 	}
 	err = a.declareLock(ctx, name, timeout)
 	if errors.Is(err, ErrLocked) {
 		return func() {}, fmt.Errorf("amqp: another client is reading queue %q: %w", queue, ErrLocked)
 	}
+	if errors.Is(err, ErrLost) {
+		return func() {}, err
+	}
 	if err != nil {
 		return func() {}, context.Cause(ctx)
 	}
-	a.locks[name] = true
-	return func() {
-		delete(a.locks, name)
-		_ = a.try(ctx, func(ch *amqp091.Channel) error { // after an error, the lock ends with the connection
-			_, err := ch.QueueDelete(name, false, false, false)
-			return err
-		})
-	}, nil
+	a.locks.Store(name, true)
+	return sync.OnceFunc(func() { a.deleteLock(ctx, name) }), nil
+}
+
+func (a *Admin) deleteLock(ctx context.Context, name string) {
+	if ctx.Err() != nil { // try would close the connection
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
+		defer cancel()
+	}
+	a.locks.Delete(name)
+	_ = a.try(ctx, func(ch *amqp091.Channel) error { // after an error, the lock ends with the connection
+		_, err := ch.QueueDelete(name, false, false, false)
+		return err
+	})
 }
 
 // declareLock waits for at most half the time that ctx has left.
