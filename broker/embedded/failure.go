@@ -18,7 +18,7 @@ type failure struct {
 	code          uint16
 	text          string // explanation, without the code's name that wire.ReplyText adds
 	class, method uint16 // ids of the method that failed; 0 if no method caused the error
-	expected      bool   // a client has looked for something that is missing, which is logged only at debug level
+	expected      bool   // a client has looked for something that is missing or waits for a lock, which is logged only at debug level
 }
 
 func (f *failure) Error() string { return wire.ReplyText(f.code, f.text) }
@@ -30,11 +30,16 @@ func (f *failure) namesDelayExchange() bool {
 	return strings.HasPrefix(f.text, "no exchange 'magne.v1.delay.")
 }
 
+// refusesLock reports whether a command has asked for a lock that another one holds. It repeats that while it waits.
+func (f *failure) refusesLock() bool {
+	return f.code == wire.CodeResourceLocked && strings.Contains(f.text, "queue 'magne.v1.lock.")
+}
+
 // withMethod records m as the method that failed, unless one is already recorded.
 func (f *failure) withMethod(m wire.Method) *failure {
 	if f.class == 0 {
 		f.class, f.method = wire.ID(m)
-		f.expected = f.code == wire.CodeNotFound && (isPassive(m) || f.namesDelayExchange())
+		f.expected = f.code == wire.CodeNotFound && (isPassive(m) || f.namesDelayExchange()) || f.refusesLock()
 	}
 	return f
 }

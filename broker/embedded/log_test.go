@@ -41,3 +41,34 @@ func TestPassiveDeclarationsLogNoWarning(t *testing.T) {
 		t.Errorf("got the log\n%s\nwant a warning for the binding only", got)
 	}
 }
+
+// A command asks four times a second for a lock that another one holds.
+func TestWaitingForALockLogsNoWarning(t *testing.T) {
+	var l log
+	b := open(t, embedded.Options{Logger: slog.New(slog.NewTextHandler(&l, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	address := listen(t, b)
+	declare := func(queue string) error {
+		conn, err := amqp.Dial("amqp://guest:guest@" + address + "/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		ch, err := conn.Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = ch.QueueDeclare(queue, false, false, true, false, nil)
+		return err
+	}
+	for _, queue := range []string{"magne.v1.lock.delay.all", "private"} {
+		if err := declare(queue); err != nil {
+			t.Fatal(err)
+		}
+		if declare(queue) == nil {
+			t.Fatal("got no error, want RESOURCE_LOCKED")
+		}
+	}
+	if got := l.String(); strings.Contains(got, "magne.v1.lock.") || !strings.Contains(got, "private") {
+		t.Errorf("got the log\n%s\nwant a warning for the queue private only", got)
+	}
+}
