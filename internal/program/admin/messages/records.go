@@ -123,19 +123,13 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 		}
 		return fmt.Errorf("%w within %v", errNoReply, timeout)
 	}
+	if failure, replied := errors.AsType[*publisher.TaskError](err); replied { // the id "-" names no job
+		failure.Message = strings.Replace(failure.Message, `read job "-": `, "", 1)
+	}
 	if err != nil || len(raw) == 0 {
-		return withoutPlaceholder(job.WithoutRequestID(err, m.ID))
+		return job.WithoutRequestID(err, m.ID)
 	}
 	return json.Unmarshal(raw, result)
-}
-
-// withoutPlaceholder removes the id "-" of callWithin from an error of the store, because it names no job.
-func withoutPlaceholder(err error) error {
-	if err == nil {
-		return nil
-	}
-	text := strings.Replace(err.Error(), `read job "-": `, "", 1)
-	return fmt.Errorf("%s%.0w", text, err) // wraps err without printing it
 }
 
 // ask sends a request with a job.Report, unless an earlier one has failed.
