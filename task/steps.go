@@ -49,8 +49,9 @@ var ErrStepFailed = errors.New("a step has failed")
 // If the job is interrupted while f runs, f is called again. The result passes through JSON, and must not
 // be changed by that. f must not send child jobs, wait, or run other steps.
 //
-// If f returns after the job's timeout, its result is recorded only if f has not used its context. So f must use
-// the context that it gets, and not one from outside the step.
+// If f returns after the job's timeout, its result is recorded only if f cannot have noticed the timeout: the
+// task is durable, f has used no context of the task, and the handler has not called Done or Deadline on its own
+// context, as deriving a cancellable context does.
 func Step[R any](ctx context.Context, name string, f func(context.Context) (R, error)) (result R, err error) {
 	d := durableOf(ctx)
 	ctx = d.unobserved(ctx)
