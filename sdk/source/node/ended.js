@@ -7,6 +7,8 @@ const { CAUSES, shared } = require('./constants')
 const warnedTasks = shared('warnedTasks', new Set())
 /** @type {WeakSet<Error>} */
 const lateSendErrors = new WeakSet()
+/** @type {((message: string) => void) | undefined} */
+let onLateSend
 
 /** @param {Context} ctx */
 function describeEnded({ jobId, name }) {
@@ -28,14 +30,17 @@ function refuseLateSend(ctx, child) {
   const error = new Error(`cannot send the child job "${child}", because ${describeEnded(ctx)}`)
   lateSendErrors.add(error)
   ctx.log('error', error.message)
+  onLateSend?.(error.message)
   throw error
 }
 
 /**
  * Keeps the errors of refuseLateSend from ending the process, also as unhandled rejections. A permanent listener for
  * uncaughtException would change what Node.js does with all other errors.
+ * @param {(message: string) => void} listener is called for each of these errors
  */
-function ignoreUncaughtLateSends() {
+function handleLateSends(listener) {
+  onLateSend = listener
   process.on('uncaughtExceptionMonitor', (error) => {
     if (isLateSend(error)) process.once('uncaughtException', () => {})
   })
@@ -49,4 +54,4 @@ function isLateSend(e) {
   return false
 }
 
-module.exports = { ignoreUncaughtLateSends, refuseLateSend, warnOfEndedJob }
+module.exports = { handleLateSends, refuseLateSend, warnOfEndedJob }
