@@ -6,6 +6,7 @@ func TestPasswordsAreMasked(t *testing.T) {
 	for text, want := range map[string]string{
 		`"postgres://u:secret@db/shop" is wrong`: `"postgres://u:xxxxx@db/shop" is wrong`,
 		`got "postgres://u:1sec"...`:             `got "postgres://u:xxxxx"...`,
+		"http://a:80/?u=amqp://u:secret@b":       "http://a:80/?u=amqp://u:xxxxx@b",
 		"redis://:s@c/r#t@cache":                 "redis://:xxxxx@cache",
 		"postgres://u@server:two words@db":       "postgres://u@server:xxxxx@db",
 		"open /app/amqp:/u:secret@mq":            "open /app/amqp:/u:xxxxx@mq",
@@ -23,6 +24,8 @@ func TestTextWithoutAPasswordStays(t *testing.T) {
 	for _, text := range []string{
 		"write amqp://user:password@host:5672/vhost or amqp://guest:guest@127.0.0.1/",
 		"postgres://u@db:5432/shop",
+		"404 for http://api:8080/users/ada@example.com",
+		`{"url":"https://api:8443","to":"ada@example.com"}`,
 		`Get "http://mq:15672/api" or "http://mq:15672"`,
 		"amqp://mq:5672: the node rabbit@mq is down",
 		"amqp://mq: the node rabbit@mq is down",
