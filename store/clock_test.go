@@ -33,13 +33,14 @@ func TestRuleWithClocksThatDiffer(t *testing.T) {
 	sent := func(at, sender, instance int64) *Job {
 		j := message()
 		j.origin.Timestamp = at - sender
-		j.setClockOffset(instance, time.UnixMilli(at+10_000-instance))
+		j.setClockOffset(instance)
 		return j
 	}
 	replayed := func(at, sender, instance int64) *Job {
 		j := message()
 		j.Replayed = time.UnixMilli(at - sender)
-		j.setClockOffset(instance, time.UnixMilli(at+10_000-instance))
+		j.origin.ReplayOffset = sender
+		j.setClockOffset(instance)
 		return j
 	}
 	failed := copies{recordIn(Failed, ofTheReplacement)}
@@ -55,6 +56,7 @@ func TestRuleWithClocksThatDiffer(t *testing.T) {
 		{"database behind: replayed after a cancellation", cancelled, replayed(afterwards+50, behind, behind), useRecord},
 		{"database behind: replayed before a cancellation", cancelled, replayed(afterwards-50, behind, behind), endCancelled},
 		{"instance ahead: sent after a revision", failed, sent(replacedAt+4000, 0, behind), useRecord},
+		{"instance ahead: replayed after a cancellation", cancelled, replayed(afterwards+50, 0, behind), useRecord},
 		{"instance behind: replayed before a cancellation", cancelled, replayed(afterwards-50, 0, ahead), endCancelled},
 	})
 }

@@ -7,6 +7,8 @@ type Origin struct {
 	Revision  int64 `json:"revision,omitempty"`  // 0 unless the job replaces the earlier ones with its id
 	Timestamp int64 `json:"timestamp,omitempty"` // when it was sent, in Unix milliseconds but rounded down to seconds
 
+	ReplayOffset int64 `json:"replay_offset,omitempty"` // the milliseconds that convert Message.Replayed to the database's clock
+
 	// A message with UnlessPending does not replace a job whose revision is at least Shares; see store/pending.go.
 	UnlessPending bool  `json:"unless_pending,omitempty"`
 	Shares        int64 `json:"shares,omitempty"`

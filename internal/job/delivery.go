@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -64,6 +65,9 @@ func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) du
 	}
 	if has(HeaderReplayedAt) {
 		out.Replayed, _ = time.Parse(time.RFC3339, text(HeaderReplayedAt)) // an invalid time counts as no replay
+		if offset, valid := strings.CutPrefix(text(HeaderReplayClock), text(HeaderReplayedAt)+" "); valid {
+			out.ReplayOffset, _ = strconv.ParseInt(offset, 10, 48) // an invalid offset counts as none
+		}
 	}
 	return out
 }

@@ -29,3 +29,13 @@ func TestARepublishedDeadLetterIsNoDuplicate(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayClockAppliesOnlyToItsOwnReplay(t *testing.T) {
+	for replayed, want := range map[string]int64{"2026-01-01T00:00:00Z": -5000, "2026-01-02T00:00:00Z": 0} {
+		var d broker.Delivery
+		d.Headers = map[string]any{HeaderReplayedAt: replayed, HeaderReplayClock: "2026-01-01T00:00:00Z -5000"}
+		if got := Describe(&d, nil, "work", 1).ReplayOffset; got != want {
+			t.Errorf("%s: got %d, want %d", replayed, got, want)
+		}
+	}
+}

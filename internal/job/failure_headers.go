@@ -28,6 +28,10 @@ const HeaderReplays = "x-replays"
 // HeaderReplayedAt is the time of the last replay, in RFC 3339 format.
 const HeaderReplayedAt = "x-replayed-at"
 
+// HeaderReplayClock has the value of HeaderReplayedAt, a space, and the milliseconds by which the job store's clock
+// was ahead of that time. So a further replay voids it, even by a release that does not know it.
+const HeaderReplayClock = "x-magne-replay-clock"
+
 // HeaderBulkReplay is true if the last replay did not select the job by its id, or by a reason that is
 // not a failure. Such a replay neither undoes a cancellation nor takes the id from another job.
 const HeaderBulkReplay = "x-magne-bulk-replay"

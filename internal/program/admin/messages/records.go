@@ -60,6 +60,7 @@ type records struct {
 	timeout time.Duration // for one request
 	began   time.Time     // by the database's clock; zero if there is nobody to ask
 	ahead   time.Duration // how far that clock is ahead of this machine's
+	skewed  bool          // the clocks differ by over a second, even if the reply was slow
 	denied  bool          // this user may not see whether there is a store
 	err     error         // the first failure; the goroutine of report owns it until done is closed
 
@@ -96,6 +97,7 @@ func (c *Client) openRecords(ctx context.Context) *records {
 	}
 	if !r.began.IsZero() {
 		r.ahead = time.Until(r.began)
+		r.skewed = r.ahead > time.Second || asked.Sub(r.began) > time.Second
 	}
 	return r
 }

@@ -206,6 +206,9 @@ func (r *replay) copyOf(d *broker.Delivery, l *dlq.Letter) *broker.Publication {
 	if !r.isExplicit(l) { // the job may have been cancelled although its dead letter has another reason
 		p.Headers[job.HeaderBulkReplay] = true
 	}
+	if r.records != nil && r.records.skewed {
+		p.Headers[job.HeaderReplayClock] = fmt.Sprintf("%s %d", p.Headers[job.HeaderReplayedAt], r.records.ahead.Milliseconds())
+	}
 	if r.opts.RetrySteps {
 		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
 	}
