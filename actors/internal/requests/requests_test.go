@@ -224,7 +224,7 @@ func TestReportedMessageNeedsARecordOnlyInAPoolWithRecords(t *testing.T) {
 
 func TestReportBeforeAPurgeSaysWhetherTheQueueHasRecords(t *testing.T) {
 	r := newRig(t)
-	for queue, want := range map[string]string{"plain": `{}`, "work": `{"has_records":true,"none_resumed":true}`, "other": `{"has_records":true,"none_resumed":true}`} {
+	for queue, want := range map[string]string{"plain": `{}`, "work": `{"has_records":true,"no_continuations":true}`, "other": `{"has_records":true,"no_continuations":true}`} {
 		if got := r.call(store.TaskStatus, "[]", fmt.Sprintf(`{"purging": %q}`, queue)); got != want {
 			t.Errorf("%s: got %s, want %s", queue, got, want)
 		}

@@ -90,7 +90,7 @@ func TestWhichQueuesAPurgeReads(t *testing.T) {
 		{alwaysRead, records, true},
 		{alwaysRead + 1, records, false},
 		{alwaysRead + 1, waiting, true},
-		{alwaysRead + 1, job.ReportResult{HasRecords: true, HasWaiting: true, NoneResumed: true}, false},
+		{alwaysRead + 1, job.ReportResult{HasRecords: true, HasWaiting: true, NoContinuations: true}, false},
 	} {
 		if got := needsReading(c.ready, c.inStore); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
