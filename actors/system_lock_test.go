@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // replaceWhileBusy starts to replace a pool whose job takes 10 s. A second job waits in the queue.
@@ -69,4 +70,28 @@ func TestAPoolIsFoundBetweenItsRemovalAndItsReplacement(t *testing.T) {
 	if _, err := pools.find("work"); err == nil {
 		t.Error("the pool is still found after its replacement has failed")
 	}
+}
+
+func TestAReplacementWaitsForARestartThatOutlastsTheShutdownTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := withQueue(Pool{Workers: 1, Mux: naps(time.Second)})
+		r := start(t, pool, func(o *Options) { o.Shutdown = time.Second })
+		mayStop := make(chan struct{})
+		slow := supervisor.Service(r.system.log, func(ctx context.Context) error {
+			<-ctx.Done()
+			<-mayStop
+			return nil
+		})
+		r.expect(r.system.addChild(t.Context(), supervisor.Child{ID: "slow", Shutdown: time.Hour, Producer: slow}))
+		results := make(chan error, 2)
+		go func() { results <- r.system.Restart(t.Context(), "pools") }()
+		synctest.Wait()
+		go func() { results <- r.system.ReplacePool(t.Context(), pool) }()
+		wait(time.Minute)
+		close(mayStop)
+		r.expect(errors.Join(<-results, <-results))
+		r.put(1, "nap")
+		r.until("the new pool runs a job", func() bool { return r.stats().Acked == 1 })
+		r.expect(r.finish())
+	})
 }

@@ -70,10 +70,15 @@ func (s *System) addChild(ctx context.Context, c supervisor.Child) error {
 	})
 }
 
-// removeChild removes a subtree from the supervisor of the pools.
+// removeChild removes a subtree from the supervisor of the pools. It waits for a restart of that supervisor even after
+// ctx has ended, because a drained pool that stays in the tree can neither run nor be added again.
 func (s *System) removeChild(ctx context.Context, id string) error {
-	return retryDuringRestart(ctx, s.stop.draining.Load, func() error {
-		err := s.system.Remove(ctx, id)
+	ctx = context.WithoutCancel(ctx)
+	staysDown := func() bool { return s.stop.draining.Load() || s.system.Inspect("pools").State == treenode.Failed }
+	return retryDuringRestart(ctx, staysDown, func() error {
+		attempt, cancel := context.WithTimeout(ctx, s.opts.Shutdown+forceLimit)
+		defer cancel()
+		err := s.system.Remove(attempt, id)
 		if s.system.Inspect(id) == nil { // an attempt that a restart has interrupted may have removed it
 			return nil
 		}
@@ -106,8 +111,6 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	if s.stop.draining.Load() { // the shutdown stops the pool, after it has flushed the acks
 		return errShuttingDown
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.opts.Shutdown+forceLimit)
-	defer cancel()
 	err := s.removeChild(ctx, p.Name)
 	p.limits.throttle.close()
 	p.policies.close()
