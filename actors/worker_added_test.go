@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -139,5 +141,37 @@ func TestAPoolBelowItsMinimumWaitsAfterAFailedStart(t *testing.T) {
 		if got := s.next(load{workers: 1, added: failed}, failed.at.Add(after)); got != want {
 			t.Errorf("after %v: got %d workers, want %d", after, got, want)
 		}
+	}
+}
+
+func TestASmallerSizeDoesNotWaitForTheWorkersOfAnEarlierScale(t *testing.T) {
+	r := newGrowingRig(t, func(p *Pool) { p.Workers, p.High, p.Low = 1, 1, 0 })
+	pid := *r.system.Inspect("work/1").PID
+	r.create("slow")
+	ctx, interrupt := context.WithCancel(t.Context())
+	scaled := make(chan error)
+	go func() { scaled <- r.system.Scale(ctx, "work", 4) }()
+	r.expectScaling(4)
+	interrupt()
+	<-scaled
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	r.expect(r.system.Scale(ctx, "work", 1))
+	workers := r.system.Inspect("pool:work").Children
+	if s := r.stats(); s.Size != 1 || s.High != 1 || len(workers) != 1 || *workers[0].PID != pid {
+		t.Errorf("got size %d, high %d and %d workers, want only the first process", s.Size, s.High, len(workers))
+	}
+	r.expect(r.finish())
+}
+
+func TestAScaleThatAShutdownInterruptsSaysSo(t *testing.T) {
+	r := newGrowingRig(t, func(p *Pool) { p.Workers = 1 })
+	r.create("slow")
+	scaled := make(chan error)
+	go func() { scaled <- r.system.Scale(t.Context(), "work", 4) }()
+	r.expectScaling(4)
+	r.expect(r.finish())
+	if err := <-scaled; !errors.Is(err, errShuttingDown) {
+		t.Errorf("got %v, want %v", err, errShuttingDown)
 	}
 }

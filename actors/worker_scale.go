@@ -23,6 +23,8 @@ type poolScaling struct {
 	changes        changeLock  // serializes the addition and removal of workers
 	hasSurplus     atomic.Bool // the supervisor may have more workers than pool.size; see worker_surplus.go
 	checkScheduled atomic.Bool // see checkSurplusLater
+
+	cancelGrowth atomic.Pointer[context.CancelFunc] // see cancelGrowthBeyond
 }
 
 // load is the input of an autoscaling decision.

@@ -32,21 +32,37 @@ func (p *pool) setSize(ctx context.Context, workers int) error {
 	err := retryDuringRestart(ctx, staysDown, func() error { return p.resize(ctx, old, workers) })
 	if errors.Is(err, supervisor.ErrNotRunning) {
 		p.size.Store(old)
+		if p.stop.draining.Load() {
+			return fmt.Errorf("%w: %w", errShuttingDown, err)
+		}
 		return fmt.Errorf("actors: scale %s: %w: it keeps its %d workers, restart it first", p.Name, supervisor.ErrNotRunning, old)
 	}
 	return err
 }
 
 // setFixedSize is like setSize, but returns to the old number if a new worker does not start. It continues after ctx
-// has ended.
+// has ended, until cancelGrowthBeyond is called.
 func (p *pool) setFixedSize(ctx context.Context, workers int) error {
 	ctx = context.WithoutCancel(ctx)
 	old := int(p.size.Load())
-	err := p.setSize(ctx, workers)
+	growth, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if workers > old {
+		p.scaling.cancelGrowth.Store(&cancel)
+	}
+	err := p.setSize(growth, workers)
 	if err == nil || errors.Is(err, supervisor.ErrNotRunning) {
 		return err
 	}
 	return errors.Join(fmt.Errorf("actors: pool %q: %w: %w", p.Name, ErrKept, err), p.setSize(ctx, old))
+}
+
+// cancelGrowthBeyond makes a setFixedSize that continues in the background return to its old number, if it aims at
+// more than workers. Otherwise the correction of a wrong size would wait until all unwanted processes have loaded.
+func (p *pool) cancelGrowthBeyond(workers int) {
+	if cancel := p.scaling.cancelGrowth.Load(); cancel != nil && p.size.Load() > int64(workers) {
+		(*cancel)()
+	}
 }
 
 // changeWorkers calls change once no other is in progress, and blocks until it has returned or ctx ends. The
