@@ -175,3 +175,24 @@ func TestAScaleThatAShutdownInterruptsSaysSo(t *testing.T) {
 		t.Errorf("got %v, want %v", err, errShuttingDown)
 	}
 }
+
+func TestAPoolThatIsParkedDuringAScaleReturnsToItsSize(t *testing.T) {
+	r := newGrowingRig(t, func(p *Pool) { p.Workers = 1 })
+	r.create("slow")
+	scaled := make(chan error)
+	go func() { scaled <- r.system.Scale(t.Context(), "work", 3) }()
+	r.expectScaling(3)
+	r.create("broken")
+	r.expect(r.system.Kill("work/1"))
+	r.soon("the pool is parked", func() bool { return r.stats().Parked })
+	if err := <-scaled; err == nil {
+		t.Error("got no error from Scale")
+	}
+	r.remove("broken")
+	r.remove("slow")
+	r.expect(r.system.Restart(t.Context(), "pool:work"))
+	r.soon("one worker is left", func() bool {
+		return len(r.system.Inspect("pool:work").Children) == 1 && r.stats().Workers == 1
+	})
+	r.expect(r.finish())
+}

@@ -35,9 +35,19 @@ func (p *pool) setSize(ctx context.Context, workers int) error {
 		if p.stop.draining.Load() {
 			return fmt.Errorf("%w: %w", errShuttingDown, err)
 		}
+		p.noteSurplus()
 		return fmt.Errorf("actors: scale %s: %w: it keeps its %d workers, restart it first", p.Name, supervisor.ErrNotRunning, old)
 	}
 	return err
+}
+
+// noteSurplus schedules the removal of the workers that a failed growth has left.
+func (p *pool) noteSurplus() {
+	n := p.system.Inspect("pool:" + p.Name)
+	if p.Mode == Process && n != nil && int64(len(n.Children)) > p.size.Load() {
+		p.scaling.hasSurplus.Store(true)
+		p.checkSurplusLater()
+	}
 }
 
 // setFixedSize is like setSize, but returns to the old number if a new worker does not start. It continues after ctx
@@ -54,6 +64,8 @@ func (p *pool) setFixedSize(ctx context.Context, workers int) error {
 	if err == nil || errors.Is(err, supervisor.ErrNotRunning) {
 		return err
 	}
+	p.size.Store(int64(old)) // so that it also applies if the supervisor has given up meanwhile
+	p.noteSurplus()
 	return errors.Join(fmt.Errorf("actors: pool %q: %w: %w", p.Name, ErrKept, err), p.setSize(ctx, old))
 }
 
