@@ -70,6 +70,7 @@ type outcome struct {
 	changes  []control.Change
 	err      error
 	starting []startingPool // those that have neither started nor failed within poolStartLimit
+	later    <-chan outcome // if not nil, the reload continues and sends its result here
 }
 
 func newReloader(in *instance) *reloader {
@@ -147,19 +148,22 @@ func (r *reloader) reload(ctx context.Context, wait bool) ([]control.Change, err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("earlier reloads have not finished; try again later: %w", ctx.Err())
 	}
-	select {
-	case o := <-answer:
-		errs := []error{o.err}
-		for _, p := range o.starting { // on this goroutine, so that a reload with a correction need not wait
-			if wait {
-				p = r.awaitSlowStart(ctx, p)
-			}
-			errs = append(errs, p.err())
+	o := outcome{later: answer}
+	for o.later != nil {
+		select {
+		case o = <-o.later:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("reload: %w", context.Cause(ctx))
 		}
-		return o.changes, joined(errs)
-	case <-ctx.Done():
-		return nil, fmt.Errorf("reload: %w", context.Cause(ctx))
 	}
+	errs := []error{o.err}
+	for _, p := range o.starting { // on this goroutine, so that a reload with a correction need not wait
+		if wait {
+			p = r.awaitSlowStart(ctx, p)
+		}
+		errs = append(errs, p.err())
+	}
+	return o.changes, joined(errs)
 }
 
 // safely runs one reload, turns a panic into an error, and logs failures.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
@@ -137,6 +138,20 @@ func startProblem(s *actors.PoolStats, earlierCrashes int64) (problem string, pe
 		return "the instance is shutting down", false
 	}
 	return "it is still starting, and another reload waits for it again" + inParentheses(s.Liveness.Cause), true
+}
+
+// inBackgroundAfter waits for the reload of the replicas only up to limit, so that a pool that loads slowly does not
+// delay a reload with a correction.
+func inBackgroundAfter(limit time.Duration, reload func() outcome) outcome {
+	done := make(chan outcome, 1)
+	// Goroutines: ends with the reload.
+	guard.Go(func() { done <- reload() }, func(err error) { done <- outcome{err: err} })
+	select {
+	case o := <-done:
+		return o
+	case <-time.After(limit):
+		return outcome{later: done}
+	}
 }
 
 func inParentheses(detail string) string {

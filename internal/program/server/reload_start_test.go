@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,4 +55,27 @@ func TestReloadWaitsWhileAPoolLoads(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestASlowReloadOfTheReplicasDoesNotDelayACorrection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := parsed(t, echo("a", ""))
+		r := reloading(t, f, &fakePools{}, &f)
+		tooSlow := errors.New("start_timeout has passed")
+		reloads := make(chan func() outcome, 2)
+		reloads <- func() outcome { <-time.After(time.Hour); return outcome{err: tooSlow} }
+		reloads <- func() outcome { return outcome{} }
+		r.do = func(context.Context) outcome { return inBackgroundAfter(poolStartLimit, <-reloads) }
+		r.start(t.Context())
+		first := make(chan error, 1)
+		go func() { _, err := r.reload(t.Context(), true); first <- err }()
+		synctest.Wait()
+		begin := time.Now()
+		if _, err := r.reload(t.Context(), true); err != nil || time.Since(begin) > poolStartLimit {
+			t.Errorf("the correction: got %v after %v", err, time.Since(begin))
+		}
+		if err := <-first; !errors.Is(err, tooSlow) {
+			t.Errorf("the first reload: got %v, want %v", err, tooSlow)
+		}
+	})
 }

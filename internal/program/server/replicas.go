@@ -204,20 +204,20 @@ func (s *parent) reloader() *reloader {
 		log: s.log, begin: s.notify.Reloading, asked: make(chan chan<- outcome, 1), first: s.config, changes: s.changes,
 		read: func() (*config.File, error) { return readAgain(s.file) },
 	}
-	r.do = func(ctx context.Context) (o outcome) {
+	r.do = func(ctx context.Context) outcome {
 		next, _, err := r.next(r.read())
 		if err != nil {
 			return outcome{err: err}
 		}
 		r.accept(next)
-		o.changes = byHand(s.config, next)
-		for _, c := range o.changes {
+		manual := byHand(s.config, next)
+		for _, c := range manual {
 			r.log.Warn("a reload cannot change this", "change", c.Text)
 		}
-		r, err := s.group.Do(ctx, control.Command{Verb: "reload", Wait: true})
-		o.changes = append(o.changes, r.Changes...)
-		o.err = err
-		return o
+		return inBackgroundAfter(poolStartLimit, func() outcome {
+			result, err := s.group.Do(ctx, control.Command{Verb: "reload", Wait: true})
+			return outcome{changes: append(manual, result.Changes...), err: err}
+		})
 	}
 	return r
 }

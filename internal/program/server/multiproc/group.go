@@ -74,13 +74,12 @@ type Group struct {
 	self     osproc.Self
 	replicas []*replica
 
-	draining  chan struct{} // closed by Run to begin the graceful shutdown
-	aborted   chan struct{} // closed by Abort
-	signal    atomic.Int64  // the signal passed to the first Abort
-	failed    chan error    // capacity 1: the first error that a restart would not fix
-	undone    atomic.Int64  // the number of replicas that have not finished; see Options.Burst
-	finished  chan struct{} // closed when undone reaches 0
-	reloading chan struct{} // capacity 1: holds a token during a reload
+	draining chan struct{} // closed by Run to begin the graceful shutdown
+	aborted  chan struct{} // closed by Abort
+	signal   atomic.Int64  // the signal passed to the first Abort
+	failed   chan error    // capacity 1: the first error that a restart would not fix
+	undone   atomic.Int64  // the number of replicas that have not finished; see Options.Burst
+	finished chan struct{} // closed when undone reaches 0
 }
 
 // New returns a Group. It starts nothing until Run is called.
@@ -92,7 +91,7 @@ func New(o Options) (*Group, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	g := &Group{
 		o: o, log: o.Logger, system: supervisor.NewSystem(o.Logger),
-		draining: make(chan struct{}), aborted: make(chan struct{}), failed: make(chan error, 1), reloading: make(chan struct{}, 1),
+		draining: make(chan struct{}), aborted: make(chan struct{}), failed: make(chan error, 1),
 		finished: make(chan struct{}),
 	}
 	g.undone.Store(int64(o.N))

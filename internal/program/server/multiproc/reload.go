@@ -3,7 +3,6 @@ package multiproc
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,16 +10,8 @@ import (
 )
 
 // compare sends a "reload" or "diff" command to all replicas, and returns the changes that they
-// report. Only one reload runs at a time.
+// report. Each replica runs its reloads in order.
 func (g *Group) compare(ctx context.Context, o control.Command) ([]control.Change, error) {
-	if o.Verb == "reload" {
-		select {
-		case g.reloading <- struct{}{}:
-			defer func() { <-g.reloading }()
-		case <-ctx.Done():
-			return nil, fmt.Errorf("another reload is still in progress: %w", context.Cause(ctx))
-		}
-	}
 	began := time.Now()
 	answers := each(g.replicas, func(m *replica) (control.Result, error) {
 		r, err := m.client.Do(ctx, o)
