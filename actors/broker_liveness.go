@@ -356,8 +356,6 @@ func (p *pool) inspectHold(n *supervisor.Node, by string) {
 		if pause := p.overrides.pauseOf(p); pause != nil {
 			n.HeldBy = treenode.HeldByFleet
 			n.FleetPause = pause.Told()
-		} else if p.purges.active() {
-			n.HeldBy = treenode.HeldByPurge
 		}
 	}
 }

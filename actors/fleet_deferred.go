@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -76,7 +77,7 @@ func shortenListed(j *durable.ListedJob, omit durable.Omission) {
 }
 
 // heldByPurge is the reason why a pool does not consume while a command purges its queue.
-const heldByPurge = "while its queue is purged"
+const heldByPurge = treenode.PurgeDetail
 
 // purgePauses holds a pool's pauses for purges. They are independent of an operator's pause, and of each other.
 type purgePauses struct {

@@ -49,8 +49,8 @@ func TestThePauseForAPurgeOutlastsAReload(t *testing.T) {
 		_, err := r.system.pauseForPurge(t.Context(), "work", "client")
 		r.expect(errors.Join(err, <-replaced))
 		synctest.Wait()
-		if s, n := r.stats(), r.system.Inspect("router:work"); !s.Purging || s.Delivered > 0 || n.HeldBy != treenode.HeldByPurge {
-			t.Errorf("got purging %v, %d deliveries, and held by %q", s.Purging, s.Delivered, n.HeldBy)
+		if s, n := r.stats(), r.system.Inspect("router:work"); !s.Purging || s.Delivered > 0 || !strings.HasSuffix(n.Detail, treenode.PurgeDetail) {
+			t.Errorf("got purging %v, %d deliveries, and the detail %q", s.Purging, s.Delivered, n.Detail)
 		}
 		r.until("the pause has expired", func() bool { return r.stats().Acked == 1 })
 		r.expect(r.finish())

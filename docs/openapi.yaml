@@ -528,7 +528,7 @@ components:
         address: {type: string, description: "The address of the broker, while it is connected."}
         blocked: {type: string, description: The broker's reason for blocking publishers.}
         tls_failed: {type: boolean, description: The instance cannot connect to the broker because of a certificate or the TLS settings.}
-        held_by: {enum: [operator, fleet, parked, no_workers, purge], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, paused for a purge, parked, or has no worker up yet."}
+        held_by: {enum: [operator, fleet, parked, no_workers], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, parked, or has no worker up yet."}
         oneshot: {type: boolean, description: "The worker starts a new process for each job."}
         crash_signal: {type: string, description: "For a router, the signal that caused the last crash of a worker process of its pool, such as SIGKILL. Absent if magne-actors sent it, or the process is known to have run out of memory."}
         fleet_pause: {type: string, description: "Who paused the pool on all instances, until when and why."}

@@ -39,11 +39,14 @@ const (
 	Busy       = "busy"
 )
 
+// PurgeDetail ends the Detail of a router that is paused for a purge. HeldBy has no value for that, because a sender
+// of release 0.8.0 reports a queue with an unknown one as stuck.
+const PurgeDetail = "while its queue is purged"
+
 // The values of Node.HeldBy.
 const (
 	HeldByOperator  = "operator"   // the pool is paused on this instance
 	HeldByFleet     = "fleet"      // the pool is paused on all instances
-	HeldByPurge     = "purge"      // a command is purging the pool's queue
 	HeldByParking   = "parked"     // the pool's workers have crashed too often
 	HeldByNoWorkers = "no_workers" // no worker is up yet
 )

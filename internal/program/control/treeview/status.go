@@ -96,7 +96,7 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
-		if p.HeldBy == treenode.HeldByPurge {
+		if p.HeldBy == "" && strings.HasSuffix(p.LastError, treenode.PurgeDetail) {
 			fmt.Fprintf(&b, "%s is not consuming until the purge of its queue has ended\n", clean(pool))
 			continue
 		}

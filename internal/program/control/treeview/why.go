@@ -229,7 +229,7 @@ func (w *why) suspended(n *supervisor.Node) {
 		w.addf("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, n.FleetPause, running, toResume(pool, n.HeldBy))
 		return
 	}
-	if n.HeldBy == treenode.HeldByPurge {
+	if strings.HasSuffix(n.Detail, treenode.PurgeDetail) {
 		w.addf("%s is paused%s: %s until the purge of its queue has ended.", n.ID, w.lasting(n), running)
 		return
 	}
