@@ -64,6 +64,8 @@ func (p *pool) setFixedSize(ctx context.Context, workers int) error {
 	if err == nil || errors.Is(err, supervisor.ErrNotRunning) {
 		return err
 	}
+	p.log.Warn("the pool returns to its old size", "workers", old, "wanted", workers, "err", err) // the caller may have left
+
 	p.size.Store(int64(old)) // so that it also applies if the supervisor has given up meanwhile
 	p.noteSurplus()
 	return errors.Join(fmt.Errorf("actors: pool %q: %w: %w", p.Name, ErrKept, err), p.setSize(ctx, old))
