@@ -37,6 +37,7 @@ type history struct {
 	snoozed  time.Time // when a task was last seen to ask to run later
 	early    time.Time // when a message was last seen to leave the delay queues too early
 	stuck    time.Time // since when the pool's condition has been Stuck
+	deferred time.Time // when the latest jobs that were deferred for at least deferredGrace are due
 	consumed bool      // whether the pool has ever had a consumer
 	failing  bool      // its tasks were failing at the last report
 
@@ -82,6 +83,9 @@ func sampleOf(s *actors.PoolStats, now time.Time) sample {
 // note records the pool's current counters. messages is the length of its queue on the broker, and stored is the
 // result of storedAndReady.
 func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Time) {
+	if s.DeferredUntil.Sub(now) >= deferredGrace { // the warning lasts until then, or it would come and go at the limit
+		h.deferred = s.DeferredUntil
+	}
 	m := sampleOf(s, now)
 	waiting := s.Queued + messages + stored
 	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool

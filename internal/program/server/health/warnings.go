@@ -215,7 +215,7 @@ func (f *facts) behind() (cause, remedy string) {
 
 func (f *facts) deferred() (cause, remedy string) {
 	w := f.work
-	if w.Deferred == 0 || w.DeferredUntil.Sub(f.now) < deferredGrace || limitsTasks(w) { // a rate limit is meant to hold tasks back
+	if w.Deferred == 0 || !f.now.Before(f.history.deferred) || limitsTasks(w) { // a rate limit is meant to hold tasks back
 		return "", ""
 	}
 	return deferred(w, f.now) + " They wait in the delay queues, so the length of the queue does not include them.",

@@ -260,6 +260,15 @@ func TestWarnings(t *testing.T) {
 		}, ""},
 		{"no broker", 1, func(d *day) { d.broker, d.Consuming = "connecting", false }, "pool_stuck: The broker does not answer."},
 		{"a growing queue", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "falling_behind: For 25 minutes, more jobs have arrived than it has finished. The queue holds 520 jobs."},
+		{"a deferred backlog that is nearly due", 1, func(d *day) {
+			d.finish(100, time.Second)
+			d.Deferred, d.DeferredUntil = 5, noon.Add(65*time.Second)
+		}, "backlog_deferred: Fair queuing has deferred 5 jobs of keys with a backlog. The last returns to the queue at 12:01:05. " +
+			"They wait in the delay queues, so the length of the queue does not include them."},
+		{"briefly deferred after a backlog", 1, func(d *day) {
+			d.finish(100, time.Second)
+			d.Deferred, d.DeferredUntil = 5, noon.Add(time.Duration(1+d.minute)*31*time.Second)
+		}, ""},
 		{"briefly deferred", 0, func(d *day) { d.Deferred, d.DeferredUntil = 5, noon.Add(time.Second) }, ""},
 		{"paused", 9, func(d *day) { d.waiting, d.Running, d.Suspended = 5, 0, true }, ""},
 	} {
