@@ -85,6 +85,8 @@ func sampleOf(s *actors.PoolStats, now time.Time) sample {
 func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Time) {
 	if s.DeferredUntil.Sub(now) >= deferredGrace { // the warning lasts until then, or it would come and go at the limit
 		h.deferred = s.DeferredUntil
+	} else if s.DeferredUntil.Before(h.deferred) { // a purge or a reload has removed those jobs from the count
+		h.deferred = time.Time{}
 	}
 	m := sampleOf(s, now)
 	waiting := s.Queued + messages + stored

@@ -269,6 +269,10 @@ func TestWarnings(t *testing.T) {
 			d.finish(100, time.Second)
 			d.Deferred, d.DeferredUntil = 5, noon.Add(time.Duration(1+d.minute)*31*time.Second)
 		}, ""},
+		{"briefly deferred after a purge", 1, func(d *day) {
+			d.finish(100, time.Second)
+			d.Deferred, d.DeferredUntil = 5, noon.Add([]time.Duration{time.Hour, 62 * time.Second}[d.minute])
+		}, ""},
 		{"briefly deferred", 0, func(d *day) { d.Deferred, d.DeferredUntil = 5, noon.Add(time.Second) }, ""},
 		{"paused", 9, func(d *day) { d.waiting, d.Running, d.Suspended = 5, 0, true }, ""},
 	} {
