@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -142,10 +143,17 @@ func startProblem(s *actors.PoolStats, earlierCrashes int64) (problem string, pe
 
 // inBackgroundAfter waits for the reload of the replicas only up to limit, so that a pool that loads slowly does not
 // delay a reload with a correction.
-func inBackgroundAfter(limit time.Duration, reload func() outcome) outcome {
+func inBackgroundAfter(limit time.Duration, log *slog.Logger, reload func() outcome) outcome {
 	done := make(chan outcome, 1)
+	began := time.Now()
+	end := func(o outcome) {
+		if o.err != nil && time.Since(began) >= limit { // after SIGHUP, nothing else reports it
+			log.Error("reload failed in part", "err", o.err)
+		}
+		done <- o
+	}
 	// Goroutines: ends with the reload.
-	guard.Go(func() { done <- reload() }, func(err error) { done <- outcome{err: err} })
+	guard.Go(func() { end(reload()) }, func(err error) { end(outcome{err: err}) })
 	select {
 	case o := <-done:
 		return o

@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,9 +65,11 @@ func TestASlowReloadOfTheReplicasDoesNotDelayACorrection(t *testing.T) {
 		r := reloading(t, f, &fakePools{}, &f)
 		tooSlow := errors.New("start_timeout has passed")
 		reloads := make(chan func() outcome, 2)
-		reloads <- func() outcome { <-time.After(time.Hour); return outcome{err: tooSlow} }
+		reloads <- func() outcome { <-time.After(time.Minute); return outcome{err: tooSlow} }
 		reloads <- func() outcome { return outcome{} }
-		r.do = func(context.Context) outcome { return inBackgroundAfter(poolStartLimit, <-reloads) }
+		var logged strings.Builder
+		log := slog.New(slog.NewTextHandler(&logged, nil))
+		r.do = func(context.Context) outcome { return inBackgroundAfter(poolStartLimit, log, <-reloads) }
 		r.start(t.Context())
 		first := make(chan error, 1)
 		go func() { _, err := r.reload(t.Context(), true); first <- err }()
@@ -76,6 +80,9 @@ func TestASlowReloadOfTheReplicasDoesNotDelayACorrection(t *testing.T) {
 		}
 		if err := <-first; !errors.Is(err, tooSlow) {
 			t.Errorf("the first reload: got %v, want %v", err, tooSlow)
+		}
+		if !strings.Contains(logged.String(), tooSlow.Error()) {
+			t.Errorf("the log lacks the late failure: %q", logged.String())
 		}
 	})
 }

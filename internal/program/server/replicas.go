@@ -214,7 +214,7 @@ func (s *parent) reloader() *reloader {
 		for _, c := range manual {
 			r.log.Warn("a reload cannot change this", "change", c.Text)
 		}
-		return inBackgroundAfter(poolStartLimit, func() outcome {
+		return inBackgroundAfter(poolStartLimit, r.log, func() outcome {
 			result, err := s.group.Do(ctx, control.Command{Verb: "reload", Wait: true})
 			return outcome{changes: append(manual, result.Changes...), err: err}
 		})
