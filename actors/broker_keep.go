@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -34,7 +35,7 @@ func outlastsConsumers(q *broker.Queue) bool {
 	if q.Topology != nil && slices.ContainsFunc(q.Topology.Queues, func(o broker.Queue) bool { return o.Name == q.Name && o.AutoDelete }) {
 		return false
 	}
-	return q.Declare != broker.DeclarePassive && !q.AutoDelete && !q.Exclusive
+	return !queuemode.AsItIs(q) && !q.AutoDelete && !q.Exclusive
 }
 
 // expiryWarnings returns a warning if the session has seen the broker delete an unused queue.

@@ -37,6 +37,7 @@ func LiveStates() []string {
 // poolHealth has the evidence from which inspections tell whether a pool works. Any goroutine may read it.
 type poolHealth struct {
 	consumer atomic.Pointer[consumerState] // written by the broker actor
+	isStream atomic.Bool                   // the pool's queue is a stream; written by the broker actor
 	arrived  atomic.Int64                  // when the last delivery arrived, in Unix nanoseconds; written by the pump
 	problem  atomic.Pointer[string]        // why publishing fails, or nil; written by the router
 
@@ -313,6 +314,9 @@ func (p *pool) liveness() Liveness {
 func (p *pool) inspectIntake(n *supervisor.Node, paused bool) {
 	c := p.liveness()
 	n.Consumer = &c
+	if p.health.isStream.Load() {
+		n.Warnings = append(n.Warnings, p.streamWarning())
+	}
 	if counts := p.outcomes.recorded.Load(); counts != nil {
 		n.Backlog = maps.Clone(counts.Backlog)
 	}

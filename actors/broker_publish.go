@@ -48,8 +48,7 @@ func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish)
 		return nil
 	}
 	last := b.unprepared.Load()
-	declares := m.pool.Queue.Declare == broker.DeclareCreate
-	if declares && last != nil && m.asked.Before(last.at) {
+	if m.pool.declaresDelays() && last != nil && m.asked.Before(last.at) {
 		affectsPool := last.pool == m.pool || errors.Is(last.err, context.DeadlineExceeded)
 		if affectsPool {
 			return last.err

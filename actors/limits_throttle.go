@@ -204,6 +204,9 @@ func (t *poolThrottle) fit(begun int) {
 		return
 	}
 	limit := t.gate.Limit()
+	if t.pool.keepsSubscription() { // the prefetch must not depend on the load
+		begun = mostRunning(limit, t.pool.Timeout)
+	}
 	soon := max(limit.Burst, int(limit.Rate))
 	runningIsStricter := soon == 0 || limit.Running < soon
 	if limit.Running > 0 && runningIsStricter {
@@ -217,6 +220,15 @@ func (t *poolThrottle) fit(begun int) {
 	if t.pool.prefetchCount() != before {
 		t.pool.send(t.pool.broker, &intakeChanged{pool: t.pool})
 	}
+}
+
+// mostRunning returns how many tasks with that timeout can run at once under a limit.
+func mostRunning(limit Throttle, timeout time.Duration) int {
+	most := cmp.Or(limit.Running, MaxHigh)
+	if limit.Rate > 0 && timeout > 0 {
+		most = int(min(float64(most), float64(max(limit.Burst, 1))+limit.Rate*timeout.Seconds()))
+	}
+	return most
 }
 
 func (t *poolThrottle) inspect() *supervisor.Throttle {

@@ -75,7 +75,7 @@ func (p *pool) etaWindow() time.Duration {
 	switch {
 	case p.Retry.Delay == DelayDurable, p.burst != nil:
 		return 0
-	case p.Queue.Args["x-single-active-consumer"] == true: // renewing would pass the queue to another consumer
+	case p.keepsSubscription(): // such a job needs a renewal of the consumer
 		return 0
 	case p.ages.limit > 0:
 		return min(maxETAWait, p.ages.limit/4)

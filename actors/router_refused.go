@@ -6,6 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 // This file decides what follows when a retry, a dead letter or a follow-up job cannot be published. Usually the
@@ -64,5 +65,5 @@ func (r *router) onRefused(m *published) {
 // deadLettersRejected reports whether the broker is certain to dead-letter a rejected message of q.
 // Otherwise it would discard the message.
 func deadLettersRejected(q *broker.Queue) bool {
-	return q.Declare != broker.DeclarePassive && q.Args["x-dead-letter-exchange"] != nil
+	return !queuemode.AsItIs(q) && q.Args["x-dead-letter-exchange"] != nil
 }

@@ -18,15 +18,18 @@ import (
 // handlers.
 
 // requestPoolOptions returns the options of the pool. It creates its queue only if one of the other
-// pools does, because the broker user may lack that permission.
+// pools creates queues, because the broker user may lack that permission.
 func (s *System) requestPoolOptions(others []Pool) Pool {
 	mux := requests.NewMux(requests.Options{
 		Store: s.opts.Store, Pools: s.pools.describeForRequests, Session: s.status.liveSession,
 		Readers: s.opts.StoreReaders, HideBodies: s.opts.HideBodies, MaxListBytes: DefaultMaxBody / 2,
 	})
 	q := amqp.QuorumQueue(store.Queue)
-	if !slices.ContainsFunc(others, func(p Pool) bool { return p.Queue.Declare == broker.DeclareCreate }) {
-		q.Declare = broker.DeclarePassive
+	q.Declare = broker.DeclarePassive
+	for _, mode := range []broker.Declare{broker.DeclareExisting, broker.DeclareCreate} { // the last one wins
+		if slices.ContainsFunc(others, func(p Pool) bool { return p.Queue.Declare == mode }) {
+			q.Declare = mode
+		}
 	}
 	return Pool{
 		Name: store.Queue, Queue: q, Codec: codec.JSON{}, Mux: mux, Slots: requests.Slots, Low: requests.Slots - 1,

@@ -41,7 +41,7 @@ const DefaultDeliveryLimit = 20
 // DeliveryLimit returns the delivery limit that q is declared with, or else [DefaultDeliveryLimit]. A
 // policy may set a lower one, which a client cannot see.
 func (q *Queue) DeliveryLimit() int {
-	if n := counter(q.Args["x-delivery-limit"]); n > 0 && q.Declare != DeclarePassive {
+	if n := counter(q.Args["x-delivery-limit"]); n > 0 && q.Declare != DeclarePassive && q.Declare != DeclareExisting {
 		return n
 	}
 	return DefaultDeliveryLimit

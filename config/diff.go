@@ -79,7 +79,7 @@ func (f *File) leftBy(p *Pool) string {
 		return ""
 	}
 	const stay = ". Its queues and their messages stay on the broker, and publishers can still fill them"
-	if p.Declare == "passive" { // the queue may belong to another application
+	if p.usesQueueAsItIs() { // the queue may belong to another application
 		return stay
 	}
 	names := p.Queue
@@ -95,7 +95,7 @@ func declarationNote(old, next *Pool) string {
 	after := next.BrokerQueue()
 	sameValue := func(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) } // the types of numbers may differ
 	unchanged := before.Durable == after.Durable && maps.EqualFunc(before.Args, after.Args, sameValue)
-	if unchanged || old.Queue != next.Queue || old.Declare == "passive" || next.Declare == "passive" {
+	if unchanged || old.Queue != next.Queue || old.usesQueueAsItIs() || next.usesQueueAsItIs() {
 		return ""
 	}
 	return fmt.Sprintf(". Warning: an existing queue cannot change, so the pool stops if %s has the old settings: "+
@@ -110,7 +110,7 @@ func bindingNotes(old, next *Pool) (text string) {
 	if removed := old.bindingsNotIn(next); removed != "" {
 		text += ". The queue stays bound to " + removed + ": to stop those messages, unbind it in RabbitMQ's management UI or with an AMQP client"
 	}
-	if added := next.bindingsNotIn(old); added != "" && next.Declare != "create" {
+	if added := next.bindingsNotIn(old); added != "" && next.Declare != "create" && next.Declare != "existing" {
 		text += ". Run `magne-actors topology apply` to bind the queue to " + added
 	}
 	return text

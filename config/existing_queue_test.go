@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 func TestAClassicQueueHasNoQuorumArguments(t *testing.T) {
@@ -30,5 +31,37 @@ func TestAQueueOfEventsIsNotBoundWithItsName(t *testing.T) {
 		if _, err := config.Parse(strings.NewReader(text), "magne.yaml", nil); (err != nil) != refused {
 			t.Errorf("%s: got %v, want refused %v", keys, err, refused)
 		}
+	}
+}
+
+func TestThePrefetchIsFixedOnlyIfThePoolKeepsItsSubscription(t *testing.T) {
+	fixed := queuemode.FixedPrefetch(8)
+	for keys, want := range map[string]int{
+		"workers: 8, declare: existing":                                 fixed,
+		"workers: 8, declare: existing, store: true":                    fixed,
+		"workers: 8, declare: passive, events: t":                       fixed,
+		"workers: 8, queue_arguments: {x-single-active-consumer: true}": fixed,
+		"workers: 8, declare: existing, fair: task":                     64,
+		"workers: 8, declare: existing, watermarks: {high: 9}":          9,
+		"workers: 8, declare: existing, watermarks: {low: 3}":           8,
+		"workers: 1, declare: existing":                                 1,
+		"workers: 8, declare: passive":                                  8,
+		"workers: 8, events: t":                                         8,
+	} {
+		text := "version: 1\nbroker: {url: 'amqp://127.0.0.1/'}\nstore: {url: 'sqlite:jobs.db'}\npools: {p: {tasks: {t: {builtin: echo}}, " + keys + "}}"
+		f, err := config.Parse(strings.NewReader(text), "magne.yaml", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := f.Pools[0].Watermarks.High; got != want {
+			t.Errorf("%s: got the high watermark %d, want %d", keys, got, want)
+		}
+	}
+}
+
+func TestAnExistingQueueIsNotBoundToItsCodecsExchange(t *testing.T) {
+	p := config.Pool{Queue: "q", Codec: "celery", Declare: "existing"}
+	if got := p.BrokerQueue().Exchange; got != "" {
+		t.Errorf("got the exchange %q, want none", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -31,6 +32,7 @@ func (f *File) fill(p *Pool) {
 	p.Pipeline = cmp.Or(p.Pipeline, p.Concurrency)
 	f.fillSize(p)
 	f.fillFair(p)
+	f.fillFixedPrefetch(p)
 	f.fillStore(p)
 	p.Watermarks.High = cmp.Or(p.Watermarks.High, min(p.Capacity()*p.prefetchMultiplier(), maxConcurrent))
 	d := &f.Supervision.Defaults
@@ -40,6 +42,14 @@ func (f *File) fill(p *Pool) {
 		usual = 30 * time.Second
 	}
 	p.Shutdown = cmp.Or(p.Shutdown, d.Shutdown, usual)
+}
+
+// fillFixedPrefetch raises the default high watermark of a pool whose prefetch cannot adapt to short jobs.
+func (f *File) fillFixedPrefetch(p *Pool) {
+	if f.autoWatermarks(p) && p.Capacity() > 1 && queuemode.KeepsSubscription(new(p.BrokerQueue()), p.Events != nil) {
+		high := max(queuemode.FixedPrefetch(p.Capacity()), p.Capacity()*p.prefetchMultiplier())
+		p.Watermarks.High = cmp.Or(p.Watermarks.High, min(high, maxConcurrent))
+	}
 }
 
 func (f *File) fillSize(p *Pool) {

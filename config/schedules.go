@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
 	"github.com/magne-actors/magne-actors/task"
@@ -207,7 +206,7 @@ func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
 		p := &c.file.Pools[i]
 		q := p.BrokerQueue()
 		leftToApp := p.App != "" && q.MaxPriority() == 0 // the instance checks the priority once the application has reported its queue
-		if p.Queue == s.Queue && q.Declare != broker.DeclarePassive && !leftToApp {
+		if p.Queue == s.Queue && !p.usesQueueAsItIs() && !leftToApp {
 			if err := q.CheckPriority(s.Priority); err != nil {
 				c.read.addError(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
 			}

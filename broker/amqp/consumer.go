@@ -34,6 +34,7 @@ type consumer struct {
 	queue    string
 	name     string        // prefix of the channels' consumer tags
 	args     amqp091.Table // of basic.consume
+	isStream bool
 	channels []*consumerChannel
 	out      chan *broker.Delivery // closed when all pumps have exited
 	settler  *settler

@@ -4,6 +4,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 // isEmbedded reports whether the connection leads to the embedded broker.
@@ -14,8 +15,11 @@ func (c *connection) isEmbedded() bool {
 }
 
 // consumerArguments returns the arguments of basic.consume for the settings that only the embedded broker
-// supports. Its earlier releases ignore them.
+// supports. Its earlier releases ignore them. On RabbitMQ, they make a stream refuse the consumer.
 func (c *connection) consumerArguments(src broker.Source) amqp091.Table {
+	if c.isRabbitMQ() && queuemode.AsItIs(&src.Queue) {
+		return amqp091.Table{consumerPriority: int32(0)}
+	}
 	if !c.isEmbedded() {
 		return nil
 	}

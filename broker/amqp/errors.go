@@ -90,7 +90,10 @@ func classify(what string, err error) error {
 }
 
 // namesOwnObject reports whether an operation concerns one of the runtime's own queues or exchanges.
-func namesOwnObject(what string) bool { return strings.Contains(what, `"magne.v1.`) }
+func namesOwnObject(what string) bool { return strings.Contains(what, `"`+ownPrefix) }
+
+// useExisting names the setting for a queue that another application has declared.
+const useExisting = "declare: existing (broker.DeclareExisting in Go)"
 
 // missingHint returns advice for a missing queue or exchange. One that belongs to another application must
 // not be created with our arguments, because that application's own declaration would then fail.
@@ -114,7 +117,11 @@ func conflictHint(what string, reply *amqp091.Error) string {
 	case !isConflict(reply):
 		return ""
 	}
-	advice := "; it exists with other arguments: to use it as it is, give the pool declare: passive, run `magne-actors topology apply`, and reload or restart the instance"
+	setting := useExisting
+	if strings.HasPrefix(what, "declare exchange") { // the queue may not exist yet
+		setting = "declare: passive, run `magne-actors topology apply`"
+	}
+	advice := "; it exists with other arguments: to use it as it is, give the pool " + setting + ", and reload or restart the instance"
 	if changedByPriorities.MatchString(reply.Reason) {
 		advice += "; if you have added or changed priorities, undo that instead, and give the jobs that need them a new queue"
 	}

@@ -266,7 +266,18 @@ func (s *session) consume(src broker.Source) (*consumer, error) {
 		return nil, s.explain(err)
 	}
 	c := newConsumer(s, src)
-	if err := c.start(); err != nil {
+	err := c.start()
+	if refusesPriority(err) {
+		c.abandon()
+		if src.Queue.Declare == broker.DeclareExisting {
+			return nil, streamError(src.Queue.Name)
+		}
+		c = newConsumer(s, src)
+		c.args = nil
+		c.isStream = true
+		err = c.start()
+	}
+	if err != nil {
 		c.abandon()
 		return nil, s.explain(err)
 	}

@@ -9,6 +9,7 @@ var topologyCases = []testCase{
 	{name: "DeclareDifferent", run: testDeclareDifferent},
 	{name: "DeclareAgain", run: testDeclareAgain},
 	{name: "DeclareDead", run: testDeclareDead},
+	{name: "DeclareExisting", run: testDeclareExisting},
 	{name: "DeclareAlone", run: testDeclareAlone},
 	{name: "QueueDeleted", run: testQueueDeleted, skip: func(f Features) bool { return f.DeleteQueue == nil }},
 }
@@ -34,7 +35,7 @@ func testDeclareMissing(e *env) {
 	neighbour := e.queue()
 	other := e.queue()
 	c := e.consume(s, broker.Source{Queue: neighbour, Credit: 1})
-	for _, mode := range []broker.Declare{broker.DeclarePassive, broker.DeclareMatch} {
+	for _, mode := range []broker.Declare{broker.DeclarePassive, broker.DeclareMatch, broker.DeclareExisting} {
 		q := other
 		q.Declare = mode
 		e.wantTopologyError(s, q)
@@ -93,6 +94,38 @@ func testDeclareDead(e *env) {
 	e.wantOnly(s, dead, "a dead letter")
 	withDead.Declare = broker.DeclarePassive
 	e.declare(s, withDead)
+}
+
+// testDeclareExisting checks that a queue with other arguments gets its bindings and its dead-letter queue, and that
+// nothing is created while the queue or its exchange is missing.
+func testDeclareExisting(e *env) {
+	s := e.dial()
+	theirs := e.queue()
+	theirs.Exchange = theirs.Name + ".x"
+	dead := e.queue()
+	q := theirs
+	q.Declare = broker.DeclareExisting
+	q.Args = map[string]any{"x-message-ttl": int32(600_000)}
+	q.Key = "new key"
+	q.Dead = &dead
+	e.wantTopologyError(s, q)
+	e.declare(s, theirs)
+	misspelt := q
+	misspelt.Exchange += "x"
+	e.wantTopologyError(s, misspelt)
+	e.wantError(broker.PublishAndWait(e.ctx, s, &broker.Publication{RoutingKey: dead.Name}), broker.ErrUnroutable)
+
+	e.declare(s, q)
+	q.MoreKeys = []string{"later key"}
+	e.declare(s, q)
+	for _, key := range []string{"new key", "later key"} {
+		if err := broker.PublishAndWait(e.ctx, s, &broker.Publication{Exchange: q.Exchange, RoutingKey: key, Body: []byte(key)}); err != nil {
+			e.Fatal(err)
+		}
+		e.wantOnly(s, theirs, key)
+	}
+	e.publish(s, dead, "a dead letter")
+	e.wantOnly(s, dead, "a dead letter")
 }
 
 // testDeclareAlone checks that Declare creates a queue that accepts messages before it has a

@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -76,13 +77,13 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 }
 
 // checkPriority checks a priority against the queue's description in q or Options.Declare. It accepts
-// any priority if the queue's arguments are unknown, as when only its name is given or it is passive.
+// any priority if the queue's arguments are unknown, as when only its name is given or it is used as it is.
 func (p *Publisher) checkPriority(q broker.Queue, priority uint8) error {
 	if priority == 0 {
 		return nil
 	}
 	for _, known := range append([]broker.Queue{q}, p.o.Declare...) {
-		if known.Name == q.Name && (known.MaxPriority() > 0 || known.Args != nil && known.Declare != broker.DeclarePassive) {
+		if known.Name == q.Name && (known.MaxPriority() > 0 || known.Args != nil && !queuemode.AsItIs(&known)) {
 			return known.CheckPriority(int(priority))
 		}
 	}

@@ -155,3 +155,10 @@ func Exit(queue string) broker.Topology {
 		{Exchange: DeliverExchange, Key: strings.Repeat("*.", Levels) + queue, Queue: queue},
 	}}
 }
+
+// ExitWithExchanges is like [Exit], but includes the objects that the binding needs. It has no delay queue.
+func ExitWithExchanges(queue string) broker.Topology {
+	t := topology(0)
+	t.Bindings = append(t.Bindings, Exit(queue).Bindings...)
+	return t
+}

@@ -50,3 +50,6 @@ const (
 	HeldByParking   = "parked"     // the pool's workers have crashed too often
 	HeldByNoWorkers = "no_workers" // no worker is up yet
 )
+
+// WarnStream is the kind of the warning on a router whose queue is a stream.
+const WarnStream = "queue_is_stream"

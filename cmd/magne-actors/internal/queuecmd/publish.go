@@ -25,6 +25,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/task"
@@ -145,7 +146,7 @@ func (t *target) setPriority(n int) error {
 	if n < 0 || n > math.MaxUint8 {
 		return exit.UsageError(fmt.Errorf("--priority %d", n), "--priority takes a number from 0 to 255")
 	}
-	known := t.file != nil && (t.queue.Declare != broker.DeclarePassive || t.queue.MaxPriority() > 0)
+	known := t.file != nil && (!queuemode.AsItIs(&t.queue) || t.queue.MaxPriority() > 0)
 	if err := t.queue.CheckPriority(n); known && err != nil {
 		return exit.UsageError(err, "the pool's setting priorities defines the allowed range")
 	}

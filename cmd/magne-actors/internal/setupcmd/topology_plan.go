@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
@@ -39,7 +41,7 @@ func newTopologyPlanCmd(e *term.Env) *cobra.Command {
 			if err := e.Print(out, out.text(f.verbose)); err != nil {
 				return err
 			}
-			if err := s.checkEventQueues(); err != nil {
+			if err := cmp.Or(s.checkEventQueues(), s.checkExisting()); err != nil {
 				return err
 			}
 			if out.Blocked || *exitCode && out.Create > 0 {
@@ -72,7 +74,7 @@ func newTopologyApplyCmd(e *term.Env) *cobra.Command {
 }
 
 func (s *comparison) apply(ctx context.Context, all, withPolicy bool) error {
-	if err := s.checkEventQueues(); err != nil {
+	if err := cmp.Or(s.checkEventQueues(), s.checkExisting()); err != nil {
 		return err
 	}
 	out := s.planned(ctx, withPolicy)
@@ -106,6 +108,22 @@ func (s *comparison) checkEventQueues() error {
 		if p.Events != nil && p.Declare == "passive" && p.Exchange == nil && slices.ContainsFunc(s.plan.Changes, isMissing) {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the queue %q, whose events the pool %s consumes, does not exist", p.Queue, p.Name),
 				"check its name and the virtual host, or let its application declare it first; for a new queue, give the pool an exchange or declare: create")
+		}
+	}
+	return nil
+}
+
+// checkExisting refuses to create the queue or the exchange of a pool with declare: existing.
+func (s *comparison) checkExisting() error {
+	for _, c := range s.plan.Changes {
+		mustExist := func(p config.Pool) bool {
+			isItsQueue := c.Kind == topology.KindQueue && c.Name == p.Queue
+			isItsExchange := c.Kind == topology.KindExchange && p.Exchange != nil && c.Name == p.Exchange.Name
+			return p.Declare == "existing" && (isItsQueue || isItsExchange)
+		}
+		if i := slices.IndexFunc(s.File.Pools, mustExist); i >= 0 && c.State == topology.Create {
+			return exit.Failed(exit.CodeError, fmt.Errorf("the %s %q does not exist, and the pool %s has declare: existing", c.Kind, c.Name, s.File.Pools[i].Name),
+				"check its name and the virtual host, or let its application declare it first; to create it, use declare: create")
 		}
 	}
 	return nil

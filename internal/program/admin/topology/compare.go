@@ -22,7 +22,7 @@ const (
 	// Differs means that the object exists with other arguments. Declaring it would fail with 406
 	// PRECONDITION_FAILED, so `topology apply` does nothing until that is fixed.
 	Differs State = "differs"
-	// Accepted means that the object exists with other arguments, which declare: passive allows.
+	// Accepted means that the object exists with other arguments, which declare: passive and existing allow.
 	Accepted State = "accepted"
 	// Forbidden means that the object is missing, and this user lacks the permission to create it.
 	Forbidden State = "forbidden"
@@ -262,6 +262,8 @@ func equal(a, b any) bool {
 // objects may be deleted, because any other may belong to another application.
 func remedy(o *Object) string {
 	switch {
+	case !strings.HasPrefix(o.Name, OwnPrefix) && o.Kind == KindQueue:
+		return "to use this queue as it is, set declare: existing in pools." + strings.Join(o.Pools, " and pools.")
 	case !strings.HasPrefix(o.Name, OwnPrefix):
 		return fmt.Sprintf("to use this %s as it is, set declare: passive in pools.%s, and run `magne-actors topology apply`", o.Kind, strings.Join(o.Pools, " and pools."))
 	case o.Kind == KindExchange:

@@ -66,7 +66,7 @@ func Permissions(want []Object) []Permission {
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(userNames(exchanges), queues))
 	list := []Permission{
 		{"deployer", all, or(all, regexp.QuoteMeta("amq.default")), all, "topology plan and apply; run with declare: create or match"},
-		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive"},
+		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive or existing"},
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
 		{"operator", pattern(locks, nil), pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
 	}

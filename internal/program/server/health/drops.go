@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -187,7 +188,7 @@ func unwanted(deaths []Death, q *broker.Queue, since time.Time) map[string]int64
 
 // mayHave reports whether q has one of the arguments, or has unknown arguments.
 func mayHave(q *broker.Queue, args ...string) bool {
-	return q.Declare == broker.DeclarePassive || slices.ContainsFunc(args, func(name string) bool { return q.Args[name] != nil })
+	return queuemode.AsItIs(q) || slices.ContainsFunc(args, func(name string) bool { return q.Args[name] != nil })
 }
 
 func hasOwnLimit(q *broker.Queue) bool {

@@ -117,6 +117,10 @@ func (j *Judge) Judge(in Input) Report {
 // pool adds one pool to its history and to the report.
 func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, nodes map[string]*supervisor.Node) {
 	q, known := in.Answer.queue(s.Queue)
+	if readsStream(nodes["router:"+s.Pool]) { // the broker counts the messages that have been read, and no consumer
+		q = Queue{}
+		known = false
+	}
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
 	h.note(s, int64(q.Ready), storedAndReady(s, nodes["router:"+s.Pool]), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter, in.AliveUntil), offline: r.Work.Connected.IsZero()}
@@ -157,6 +161,10 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 	}
 	r.Pools = append(r.Pools, p)
 	r.Work.Pools = append(r.Work.Pools, w)
+}
+
+func readsStream(router *supervisor.Node) bool {
+	return router != nil && slices.ContainsFunc(router.Warnings, func(w supervisor.Warning) bool { return w.Kind == treenode.WarnStream })
 }
 
 // hasNoWorkersLeft reports whether all workers have ended for good, and autoscaling does not replace them. workers

@@ -97,7 +97,9 @@ func poolSection(p *actors.Pool) section {
 
 func queueSection(q *broker.Queue) section {
 	s := section{"queue": q.Name, "durable": q.Durable}
-	s["declare"] = map[broker.Declare]string{broker.DeclareCreate: "create", broker.DeclarePassive: "passive", broker.DeclareMatch: "match"}[q.Declare]
+	s["declare"] = map[broker.Declare]string{
+		broker.DeclareCreate: "create", broker.DeclarePassive: "passive", broker.DeclareMatch: "match", broker.DeclareExisting: "existing",
+	}[q.Declare]
 	if q.Priorities > 0 {
 		s["priorities"] = q.Priorities
 	}

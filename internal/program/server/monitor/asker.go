@@ -11,13 +11,14 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 // AskerOf returns the function with which the prober connects to the broker.
 func AskerOf(queues []broker.Queue, dialer amqp.Dialer) func(context.Context) (health.Asker, error) {
 	own := map[string]bool{}
 	for _, q := range queues {
-		own[q.Name] = q.Declare == broker.DeclareCreate
+		own[q.Name] = q.Declare == broker.DeclareCreate && !queuemode.HasSingleConsumer(&q)
 	}
 	return func(ctx context.Context) (health.Asker, error) {
 		admin, err := dialer.Admin(ctx)
@@ -28,8 +29,8 @@ func AskerOf(queues []broker.Queue, dialer amqp.Dialer) func(context.Context) (h
 	}
 }
 
-// asker adapts an amqp.Admin to the prober. own has the queues that we declare; any other queue may
-// have a single active consumer, so it is reported as shared.
+// asker adapts an amqp.Admin to the prober. own has the queues that we declare without a single active
+// consumer. Any other queue may have one, so it is reported as shared.
 type asker struct {
 	*amqp.Admin
 	own map[string]bool

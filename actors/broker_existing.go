@@ -1,0 +1,50 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// This file has the checks of a queue that belongs to another application.
+
+// adoptsQueue reports whether the pool creates our objects around another application's queue.
+func (p *Pool) adoptsQueue() bool {
+	return p.Queue.Declare == broker.DeclareExisting && p.Queue.Name != store.Queue
+}
+
+// consume subscribes to the pool's queue. It refuses to adopt a queue that the user may not bind to the delay queues,
+// because the broker would confirm its retries and not return them.
+func (p *pool) consume(ctx context.Context, s broker.Session, source broker.Source) (broker.Consumer, error) {
+	if p.adoptsQueue() && p.usesDelayQueues() {
+		// RabbitMQ checks the permissions before it looks for the exchange, which may still be missing.
+		if err := s.Apply(ctx, delayqueue.Exit(nextQueue(p))); errors.Is(err, broker.ErrForbidden) {
+			return nil, fmt.Errorf("retries could not return to the queue: %w; without that permission, set retry.delay: memory", err)
+		}
+	}
+	return s.Consume(ctx, source)
+}
+
+// noteStream records whether the queue of a new consumer is a stream, and logs that once.
+func (p *pool) noteStream(c broker.Consumer) {
+	typed, ok := c.(interface{ IsStream() bool })
+	isStream := ok && typed.IsStream()
+	if wasStream := p.health.isStream.Swap(isStream); isStream && !wasStream {
+		w := p.streamWarning()
+		p.log.Warn("the queue is a stream", "kind", w.Kind, "queue", p.Queue.Name, "cause", w.Cause, "remedy", w.Remedy)
+	}
+}
+
+func (p *pool) streamWarning() supervisor.Warning {
+	return supervisor.Warning{
+		Kind: treenode.WarnStream, Name: p.Name,
+		Cause:  "Its queue " + p.Queue.Name + " is a stream. The pool skips all that is published while it is stopped or paused, and the stream's other readers get its retries.",
+		Remedy: "Give the pool a new queue with declare: create, and the stream's exchange and keys in exchange.",
+	}
+}

@@ -1,0 +1,175 @@
+package actors
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// wave is a number of events whose tasks take the same time.
+type wave struct {
+	events int
+	takes  time.Duration
+}
+
+// subscriptionCase is a healthy pool of events with its load.
+type subscriptionCase struct {
+	pool     Pool
+	throttle Throttle
+	policy   task.Policy
+	waves    []wave // each is published when the one before has finished
+}
+
+// subscriptionResult is what the pool has done to finish all events.
+type subscriptionResult struct {
+	subscriptions int
+	stats         PoolStats
+	order         []int
+}
+
+func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subscriptionResult) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := &throttled{T: t}
+		b, err := embedded.Open(embedded.Options{})
+		f.check(err)
+		defer b.Close()
+		session, err := amqp.Local(b.Dial).Dial(t.Context())
+		f.check(err)
+		defer session.Close(t.Context())
+
+		p := c.pool
+		p.Queue = amqp.QuorumQueue("work")
+		change(&p.Queue)
+		f.check(session.Declare(t.Context(), broker.Queue{Name: "work", Durable: true, Args: p.Queue.Args}))
+		f.check(session.Declare(t.Context(), *p.Queue.Dead))
+		var mu sync.Mutex
+		finished := make(chan struct{}, 10_000)
+		p.Events.Task = "t"
+		p.Rise = UsualRise
+		p.Mux = task.NewMux()
+		p.Mux.SetPolicy("t", c.policy)
+		p.Mux.Handle("t", task.Func(func(_ context.Context, e struct{ N, Takes int64 }) error {
+			mu.Lock()
+			r.order = append(r.order, int(e.N))
+			mu.Unlock()
+			wait(time.Duration(e.Takes))
+			finished <- struct{}{}
+			return nil
+		}))
+		var events eventLog
+		o := Options{Dialer: amqp.Local(b.Dial), Observe: events.add}
+		if c.throttle != (Throttle{}) {
+			p.Throttle = "api"
+			o.Throttles = map[string]Throttle{"api": c.throttle}
+		}
+		o.Pools = []Pool{withQueue(p)}
+		s, err := New(o)
+		f.check(err)
+		var ended sync.WaitGroup
+		defer ended.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		ended.Go(func() { s.Run(ctx) })
+		<-s.Ready()
+
+		n := 0
+		for _, w := range c.waves {
+			for range w.events {
+				body := `{"N":` + strconv.Itoa(n) + `,"Takes":` + strconv.FormatInt(int64(w.takes), 10) + `}`
+				f.check(broker.PublishAndWait(ctx, session, &broker.Publication{RoutingKey: "work", Body: []byte(body)}))
+				n++
+			}
+			for range w.events {
+				<-finished
+			}
+		}
+		wait(time.Minute)
+		r.subscriptions = events.count("router:work", EventConsuming)
+		r.stats = s.Stats()[0]
+	})
+	return r
+}
+
+func asExisting(q *broker.Queue) { q.Declare = broker.DeclareExisting }
+
+func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
+	mixed := []wave{{600, time.Millisecond}, {40, 2 * time.Second}, {600, time.Millisecond}}
+	cases := map[string]subscriptionCase{
+		"short and long tasks":    {pool: Pool{Slots: 4}, waves: mixed},
+		"a rate limit":            {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
+		"a limit and a timeout":   {pool: Pool{Slots: 50, Timeout: time.Minute}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{30, 50 * time.Second}}},
+		"a limit of running":      {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
+		"a task's limit":          {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
+		"fair queuing":            {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
+		"tasks of twenty minutes": {pool: Pool{Slots: 2}, waves: []wave{{7, 20 * time.Minute}}},
+	}
+	queues := map[string]func(*broker.Queue){
+		"existing":               asExisting,
+		"passive":                func(q *broker.Queue) { q.Declare = broker.DeclarePassive },
+		"single active consumer": func(q *broker.Queue) { q.Args["x-single-active-consumer"] = true },
+	}
+	for name, c := range cases {
+		for kind, change := range queues {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				if r := c.run(t, change); r.subscriptions != 1 || r.stats.Requeued+r.stats.Lost != 0 {
+					t.Errorf("got %d subscriptions, %d requeued and %d lost, want 1, 0 and 0", r.subscriptions, r.stats.Requeued, r.stats.Lost)
+				}
+			})
+		}
+	}
+	t.Run("any other pool adapts its prefetch", func(t *testing.T) {
+		if r := cases["short and long tasks"].run(t, func(*broker.Queue) {}); r.subscriptions < 2 {
+			t.Errorf("got %d subscriptions, want more", r.subscriptions)
+		}
+	})
+}
+
+func TestAFixedPrefetchMovesNoEventThatCanWait(t *testing.T) {
+	for name, c := range map[string]subscriptionCase{
+		"one task at a time": {pool: Pool{Slots: 1}, waves: []wave{{4, 20 * time.Minute}}},
+		"a slow rate limit":  {pool: Pool{Slots: 50, Timeout: 10 * time.Second}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{20, time.Second}}},
+		"a short timeout":    {pool: Pool{Slots: 2, Timeout: 5 * time.Minute}, waves: []wave{{12, 200 * time.Second}}},
+		"set watermarks":     {pool: Pool{Slots: 1, High: 4}, waves: []wave{{8, 200 * time.Second}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := c.run(t, asExisting)
+			inOrder := slices.IsSorted(r.order) || c.pool.Slots == 2 // two tasks start at the same moment
+			if r.subscriptions != 1 || r.stats.Delivered != int64(len(r.order)) || !inOrder {
+				t.Errorf("got %d subscriptions, %d deliveries and the order %v, want one of each event, in order", r.subscriptions, r.stats.Delivered, r.order)
+			}
+		})
+	}
+}
+
+func TestATaskNearTheAckTimeoutIsIsolatedAlsoWithAFixedPrefetch(t *testing.T) {
+	c := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{1, 29 * time.Minute}}}
+	if r := c.run(t, asExisting); r.subscriptions != 2 {
+		t.Errorf("got %d subscriptions, want 2", r.subscriptions)
+	}
+}
+
+func TestAFixedPrefetchFollowsScale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := amqp.QuorumQueue("work")
+		asExisting(&q)
+		r := start(t, Pool{Queue: q, Rise: UsualRise, Mux: naps(time.Millisecond)})
+		for _, c := range []struct{ workers, high int }{{4, queuemode.FixedPrefetch(4)}, {1, 1}} {
+			r.expect(r.system.Scale(t.Context(), "work", c.workers))
+			if got := r.stats().High; got != int64(c.high) {
+				t.Errorf("got the high watermark %d for %d workers, want %d", got, c.workers, c.high)
+			}
+		}
+		r.expect(r.finish())
+	})
+}
