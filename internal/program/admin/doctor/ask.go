@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
@@ -28,6 +29,7 @@ func Of(f *config.File) Facts {
 		facts.Pools = append(facts.Pools, Pool{
 			Name: p.Name, Queue: p.Queue, Codec: p.Codec, Declare: p.Declare, High: p.Watermarks.High, Exchange: exchange, Events: p.Events != nil,
 			Unsettled: unsettled(p), Durable: durable, Delays: delays, LongestRetry: topology.LongestRetry(&p.Retry),
+			DeliveryLimit: p.DeliveryLimit, BindsAtStart: topology.BindsAtStart(p),
 		})
 		need += fileDescriptors(p)
 	}
@@ -105,6 +107,9 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 	if err := f.recognize(ctx, a); err != nil {
 		return err
 	}
+	if err := f.findAutoDelete(ctx, a); err != nil {
+		return err
+	}
 	if product == "RabbitMQ" {
 		if err := f.findQuorumQueues(ctx, a); err != nil {
 			return err
@@ -147,6 +152,10 @@ func (f *Facts) needed() []Right {
 		if p.Delays {
 			need("write", "exchange", "magne.v1.delay.0", at+".retry.delay", "send retries to the delay queues")
 		}
+		if p.BindsAtStart { // see below for how the permission to bind is tested
+			need("write", "exchange", p.Queue, at+".declare", "bind the queue of that name to the delay queues")
+			need("read", "queue", delayqueue.DeliverExchange, at+".declare", "bind a queue to the exchange of that name")
+		}
 	}
 	for i := range f.Objects {
 		c := &f.Objects[i]
@@ -160,8 +169,8 @@ func (f *Facts) needed() []Right {
 			need("read", "queue", fleet.Exchange, "fleet", "bind a queue to the exchange of that name")
 			need("write", "exchange", fleet.InboxPrefix+"ID", "fleet", "bind the queue of that name")
 		}
-		if c.Kind != topology.KindBinding && c.State != topology.Forbidden && c.Name != topology.EntryExchange && !isDelayObject(c) && declared(f, c) {
-			need("configure", string(c.Kind), c.Name, "pools."+c.Pools[0]+".declare", "declare it (declare: passive needs no such right)")
+		if c.Kind != topology.KindBinding && c.State != topology.Forbidden && c.Name != topology.EntryExchange && !isDelayObject(c) && f.hasMode(c, "create") {
+			need("configure", string(c.Kind), c.Name, "pools."+c.Pools[0]+".declare", "declare it (declare: existing and passive need no such right for an object that exists)")
 		}
 	}
 	return all

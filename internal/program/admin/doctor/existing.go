@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -18,17 +19,23 @@ const deadLetterExchange = "x-dead-letter-exchange"
 var (
 	hasDeadLetterExchange = regexp.MustCompile(`arg 'x-dead-letter-exchange' .* current is (?:the value )?'([^']*)'`)
 	isNotDurable          = regexp.MustCompile(`arg 'durable' .* current is 'false'`)
+	isAutoDelete          = regexp.MustCompile(`arg 'auto_delete' .* current is 'true'`)
 )
 
 func (o *findings) existing(f *Facts) {
 	for i := range f.Objects {
 		c := &f.Objects[i]
-		o.notDurable(c)
+		o.notDurable(f, c)
 		at := slices.IndexFunc(f.Pools, func(p Pool) bool { return p.Queue == c.Name })
 		if c.Kind != topology.KindQueue || at < 0 {
 			continue
 		}
 		p := &f.Pools[at]
+		o.stream(f, c, p)
+		if slices.Contains(f.AutoDelete, c.Name) {
+			o.add(Warning, "auto_delete", pathOf(c), newQueue,
+				"queue %s is an auto-delete queue: the broker deletes it with its messages when its last consumer stops or is paused", c.Name)
+		}
 		if !slices.Contains(frameworks(), p.Codec) { // the frameworks do use a queue's dead-letter exchange
 			o.bypassedExchange(f, c)
 		}
@@ -38,13 +45,55 @@ func (o *findings) existing(f *Facts) {
 	}
 }
 
+const newQueue = "give the pool a new queue with declare: create, and this queue's exchange and keys in exchange"
+
+// findAutoDelete sets f.AutoDelete.
+func (f *Facts) findAutoDelete(ctx context.Context, a *amqp.Admin) error {
+	for i := range f.Objects {
+		c := &f.Objects[i]
+		if c.Kind != topology.KindQueue || c.State != topology.Accepted {
+			continue
+		}
+		refusal := c.Why
+		if isNotDurable.MatchString(refusal) { // the broker compares that property first
+			seen, err := a.LookQueue(ctx, amqp.QueueSpec{Name: c.Name, Args: c.Args})
+			if err != nil {
+				return err
+			}
+			refusal = seen.Words
+		}
+		if q := f.API.queue(c.Name); q != nil && q.AutoDelete || isAutoDelete.MatchString(refusal) {
+			f.AutoDelete = append(f.AutoDelete, c.Name)
+		}
+	}
+	return nil
+}
+
+// stream reports a pool whose queue is a stream. Only a stream names its type when the permission to read it is tested.
+func (o *findings) stream(f *Facts, c *topology.Change, p *Pool) {
+	q := f.API.queue(c.Name)
+	namesType := func(r Right) bool { return r.Name == c.Name && strings.Contains(r.Words, "rabbit_stream_queue") }
+	isStream := q != nil && q.Type == "stream" || slices.ContainsFunc(f.Rights, namesType)
+	switch {
+	case isStream && p.Declare == "existing":
+		o.add(Error, "stream", pathOf(c), newQueue, "queue %s is a stream, which declare: existing refuses", c.Name)
+	case isStream:
+		o.add(Warning, "stream", pathOf(c), newQueue,
+			"queue %s is a stream: the pool skips all that is published while it is stopped or paused, and the stream's other readers get its retries", c.Name)
+	}
+}
+
 // notDurable warns about an object that the broker may forget, and that no pool declares again.
-func (o *findings) notDurable(c *topology.Change) {
+func (o *findings) notDurable(f *Facts, c *topology.Change) {
 	listed := slices.ContainsFunc(c.Differences, func(d topology.Difference) bool { return d.Property == "durable" && c.Durable })
 	if c.State != topology.Accepted || !listed && !isNotDurable.MatchString(c.Why) {
 		return
 	}
-	o.add(Warning, "not_durable", pathOf(c), "after each restart of the broker, let its application declare it, and then run `magne-actors topology apply`, which restores the bindings in the pool's exchange setting",
+	then := "and then run `magne-actors topology apply`, which restores"
+	if f.hasMode(c, "existing") {
+		then = "and the pool then restores"
+	}
+	o.add(Warning, "not_durable", pathOf(c), "after each restart of the broker, let its application declare it, "+then+" the bindings in the pool's exchange setting",
 		"%s %s is not durable: a restart of the broker can remove it and its bindings, and the pool then receives nothing from it", c.Kind, c.Name)
 }
 

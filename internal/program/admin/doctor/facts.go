@@ -25,21 +25,22 @@ type Facts struct {
 	Objects    []topology.Change // the objects that the pools need, compared with the broker
 	Frameworks map[string]string // for each queue declared by Celery or Dramatiq, that framework's codec
 	// Quorum maps the name of each queue that AMQP has shown to be a quorum queue to its arguments.
-	Quorum    map[string]map[string]any
-	Transient amqp.Grant    // whether the broker permits non-durable queues; "" if not checked
-	VHost     string        // the virtual host in the broker URL
-	Rights    []Right       // the permissions that the user needs, and whether it has them
-	Blocked   string        // the broker's reason for blocking publishers, or ""
-	Probe     *probe.Result // nil if no test messages were sent
-	API       *API          // nil if no management API is configured
-	Settings  *Settings     // the broker's own settings; nil without --environment
-	User      string        // the user name in the broker URL
-	Remote    bool          // whether the broker is on another machine
-	Files     Files
-	Control   Control
-	Overruled []Overruled
-	Store     *Store // nil without a job store
-	Outboxes  []Outbox
+	Quorum     map[string]map[string]any
+	AutoDelete []string      // the pools' queues that the broker deletes when their last consumer leaves
+	Transient  amqp.Grant    // whether the broker permits non-durable queues; "" if not checked
+	VHost      string        // the virtual host in the broker URL
+	Rights     []Right       // the permissions that the user needs, and whether it has them
+	Blocked    string        // the broker's reason for blocking publishers, or ""
+	Probe      *probe.Result // nil if no test messages were sent
+	API        *API          // nil if no management API is configured
+	Settings   *Settings     // the broker's own settings; nil without --environment
+	User       string        // the user name in the broker URL
+	Remote     bool          // whether the broker is on another machine
+	Files      Files
+	Control    Control
+	Overruled  []Overruled
+	Store      *Store // nil without a job store
+	Outboxes   []Outbox
 }
 
 // Overruled describes a configured schedule or throttle that is not in effect, because another
@@ -50,6 +51,8 @@ type Overruled struct{ Path, What, Do string }
 type Pool struct {
 	Name, Queue, Codec, Declare string
 	High                        int
+	DeliveryLimit               int    // the pool's delivery_limit, or 0
+	BindsAtStart                bool   // see topology.BindsAtStart
 	Exchange                    string // the name in the pool's exchange setting, or ""
 	Events                      bool   // whether the pool accepts messages that are not jobs
 	// Unsettled is the longest time for which a delivery can stay unacknowledged, because its task
