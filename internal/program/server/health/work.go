@@ -134,6 +134,8 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Busy, "", display.Quantity(w.Overdue, "job") + " may be hanging."
 	case w.Deferred > 0:
 		return control.Busy, "", deferred(w, now)
+	case w.Waiting() > 0 && !active && w.Queued == 0 && hasOtherConsumers(w):
+		return control.Idle, "", "The broker sends the jobs to another consumer. That is normal for the standby of a single active consumer."
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w) + estimate(w)
 	case len(w.Backlog) > 0:
@@ -152,6 +154,10 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Idle, "", "Nothing to do."
 	}
 	return control.Idle, "", "Nothing to do. The last job finished at " + display.Clock(w.LastFinished, now) + "."
+}
+
+func hasOtherConsumers(w *control.PoolWork) bool {
+	return w.Consumers != nil && *w.Consumers > len(w.Nodes)
 }
 
 // hasRateLimits reports whether the pool's throttle stands for the rate limits of a Celery application.

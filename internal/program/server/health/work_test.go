@@ -167,6 +167,8 @@ func TestConditions(t *testing.T) {
 		{"one retry", 0, func(d *day) { down(d); d.Retrying, d.Outcomes.FailedInARow = 1, 1 }, "Idle. No job is due. 1 retry is due at 13:00."},
 		{"jobs sent for later", 5, func(d *day) { d.Retried += 8 }, "Works. No job has to wait."},
 		{"a queue shared with other instances", 9, func(d *day) { steady(d); d.others = 2 }, "Busy. All 4 workers have work."},
+		{"a standby", 9, func(d *day) { d.Running, d.waiting, d.others = 0, 800, 1 }, "Idle. The broker sends the jobs to another consumer. That is normal for the standby of a single active consumer."},
+		{"the active consumer between two jobs", 9, func(d *day) { steady(d); d.Running, d.others = 0, 1 }, "Busy. Jobs wait for their turn."},
 		{"a queue with priorities", 9, func(d *day) { steady(d); d.Reorders = true }, "Busy. All 4 workers have work."},
 		{"a rate that has dropped", 9, func(d *day) { d.waiting = 800; d.finish(100-int64(d.minute/9*80), time.Second) }, "Busy. All 4 workers have work."},
 		{"a burst", 9, func(d *day) { steady(d); d.Throttle = &supervisor.Throttle{Rate: 0.1, Burst: 1000} }, "Busy. All 4 workers have work."},
