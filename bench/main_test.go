@@ -190,6 +190,20 @@ func TestStop(t *testing.T) {
 	}
 }
 
+func TestPrefetch(t *testing.T) {
+	testenv.Extended(t)
+	testenv.Program(t, "python3")
+	var out, errOut bytes.Buffer
+	args := []string{prefetchArg, "-only", "4 at a time, 5 to", "-runs", "1", "-for", "1s", "-url", testenv.RabbitMQ(t), "-o", "json"}
+	if code := run(t.Context(), args, &out, &errOut); code != exitOK {
+		t.Fatalf("exit status %d, want 0:\n%s", code, &errOut)
+	}
+	var r prefetchRow
+	if err := json.Unmarshal(out.Bytes(), &r); err != nil || r.Adaptive <= 0 || r.Fixed <= 0 {
+		t.Errorf("got %s, %v, want one row with two rates", &out, err)
+	}
+}
+
 func TestOwnFlagsRefuseNonsense(t *testing.T) {
 	for _, args := range [][]string{
 		{"brokers", "-n", "0"},
@@ -201,6 +215,7 @@ func TestOwnFlagsRefuseNonsense(t *testing.T) {
 		{"delay", "-n", "0"},
 		{"fleet", "-instances", "0"},
 		{"stop", "-workers", "0"},
+		{"prefetch", "-for", "0s"},
 		{"noop", "-n", "x"},
 		{"nonsense"},
 		{},

@@ -40,9 +40,14 @@ func (p *publisher) publish(ctx context.Context, m *task.Message) error {
 	out.Headers = raw.Headers
 	out.ContentEncoding = raw.ContentEncoding
 	out.CorrelationID = cmp.Or(raw.Properties, new(task.Properties)).CorrelationID
+	return p.send(ctx, out)
+}
+
+func (p *publisher) send(ctx context.Context, out *broker.Publication) error {
 	out.Persistent = p.queue.Durable
 	p.unconfirmed.Add(1)
-	if err = p.session.Publish(ctx, out, p.confirmed); err != nil {
+	err := p.session.Publish(ctx, out, p.confirmed)
+	if err != nil {
 		p.unconfirmed.Done()
 	}
 	return err

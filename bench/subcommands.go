@@ -19,6 +19,7 @@ func subcommands() []subcommand {
 		{delayArg, "RabbitMQ's CPU time per delayed message: our delay queues compared with Celery's and NServiceBus's", runDelay},
 		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
 		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys", runBacklog},
+		{prefetchArg, "the rate of events with the fixed prefetch of declare: existing, compared with the adaptive one", runPrefetch},
 		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }

@@ -1,13 +1,17 @@
-"""The idle worker of the benchmark scenario "stop"."""
+"""The worker of the benchmark scenarios "stop" and "prefetch"."""
+
+import os
+import time
 
 import magne_worker
 
-worker = magne_worker.Worker()
+worker = magne_worker.Worker(concurrency=int(os.environ.get("CONCURRENCY", "1")))
 
 
 @worker.task
-def noop(_text):
-    pass
+def sleep(event: dict[str, float]) -> None:
+    if event["seconds"]:
+        time.sleep(event["seconds"])
 
 
 worker.run()
