@@ -65,8 +65,8 @@ type Raw struct {
 	Headers     map[string]any // AMQP field table
 	Body        []byte
 
-	// ContentEncoding is the body's compression, and MaxBody its size limit after decompression (0
-	// means 1 MiB). Decode uses both.
+	// ContentEncoding is the body's compression, its charset or both, and MaxBody its size limit after
+	// decompression (0 means 1 MiB). Decode uses both.
 	ContentEncoding string
 	MaxBody         int
 

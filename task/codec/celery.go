@@ -134,10 +134,10 @@ func (Celery) readBody(r *task.Raw, open byte, into any) error {
 		return fmt.Errorf("%w; only Celery can read other serializations: set the pool's app to the application", err)
 	}
 	raw := *r
-	if packed, _ := r.Headers["compression"].(string); packed == "application/x-gzip" {
-		raw.ContentEncoding = "deflate" // kombu's gzip is zlib
+	if packed, _ := r.Headers["compression"].(string); packed == kombuGzip {
+		raw.ContentEncoding = "deflate"
 	} else if packed != "" {
-		return fmt.Errorf("compression %s: want application/x-gzip or none", quote(packed))
+		return unknownCompression(packed)
 	}
 	body, err := Plain(&raw)
 	if err == nil {

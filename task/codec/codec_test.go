@@ -140,7 +140,7 @@ func TestDecodePlain(t *testing.T) {
 		{name: "gzip, undeclared", body: packed(t, inGzip, body), want: "invalid UTF-8"},
 		{name: "gzip, cut off", encoding: "gzip", body: packed(t, inGzip, body)[:30], want: "content encoding gzip: unexpected EOF"},
 		{name: "gzip, too large", encoding: "gzip", body: packed(t, inGzip, large), want: "more than 100 bytes"},
-		{name: "zstd", encoding: "zstd", body: "\x28\xb5\x2f\xfd", want: "want gzip, deflate or none"},
+		{name: "zstd", encoding: "zstd", body: "\x28\xb5\x2f\xfd", want: "want gzip, deflate, zip or none"},
 		{name: "kombu", encoding: "binary", body: body},
 		{name: "byte order mark", body: "\ufeff" + body},
 		{name: "UTF-16 with a byte order mark", body: wide(binary.LittleEndian, "\ufeff"+body)},

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"archive/zip"
 	"bytes"
 	"compress/flate"
 	"compress/gzip"
@@ -25,6 +26,19 @@ const maxUnpacked = 1 << 20
 // body that is already readable is returned unchanged, whatever the properties say, because many
 // publishers declare the wrong encoding.
 func Plain(r *task.Raw) ([]byte, error) {
+	body, err := readStandard(r)
+	isText := utf8.Valid(r.Body) && bytes.IndexByte(r.Body, 0) < 0
+	if isText || err == nil && isJSON(body) {
+		return body, err
+	}
+	return readExtended(r)
+}
+
+func isJSON(body []byte) bool { return utf8.Valid(body) && json.Valid(bytes.TrimSpace(body)) }
+
+// readStandard understands one compression in the content encoding, and a charset in the content type.
+// Tasks rely on its results, so add any new encoding to readExtended.
+func readStandard(r *task.Raw) ([]byte, error) {
 	body, err := unpack(r)
 	if err != nil {
 		return nil, err
@@ -32,29 +46,45 @@ func Plain(r *task.Raw) ([]byte, error) {
 	return recode(body, r.ContentType)
 }
 
-// unpack decompresses the body according to its content encoding. It ignores unknown encodings,
-// because Python's kombu puts a character set in that property.
+// unpack decompresses the body if the whole content encoding is gzip or deflate. It ignores unknown
+// encodings, because Python's kombu puts a character set in that property.
 func unpack(r *task.Raw) ([]byte, error) {
 	encoding := strings.ToLower(r.ContentEncoding)
-	if encoding == "" || encoding == "utf-8" || json.Valid(r.Body) {
+	if !isCompression(encoding) || encoding == "zip" {
 		return r.Body, nil
+	}
+	return decompress(r.Body, encoding, r.MaxBody)
+}
+
+// isCompression also knows some compressions that decompress refuses.
+func isCompression(name string) bool {
+	switch name {
+	case "gzip", "x-gzip", "deflate", "zip", "br", "zstd", "compress", "x-compress", "lz4", "snappy", "bzip2", "xz":
+		return true
+	}
+	return false
+}
+
+// decompress returns a body that is JSON unchanged. limit is Raw.MaxBody.
+func decompress(packed []byte, encoding string, limit int) ([]byte, error) {
+	if json.Valid(packed) {
+		return packed, nil
 	}
 	var in io.Reader
 	var err error
 	switch encoding {
 	case "gzip", "x-gzip":
-		in, err = gzip.NewReader(bytes.NewReader(r.Body))
+		in, err = gzip.NewReader(bytes.NewReader(packed))
 	case "deflate":
-		if in, err = zlib.NewReader(bytes.NewReader(r.Body)); errors.Is(err, zlib.ErrHeader) {
-			in = flate.NewReader(bytes.NewReader(r.Body))
+		if in, err = zlib.NewReader(bytes.NewReader(packed)); errors.Is(err, zlib.ErrHeader) {
+			in = flate.NewReader(bytes.NewReader(packed))
 			err = nil // some publishers omit the zlib header
 		}
-	case "br", "zstd", "compress", "x-compress", "lz4", "snappy", "bzip2", "xz":
-		return nil, fmt.Errorf("content encoding %s: want gzip, deflate or none", quote(r.ContentEncoding))
+	case "zip":
+		in, err = openOnlyFile(packed)
 	default:
-		return r.Body, nil
+		return nil, fmt.Errorf("content encoding %s: want gzip, deflate, zip or none", quote(encoding))
 	}
-	limit := r.MaxBody
 	if limit <= 0 {
 		limit = maxUnpacked
 	}
@@ -69,6 +99,18 @@ func unpack(r *task.Raw) ([]byte, error) {
 		return nil, fmt.Errorf("content encoding %s: %w", encoding, err)
 	}
 	return body, nil
+}
+
+// openOnlyFile opens the file in a zip archive, as Spring AMQP's ZipPostProcessor writes it.
+func openOnlyFile(packed []byte) (io.Reader, error) {
+	archive, err := zip.NewReader(bytes.NewReader(packed), int64(len(packed)))
+	if err != nil {
+		return nil, err
+	}
+	if len(archive.File) != 1 {
+		return nil, fmt.Errorf("want one file, got %d", len(archive.File))
+	}
+	return archive.File[0].Open()
 }
 
 // recode converts body to UTF-8, according to its byte order mark or declared charset.
