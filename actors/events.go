@@ -122,12 +122,13 @@ func eventHeaders(d *broker.Delivery) map[string]any {
 	headers := make(map[string]any, len(d.Headers)+1)
 	replayed := d.Exchange == "" && d.Headers[job.HeaderReplayedAt] != nil
 	for name, value := range d.Headers {
+		isDeath, inOwnQueue := eventmark.Death(name, d.Headers)
 		switch {
 		case name == broker.HeaderDropped, replayed && isReplayHeader(name):
 			headers[name] = value
 		case name == broker.HeaderReturns: // a consumer republishes messages without their marks, and writes 0
 			headers[name] = int64(0)
-		case eventmark.IsShared(name):
+		case eventmark.IsShared(name), isDeath && !inOwnQueue: // a retry would replace or remove these
 			headers[eventmark.RenamedPrefix+name] = value
 		case !eventmark.IsReserved(name):
 			headers[name] = value

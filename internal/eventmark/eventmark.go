@@ -47,7 +47,8 @@ func (m Mark) Identity() string {
 	return m.Get(RoutingKey) + "\x00" + m.Get(MessageID)
 }
 
-// RenamedPrefix is put before the name of a publisher's header for which IsShared is true.
+// RenamedPrefix is put before the name of a publisher's header for which IsShared is true, and of a
+// header that says where the broker has dead-lettered the event before it arrived.
 const RenamedPrefix = "x-magne-publisher-"
 
 // IsReserved reports whether only the runtime uses a header name. A publisher can only have copied such a
@@ -64,4 +65,16 @@ func IsShared(name string) bool {
 		return true
 	}
 	return false
+}
+
+// Death reports whether name is one of RabbitMQ's x-first-death-* and x-last-death-* headers, and whether it
+// describes one of the runtime's own queues, such as a delay queue.
+func Death(name string, headers map[string]any) (isDeath, inOwnQueue bool) {
+	for _, prefix := range []string{"x-first-death-", "x-last-death-"} {
+		if strings.HasPrefix(name, prefix) {
+			queue, _ := headers[prefix+"queue"].(string)
+			return true, strings.HasPrefix(queue, "magne.v1.")
+		}
+	}
+	return false, false
 }
