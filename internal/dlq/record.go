@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // recordVersion is the version of the export format.
@@ -148,6 +151,26 @@ func Decode(text []byte) (*broker.Delivery, error) {
 	}
 	d.Body, err = r.body()
 	return d, err
+}
+
+// DecodeEdited is like Decode for a text that was old before a user edited it. If the user has replaced a
+// compressed body with text, it removes the header or content encoding that would make the text unreadable.
+func DecodeEdited(old, text []byte) (*broker.Delivery, error) {
+	d, err := Decode(text)
+	if err != nil {
+		return nil, err
+	}
+	before, err := Decode(old)
+	if err != nil || utf8.Valid(before.Body) || !utf8.Valid(d.Body) {
+		return d, err
+	}
+	if packed, _ := d.Headers["compression"].(string); strings.HasPrefix(packed, "application/") { // kombu has set it
+		delete(d.Headers, "compression")
+	}
+	if _, err := codec.Plain(job.Raw(d)); err != nil {
+		d.ContentEncoding = ""
+	}
+	return d, nil
 }
 
 func (r *record) body() ([]byte, error) {

@@ -61,3 +61,36 @@ func TestRecordForm(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEditedBodyLosesItsCompression(t *testing.T) {
+	const packed, kombu = "\x78\x9c", "application/x-gzip"
+	type labels struct{ encoding, header string }
+	encode := func(l labels, body string) []byte {
+		d := &broker.Delivery{Body: []byte(body)}
+		d.ContentEncoding = l.encoding
+		d.Headers = map[string]any{"compression": l.header}
+		text, err := dlq.EncodeText(d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	for _, c := range []struct {
+		before, after string
+		given, want   labels
+	}{
+		{packed, "text", labels{"utf-8", kombu}, labels{"utf-8", ""}},
+		{packed, "text", labels{"gzip", "none"}, labels{"", "none"}},
+		{packed, packed + "1", labels{"gzip", kombu}, labels{"gzip", kombu}},
+		{"old", "text", labels{"gzip", kombu}, labels{"gzip", kombu}},
+	} {
+		d, err := dlq.DecodeEdited(encode(c.given, c.before), encode(c.given, c.after))
+		if err != nil {
+			t.Fatal(err)
+		}
+		header, _ := d.Headers["compression"].(string)
+		if got := (labels{d.ContentEncoding, header}); got != c.want {
+			t.Errorf("%q: got %q", c, got)
+		}
+	}
+}

@@ -62,7 +62,7 @@ func newDlqEditCmd(e *term.Env) *cobra.Command {
 			_ = os.Remove(file) // a leftover temporary file does no harm
 			return e.Print(out, "not changed\n")
 		}
-		d, err := dlq.Decode(text)
+		d, err := dlq.DecodeEdited(old, text)
 		if err != nil {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the edited message is invalid: %w", err), "nothing was changed; your text is in %s", file)
 		}

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,10 +15,13 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // filterFlags holds the flags that select dead letters.
@@ -88,7 +92,7 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 	s, err := br.ListDead(ctx, q.Name, filter, func(d *broker.Delivery, l *dlq.Letter) {
 		found++
 		if len(out) < n {
-			out = append(out, shownLetter{Letter: *l, Message: bounded(d, body), Bytes: len(d.Body)})
+			out = append(out, shownLetter{Letter: *l, Message: bounded(d, body), Bytes: len(d.Body), decoded: decodedBody(d, body)})
 		}
 	})
 	if err != nil {
@@ -114,6 +118,18 @@ type shownLetter struct {
 	dlq.Letter
 	Bytes   int    `json:"body_bytes"` // the size of the complete body
 	Message peeked `json:"message"`    // its body is truncated to --body bytes
+
+	decoded string // see decodedBody
+}
+
+// decodedBody returns up to n bytes of the text in a compressed body or one in another charset. It returns ""
+// for any other body.
+func decodedBody(d *broker.Delivery, n int) string {
+	text, err := codec.Plain(job.Raw(d))
+	if err != nil || !utf8.Valid(text) || bytes.Equal(text, d.Body) {
+		return ""
+	}
+	return clip.Text(string(text), n)
 }
 
 // bounded returns a message with its body truncated to n bytes. It does not split a UTF-8 character
@@ -168,6 +184,8 @@ func (s *shownLetter) write(b *strings.Builder) {
 		}
 	}
 	switch {
+	case s.decoded != "":
+		line("body", "%s (decoded from %d bytes)", s.decoded, s.Bytes)
 	case s.Message.Body == nil:
 		line("body", "%d bytes of binary data", s.Bytes)
 	case s.Bytes > len(*s.Message.Body):

@@ -42,7 +42,7 @@ func commandOf(d *broker.Delivery, queue string) string {
 	if eventmark.Of(d.Headers) != nil { // the task would not get the routing key and the properties
 		return ""
 	}
-	raw := task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Headers: d.Headers, Body: d.Body, MaxBody: maxCommand}
+	raw := task.Raw{Type: d.Type, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Headers: d.Headers, Body: d.Body, MaxBody: maxCommand}
 	for _, c := range []task.Codec{codec.JSON{}, codec.Dramatiq{}, codec.Magne{}} {
 		if m, err := c.Decode(&raw); err == nil {
 			return publishCommand(queue, m.Name, job.ArgumentsText(m))

@@ -11,8 +11,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
-	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -41,7 +41,7 @@ func (g *snapshot) due(r *http.Request, now time.Time) bool {
 
 // plainBody returns the decompressed body of a message, or a placeholder if it is binary.
 func plainBody(d *broker.Delivery) []byte {
-	body, err := codec.Plain(&task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Body: d.Body})
+	body, err := codec.Plain(job.Raw(d))
 	if err != nil {
 		body = d.Body
 	}
