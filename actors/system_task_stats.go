@@ -74,6 +74,7 @@ type endedAttempt struct {
 	took    time.Duration
 
 	// The rest is set only for a failure.
+	eventTask  string // the task of an event that has not started; it selects the counters, but the task is not failing
 	err        string
 	retryAfter time.Duration
 	job        uint32 // a hash of the job's id
@@ -189,12 +190,16 @@ type taskHistories struct {
 func (t *taskHistories) note(a *endedAttempt, isDeclared func(name string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h := t.historyOf(a.task)
-	if h.counters == nil && len(t.counted) < maxCountedTasks && a.task != otherTasks && isDeclared(a.task) {
-		h.counters = &TaskStats{Name: strings.Clone(a.task)}
+	name := cmp.Or(a.task, a.eventTask)
+	h := t.historyOf(name)
+	if h.counters == nil && len(t.counted) < maxCountedTasks && name != otherTasks && isDeclared(name) {
+		h.counters = &TaskStats{Name: strings.Clone(name)}
 		t.counted = append(t.counted, h.counters)
 	}
 	cmp.Or(h.counters, &t.others).add(a)
+	if name != a.task {
+		h = t.historyOf(a.task)
+	}
 	switch a.outcome {
 	case attemptSucceeded, attemptHealthy: // a healthy durable job may take days to finish
 		h.addSuccess()

@@ -206,6 +206,24 @@ func TestTaskStats(t *testing.T) {
 	})
 }
 
+func TestUnreadableEventsCountForTheirTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Events: Events{Task: "on_order"}, Mux: handlers(map[string]task.HandlerFunc{"on_order": sleeper(0)})})
+		for range maxFailedJobs {
+			r.broker.Put("work", broker.Publication{Body: []byte("{")})
+		}
+		wait(2 * failingGrace)
+		got := r.stats()
+		want := []TaskStats{{Name: "on_order", Failed: Attempts{Count: maxFailedJobs}}}
+		if !slices.Equal(got.Tasks, want) || len(got.FailingTasks) > 0 {
+			t.Errorf("got %+v and %+v, want %+v and no failing task", got.Tasks, got.FailingTasks, want)
+		}
+		if err := r.finish(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestAnExpectedErrorIsNoSuccess(t *testing.T) {
 	v := deadLetter(1, reasonDiscarded, errFlaky)
 	v.expect(process.Expected)
