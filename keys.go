@@ -1,6 +1,7 @@
 package magne
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -29,12 +30,19 @@ func (j Job[A]) keyNames() (names []string) {
 // jsonFields returns the fields of A by their JSON names. It returns nil unless A is a struct that is
 // encoded field by field.
 func jsonFields[A any]() map[string]reflect.StructField {
-	t := reflect.TypeFor[A]()
+	if task.IntoOf[A]() != task.IntoKwargs {
+		return nil
+	}
+	return fieldsOf(reflect.TypeFor[A]())
+}
+
+// fieldsOf is like jsonFields for a type at any depth.
+func fieldsOf(t reflect.Type) map[string]reflect.StructField {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	encodesItself := reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
-	if t.Kind() != reflect.Struct || encodesItself || task.IntoOf[A]() != task.IntoKwargs {
+	if t.Kind() != reflect.Struct || encodesItself {
 		return nil
 	}
 	fields := map[string]reflect.StructField{}
@@ -67,17 +75,35 @@ func addFields(fields map[string]reflect.StructField, t reflect.Type, seen map[r
 	}
 }
 
+// resolve splits a key's name at the dots that lead into nested fields. It also returns the fields among which
+// the last part belongs, or nil if they are unknown.
+func resolve(fields map[string]reflect.StructField, name string) (_ map[string]reflect.StructField, path []string) {
+	for {
+		outer, inner, isNested := strings.Cut(name, ".")
+		_, hasWhole := fields[name]
+		f, hasOuter := fields[outer]
+		if hasWhole || !isNested || !hasOuter {
+			return fields, append(path, name)
+		}
+		path = append(path, outer)
+		fields = fieldsOf(f.Type)
+		name = inner
+	}
+}
+
 // checkKeys returns an error for a key that no job can have, because the handler would reject such an
 // argument. It only warns if a sender in another language could still supply the key.
 func (j Job[A]) checkKeys(log *slog.Logger) error {
-	fields := jsonFields[A]()
-	names := slices.Sorted(maps.Keys(fields))
 	for _, key := range j.keyNames() {
-		if fields == nil || slices.Contains(names, key) {
+		fields, path := resolve(jsonFields[A](), key)
+		last := path[len(path)-1]
+		names := slices.Sorted(maps.Keys(fields))
+		if fields == nil || slices.Contains(names, last) {
 			continue
 		}
-		err := fmt.Errorf("job %q: the key kwarg:%s is not the JSON name of a field of %v: use one of %q", j.Name, key, reflect.TypeFor[A](), names)
-		differsInCase := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, key) })
+		err := fmt.Errorf("job %q: the key kwarg:%s is not the JSON name of a field of %v: use one of %q in place of %q", j.Name, key, reflect.TypeFor[A](), names, last)
+		first, _, _ := strings.Cut(last, ".")
+		differsInCase := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, last) || strings.EqualFold(name, first) })
 		if !differsInCase && !j.IgnoreUnknownFields {
 			return err
 		}
@@ -91,15 +117,33 @@ func (j Job[A]) checkKeys(log *slog.Logger) error {
 func (j Job[A]) arguments(a A) (args, kwargs json.RawMessage, err error) {
 	args, kwargs, err = task.Arguments(a)
 	for _, name := range j.keyNames() {
-		var sent map[string]json.RawMessage
-		if json.Unmarshal(kwargs, &sent) != nil || sent[name] != nil {
-			continue
-		}
-		if sent[name] = omittedZero(jsonFields[A]()[name]); sent[name] != nil {
-			kwargs, err = json.Marshal(sent)
+		fields, path := resolve(jsonFields[A](), name)
+		if zero := omittedZero(fields[path[len(path)-1]]); zero != nil {
+			kwargs = withDefault(kwargs, path, zero)
 		}
 	}
 	return args, kwargs, err
+}
+
+// withDefault adds a field to a JSON object or to one nested in it, if that object exists and lacks the field.
+func withDefault(object json.RawMessage, path []string, value json.RawMessage) json.RawMessage {
+	var sent map[string]json.RawMessage
+	if json.Unmarshal(object, &sent) != nil || sent == nil {
+		return object
+	}
+	old := sent[path[0]]
+	switch {
+	case len(path) > 1:
+		value = withDefault(old, path[1:], value)
+	case old != nil:
+		return object
+	}
+	if bytes.Equal(value, old) {
+		return object
+	}
+	sent[path[0]] = value
+	changed, _ := json.Marshal(sent) // all values are valid JSON
+	return changed
 }
 
 // omittedZero returns the JSON of the zero value if f is a number or a bool that omits it, and otherwise nil.

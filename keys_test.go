@@ -58,3 +58,39 @@ func TestAKeyIsSentDespiteOmitempty(t *testing.T) {
 		}
 	}
 }
+
+type envelopeArgs struct {
+	Data   *accountArgs   `json:"data"`
+	Extra  map[string]any `json:"extra,omitempty"`
+	Dotted int            `json:"data.id,omitempty"`
+}
+
+func TestStartChecksNestedKeys(t *testing.T) {
+	for key, refused := range map[actors.Key]bool{
+		"kwarg:data.account_id": false, "kwarg:data.tenant": false, "kwarg:data.id": false, "kwarg:extra.any.thing": false,
+		"kwarg:data.acount_id": true, "kwarg:date.account_id": true,
+	} {
+		j := magne.Job[envelopeArgs]{Name: "sync", MaxRunning: 1, Per: key}
+		_, err := magne.Start(t.Context(), magne.Options{Timeout: -1}, j.Do(func(context.Context, envelopeArgs) error { return nil }))
+		if strings.Contains(err.Error(), "is not the JSON name") != refused {
+			t.Errorf("%s: got %v", key, err)
+		}
+	}
+}
+
+func TestANestedKeyIsSentDespiteOmitempty(t *testing.T) {
+	for want, data := range map[string]*accountArgs{
+		`{"data":{"account_id":0,"name":"","tenant":""}}`: {},
+		`{"data":{"tenant":"","name":"","account_id":7}}`: {AccountID: 7},
+		`{"data":null}`: nil,
+	} {
+		var r magnetest.Recorder
+		j := magne.Job[envelopeArgs]{Name: "sync", Unique: "kwarg:data.account_id"}
+		if _, err := j.Send(t.Context(), &r, envelopeArgs{Data: data}); err != nil {
+			t.Fatal(err)
+		}
+		if got := string(r.Messages()[0].Kwargs); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

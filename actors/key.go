@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/eventmark"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
@@ -18,7 +19,8 @@ import (
 // Key selects the value by which fair queuing and throttles group messages, such as a tenant id.
 // "task" is the name of the task, "header:NAME" a header, "kwarg:NAME" a named argument and "arg:N" a
 // positional one, counted from 0. If the only argument is an object, its fields count as named
-// arguments. All messages without the value share one key.
+// arguments. "kwarg:data.customer" selects a nested field, unless a field has that whole name. All
+// messages without the value share one key.
 type Key string
 
 func (k Key) valid() bool {
@@ -49,7 +51,7 @@ func (k Key) of(p *pool, d *broker.Delivery) string {
 func (k Key) ofDecoded(p *pool, d *broker.Delivery, m *task.Message, missing *keyCheck) string {
 	value, found := k.header(d)
 	if !found && m != nil {
-		value = k.valueFor(p, m)
+		value = k.valueFor(p, d, m)
 	}
 	if value == "" {
 		missing.example.Store(new(k.whyMissing(m)))
@@ -77,13 +79,20 @@ func (k Key) header(d *broker.Delivery) (value string, found bool) {
 }
 
 // valueFor is like valueIn, but follows the parameter that the task has declared for k.
-func (k Key) valueFor(p *pool, m *task.Message) string {
+func (k Key) valueFor(p *pool, d *broker.Delivery, m *task.Message) string {
 	parameter, isDeclared := p.policies.current.Load().parameters[m.Name][string(k)]
 	switch {
 	case !isDeclared:
 		return k.valueIn(m)
 	case parameter.Field != "":
-		return cmp.Or(k.valueIn(m), unquoted(fieldOf(argumentFor(parameter, m), parameter.Field)))
+		argument := argumentFor(parameter, m)
+		inside := strings.TrimPrefix(parameter.Field, parameter.Name+".")
+		return cmp.Or(k.valueIn(m), unquoted(fieldOf(argument, parameter.Field)), unquoted(fieldOf(argument, inside)))
+	case parameter.Position == 0 && string(k) == "kwarg:"+parameter.Name && eventmark.Of(d.Headers) != nil:
+		// The publisher of an event does not know the parameter, so a field of that name is meant.
+		if field := namedArgument(m, parameter.Name); field != nil {
+			return unquoted(field)
+		}
 	}
 	return unquoted(argumentFor(parameter, m))
 }
@@ -129,6 +138,7 @@ func (k Key) whyMissing(m *task.Message) string {
 	}
 	where, name, _ := strings.Cut(string(k), ":")
 	isNamed := namedArgument(m, name) != nil
+	positional := positionalArguments(m)
 	cause := "does not send it"
 	_, isHeader := m.Headers[name]
 	hasEmptyArgument := where == "kwarg" && isNamed
@@ -140,7 +150,9 @@ func (k Key) whyMissing(m *task.Message) string {
 		cause = "sends it as a named argument (kwarg:" + name + "), not as a header"
 	case where == "kwarg" && isHeader:
 		cause = "sends it as a header (header:" + name + "), not as a named argument"
-	case where == "kwarg" && len(positionalArguments(m)) > 0:
+	case where == "kwarg" && len(positional) == 1 && isJSON(positional[0], '{') && !hasFields(m.Kwargs):
+		cause = "sends an object without that field (write a nested field as kwarg:OUTER.INNER)"
+	case where == "kwarg" && len(positional) > 0:
 		cause = "probably passes it by position (arg:N), not by name"
 	case where == "arg" && namedArguments(m) != nil:
 		cause = "probably passes it by name (kwarg:NAME), not by position"
@@ -150,12 +162,17 @@ func (k Key) whyMissing(m *task.Message) string {
 
 // namedArgument returns the value of a named argument, or nil. If the name occurs twice, the last
 // value counts, as it does for the task. With encoding/json, BenchmarkKey takes twice as long.
+//
+// If no argument has the whole name, the part after its first dot names a field of an argument.
 func namedArgument(m *task.Message, name string) (value []byte) {
 	c := rawjson.NewCursor(namedArguments(m))
 	for key, each, ok := c.Next(); ok; key, each, ok = c.Next() {
 		if rawjson.Text(key) == name {
 			value = each
 		}
+	}
+	if outer, inner, isNested := strings.Cut(name, "."); value == nil && isNested {
+		return fieldOf(namedArgument(m, outer), inner)
 	}
 	return value
 }

@@ -24,7 +24,7 @@ type Parameter struct {
 	Name     string          `json:"name"`
 	Position uint16          `json:"position"`
 	Default  json.RawMessage `json:"default,omitempty"`
-	Field    string          `json:"field,omitempty"` // if set, the key is this field of the argument
+	Field    string          `json:"field,omitempty"` // if set, the key is this field of the argument; it may begin with Name and a dot
 }
 
 // needsParameters precedes a key that works only with its Parameter. Release 0.5.0 ignores parameters. It refuses

@@ -93,3 +93,18 @@ test('Discard and Retry keep their cause', () => {
   assert.equal(new Discard('no', { cause }).cause, cause)
   assert.equal(new Retry('later', { after: 1, cause }).cause, cause)
 })
+
+test('the fake finds a nested unique key', async () => {
+  const worker = new Worker()
+  /** @type {number[]} */
+  const runs = []
+  worker.task('t', ({ step }) => runs.push(step), { unique: 'kwarg:data.customer' })
+  const fake = Jobs.fake({ queue: 'work', worker })
+  const later = fake.options({ delay: 5 })
+  await later.send('t', { step: 1, data: { customer: 17 } })
+  await later.send('t', { step: 2, data: { customer: 17 } })
+  await later.send('t', { step: 3, data: { customer: 17 }, 'data.customer': 18 })
+  await later.send('t', { step: 4, data: null })
+  await fake.drain()
+  assert.deepEqual(runs, [1, 3, 4])
+})

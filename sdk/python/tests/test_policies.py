@@ -87,6 +87,7 @@ class Policies(unittest.TestCase):
             ({"unique": "kwarg:user"}, 'write "arg:0"'),
             ({"per": "arg:1"}, "no positional parameter 1"),
             ({"unique": "kwarg:usr"}, "no parameter usr"),
+            ({"unique": "kwarg:usr.id"}, "no parameter usr.id"),
             ({"retry": RetryPolicy(discard_on=KeyError)}, "a list of exception classes"),
             ({"timeout": 86_400_000}, "not milliseconds"),
         ]:
@@ -117,6 +118,8 @@ class Policies(unittest.TestCase):
             (lambda a=socket.AF_UNSPEC: 0, "arg:0", {"name": "a", "position": 0, "default": 0}),
             (lambda a=object(): 0, "arg:0", {"name": "a", "position": 0}),
             (lambda order: 0, "kwarg:id", {"name": "order", "position": 0, "field": "id"}),
+            (lambda a, b: 0, "kwarg:b.id", {"name": "b", "position": 1, "field": "b.id"}),
+            (lambda a, *, b: 0, "kwarg:b.id", None),
             (lambda *, a=1: 0, "kwarg:a", None),
             (lambda a, /: 0, "arg:0", None),
             (lambda a: 0, "header:a", None),
@@ -125,6 +128,19 @@ class Policies(unittest.TestCase):
             worker = Worker()
             worker.add(function, "t", max_running=1, per=key)
             self.assertEqual(worker._tasks["t"].key_parameters.get(key), want)
+
+    def test_the_fake_finds_a_nested_unique_key(self):
+        worker = Worker()
+        runs = []
+        worker.add(lambda step, data: runs.append(step), "t", unique="kwarg:data.customer")
+        fake = Jobs.fake("work", worker=worker)
+        later = fake.options(delay=5)
+        later.send("t", 1, {"customer": 17})
+        later.send("t", 2, data={"customer": 17})
+        later.send("t", 3, {"customer": 17, "data.customer": 18})
+        later.send("t", 4, None)
+        fake.drain()
+        self.assertEqual(runs, [1, 3, 4])
 
     def test_only_a_hook_that_cannot_take_the_arguments_is_reported(self):
         for hook, wrong in [

@@ -16,10 +16,24 @@ def unique_key(task: _Task, sent: Any) -> str:
     key = task.policy.get("unique", "")
     where, _, name = key.partition(":")
     positional = {str(i): value for i, value in enumerate(sent.args)}
-    value = {"task": {"": ""}, "header": sent.headers, "kwarg": sent.kwargs, "arg": positional}.get(where, {}).get(name)
+    if where == "kwarg":
+        value = _field(sent.kwargs, name)
+    else:
+        value = {"task": {"": ""}, "header": sent.headers, "arg": positional}.get(where, {}).get(name)
     parameter = task.key_parameters.get(key)
     if value is None and parameter is not None:
         value = sent.kwargs.get(parameter["name"], positional.get(str(parameter["position"]), parameter.get("default")))
         if "field" in parameter:
-            value = value.get(parameter["field"]) if isinstance(value, dict) else None
+            argument = value
+            value = _field(argument, name)
+            if value is None:
+                value = _field(argument, name.removeprefix(parameter["name"] + "."))
     return "" if value is None else json.dumps([sent.task, value], sort_keys=True)
+
+
+def _field(value: Any, name: str) -> Any:
+    """If no field has the whole name, the part after its first dot names a nested field."""
+    if not isinstance(value, dict):
+        return None
+    outer, dot, inner = name.partition(".")
+    return _field(value.get(outer), inner) if dot and name not in value else value.get(name)
