@@ -2,6 +2,8 @@ package e2e_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -85,4 +87,21 @@ func TestRefusedDelayQueuesAffectOnlyTheirJob(t *testing.T) {
 	command(0, "topology", "apply", "--max-delay", "30s")
 	e.HasDone(t, 2)
 	a.Stop()
+}
+
+func TestTopologyApplyCountsTheRoomUnderAQueueLimit(t *testing.T) {
+	t.Parallel()
+	node := testenv.SharedNode(t)
+	where, address := vhost(t, node)
+	instance.Dial(t, address).Declare("theirs", nil)
+	setLimit(t, node, where, "max-queues", 100)
+	config := filepath.Join(t.TempDir(), "magne.yaml")
+	text := fmt.Sprintf("version: 1\nbroker: {url: %q}\npools: {work: {tasks: {hello: {builtin: echo}}}}\n", address)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	instance.Contains(t, instance.Command(t, nil, "topology", "apply", "-c", config).Want(t, 1).Stderr, "there is room for 99")
+	if got := countQueues(t, node, where, "magne."); got != 0 {
+		t.Errorf("got %d queues, want none", got)
+	}
 }
