@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -95,8 +96,10 @@ func (c *creator) connect(ctx context.Context) bool {
 // reserveSpare declares up to spareQueues exclusive queues, which end with the connection.
 func (c *creator) reserveSpare(ctx context.Context) {
 	c.spare = true
-	_ = c.admin.try(ctx, func(ch *amqp091.Channel) error { // the declarations that follow report any error
-		_, err := reserveQueues(ch, spareQueues)
+	_ = c.admin.try(ctx, func(ch *amqp091.Channel) (err error) { // the declarations that follow report any error
+		for i := 0; i < spareQueues && err == nil; i++ {
+			_, err = ch.QueueDeclare("magne.v1.room."+rand.Text(), false, false, true, false, amqp091.Table{"x-queue-type": "classic"})
+		}
 		return err
 	})
 }
