@@ -34,7 +34,8 @@ func AddReplica(all *control.Work, number int, one control.Work, now time.Time) 
 func addCondition(sum, p *control.PoolWork, now time.Time) {
 	const partly = " This applies to only some replicas."
 	still := func(c control.Condition) bool { return c.Rank() <= control.Stuck.Rank() || c == control.Paused }
-	if !still(sum.Condition) && !still(p.Condition) {
+	allStandBy := sum.Sentence == standby && p.Sentence == standby
+	if !still(sum.Condition) && !still(p.Condition) && !allStandBy {
 		failing := sum.Condition == control.Failing || p.Condition == control.Failing
 		failure := deadLetters(sum, now)
 		if failure == "" && failing && sum.FailedInARow >= leastFailed {

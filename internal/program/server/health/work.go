@@ -96,7 +96,20 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case s.AloneIn != "":
 		return control.Busy, "", "No other job starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
-	return flow(w, v.now, v.failure)
+	result, stage, text := flow(w, v.now, v.failure)
+	if result == control.Busy && v.queue.Shared && receivesNothing(w) {
+		return control.Idle, "", standby
+	}
+	return result, stage, text
+}
+
+// standby does not claim that there is another consumer, because a quorum queue counts only its active one.
+const standby = "Jobs wait, but the broker sends it none. That is normal for the standby of a single active consumer."
+
+// receivesNothing reports whether a pool has no work although messages wait in its queue.
+func receivesNothing(w *control.PoolWork) bool {
+	hasWork := w.Running+w.Queued+w.Deferred > 0 || w.PerMinute > 0 || len(w.Backlog) > 0
+	return w.Waiting() > 0 && !hasWork
 }
 
 func whyDraining(s *actors.PoolStats) string {
@@ -134,8 +147,6 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Busy, "", display.Quantity(w.Overdue, "job") + " may be hanging."
 	case w.Deferred > 0:
 		return control.Busy, "", deferred(w, now)
-	case w.Waiting() > 0 && !active && w.Queued == 0 && hasOtherConsumers(w):
-		return control.Idle, "", "The broker sends the jobs to another consumer. That is normal for the standby of a single active consumer."
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w) + estimate(w)
 	case len(w.Backlog) > 0:
@@ -154,10 +165,6 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Idle, "", "Nothing to do."
 	}
 	return control.Idle, "", "Nothing to do. The last job finished at " + display.Clock(w.LastFinished, now) + "."
-}
-
-func hasOtherConsumers(w *control.PoolWork) bool {
-	return w.Consumers != nil && *w.Consumers > len(w.Nodes)
 }
 
 // hasRateLimits reports whether the pool's throttle stands for the rate limits of a Celery application.

@@ -18,6 +18,7 @@ type day struct {
 	broker          string
 	leased          int64         // stored jobs that wait in the pool
 	others          int           // consumers
+	shared          bool          // the queue may have a single active consumer
 	dead            int           // messages in the dead-letter queue
 	delayed         *int          // messages in the delay queues
 	oldest          time.Duration // for how long one task has been running
@@ -73,7 +74,7 @@ func live(minutes int, each func(*day)) (r health.Report) {
 	for ; d.minute <= minutes; d.minute++ {
 		each(d)
 		now := noon.Add(time.Duration(d.minute) * time.Minute)
-		queues := map[string]health.Queue{"q": {Ready: d.waiting, Consumers: 1 + d.others}, "dead": {Ready: d.dead}}
+		queues := map[string]health.Queue{"q": {Ready: d.waiting, Consumers: 1 + d.others, Shared: d.shared}, "dead": {Ready: d.dead}}
 		if d.delayed != nil {
 			queues[health.Delayed] = health.Queue{Ready: *d.delayed, At: now}
 		}
@@ -167,8 +168,9 @@ func TestConditions(t *testing.T) {
 		{"one retry", 0, func(d *day) { down(d); d.Retrying, d.Outcomes.FailedInARow = 1, 1 }, "Idle. No job is due. 1 retry is due at 13:00."},
 		{"jobs sent for later", 5, func(d *day) { d.Retried += 8 }, "Works. No job has to wait."},
 		{"a queue shared with other instances", 9, func(d *day) { steady(d); d.others = 2 }, "Busy. All 4 workers have work."},
-		{"a standby", 9, func(d *day) { d.Running, d.waiting, d.others = 0, 800, 1 }, "Idle. The broker sends the jobs to another consumer. That is normal for the standby of a single active consumer."},
-		{"the active consumer between two jobs", 9, func(d *day) { steady(d); d.Running, d.others = 0, 1 }, "Busy. Jobs wait for their turn."},
+		{"a standby", 9, func(d *day) { d.Running, d.waiting, d.shared = 0, 800, true }, "Idle. Jobs wait, but the broker sends it none. That is normal for the standby of a single active consumer."},
+		{"the active consumer between two jobs", 9, func(d *day) { steady(d); d.Running, d.shared = 0, true }, "Busy. Jobs wait for their turn. A new job starts in about 8 minutes."},
+		{"a queue that has only ordinary consumers", 0, func(d *day) { d.Running, d.waiting = 0, 800 }, "Busy. Jobs wait for their turn."},
 		{"a queue with priorities", 9, func(d *day) { steady(d); d.Reorders = true }, "Busy. All 4 workers have work."},
 		{"a rate that has dropped", 9, func(d *day) { d.waiting = 800; d.finish(100-int64(d.minute/9*80), time.Second) }, "Busy. All 4 workers have work."},
 		{"a burst", 9, func(d *day) { steady(d); d.Throttle = &supervisor.Throttle{Rate: 0.1, Burst: 1000} }, "Busy. All 4 workers have work."},
