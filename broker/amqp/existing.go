@@ -54,8 +54,12 @@ func (s *session) adopt(queue declaration) error {
 	if err == nil {
 		err = s.declareOne(queue.creator, dead)
 	}
-	if errors.Is(err, broker.ErrForbidden) {
+	switch {
+	case errors.Is(err, broker.ErrForbidden):
 		return fmt.Errorf("%w; or run `magne-actors topology apply` as a user who has that permission", err)
+	case err == nil && s.connection.isRabbitMQ():
+		s.d.Logger.Info("created the dead-letter queue", "queue", dead.Name,
+			"do", "if the virtual host has a policy for all queues, set the one that `magne-actors topology policy` prints")
 	}
 	return err
 }

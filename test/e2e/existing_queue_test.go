@@ -76,7 +76,11 @@ new: {declare: create, exchange: {name: shop, type: topic, keys: [refund.*, orde
 		advises := func(text string) {
 			t.Helper()
 			text = strings.Join(strings.Fields(text), " ")
-			instance.Contains(t, text, "declare: passive", "topology apply")
+			if strings.Contains(text, "exchange shop") || strings.Contains(text, `exchange "shop"`) || strings.Contains(text, "this exchange") {
+				instance.Contains(t, text, "declare: passive", "topology apply")
+			} else {
+				instance.Contains(t, text, "declare: existing")
+			}
 			for _, wrong := range []string{"delete", "priorities", "Celery"} {
 				if strings.Contains(text, wrong) {
 					t.Errorf("got %q in %s", wrong, text)
@@ -94,10 +98,10 @@ new: {declare: create, exchange: {name: shop, type: topic, keys: [refund.*, orde
 			}
 		}
 
-		for range pools {
-			a.Rewrite("declare: create", "declare: passive")
+		for _, mode := range []string{"existing", "existing", "existing", "passive"} { // in the order of pools
+			a.Rewrite("declare: create", "declare: "+mode)
 		}
-		commandWithFile(t, a, 0, "topology", "apply", "--max-delay", "1s")
+		commandWithFile(t, a, 0, "topology", "apply", "--max-delay", "1s", "new")
 		a.Look(0, "reload")
 		a.Healthy()
 		failAnOrder(t, r, a, pools...)
