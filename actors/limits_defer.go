@@ -141,8 +141,7 @@ func (o *deferrer) refresh() {
 		return
 	}
 	old := p.ages.limit / 4
-	mayRunLong := p.Timeout == 0 || p.Timeout > p.ages.limit/2
-	if !waitsForLimit && mayRunLong { // the task may need nearly all of the ack timeout
+	if !waitsForLimit && p.ages.old.Load() > 0 { // the next task may need most of the ack timeout too
 		old = p.ages.limit / 10
 	}
 	o.limiter.ledger.each(func(x *run) {

@@ -106,13 +106,13 @@ func asExisting(q *broker.Queue) { q.Declare = broker.DeclareExisting }
 func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	mixed := []wave{{600, time.Millisecond}, {40, 2 * time.Second}, {600, time.Millisecond}}
 	cases := map[string]subscriptionCase{
-		"short and long tasks":    {pool: Pool{Slots: 4}, waves: mixed},
-		"a rate limit":            {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
-		"a limit and a timeout":   {pool: Pool{Slots: 50, Timeout: time.Minute}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{30, 50 * time.Second}}},
-		"a limit of running":      {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
-		"a task's limit":          {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
-		"fair queuing":            {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
-		"tasks of twenty minutes": {pool: Pool{Slots: 2}, waves: []wave{{7, 20 * time.Minute}}},
+		"short and long tasks":  {pool: Pool{Slots: 4}, waves: mixed},
+		"a rate limit":          {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
+		"a limit and a timeout": {pool: Pool{Slots: 50, Timeout: time.Minute}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{30, 50 * time.Second}}},
+		"a limit of running":    {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
+		"a task's limit":        {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
+		"fair queuing":          {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
+		"tasks of many minutes": {pool: Pool{Slots: 2}, waves: []wave{{9, 14 * time.Minute}, {9, 22 * time.Minute}}},
 	}
 	queues := map[string]func(*broker.Queue){
 		"existing":               asExisting,
@@ -139,7 +139,7 @@ func TestAFixedPrefetchMovesNoEventThatCanWait(t *testing.T) {
 	for name, c := range map[string]subscriptionCase{
 		"one task at a time": {pool: Pool{Slots: 1}, waves: []wave{{4, 20 * time.Minute}}},
 		"a slow rate limit":  {pool: Pool{Slots: 50, Timeout: 10 * time.Second}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{20, time.Second}}},
-		"a short timeout":    {pool: Pool{Slots: 2, Timeout: 5 * time.Minute}, waves: []wave{{12, 200 * time.Second}}},
+		"tasks of minutes":   {pool: Pool{Slots: 2}, waves: []wave{{12, 2 * time.Minute}}},
 		"set watermarks":     {pool: Pool{Slots: 1, High: 4}, waves: []wave{{8, 200 * time.Second}}},
 	} {
 		t.Run(name, func(t *testing.T) {
