@@ -3,6 +3,7 @@ package doctest
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -17,7 +18,12 @@ import (
 func TestEventsDocument(t *testing.T) {
 	w := newWorld(t)
 	testenv.Program(t, "php")
-	_, w.url = testenv.SharedNode(t).VirtualHost(t)
+	node := testenv.SharedNode(t)
+	vhost, url := node.VirtualHost(t)
+	if _, err := node.Eval(t.Context(), fmt.Sprintf(`ok = rabbit_vhost_limit:update_limit(<<%q>>, <<"max-queues">>, 100, <<"test">>)`, vhost)); err != nil {
+		t.Fatal(err)
+	}
+	w.url = url
 	w.broker = []string{"MAGNE_BROKER_URL=" + w.url}
 	publish := existingShop(t, w.url)
 	publish("order.created", 0, "DE")
@@ -34,7 +40,7 @@ func TestEventsDocument(t *testing.T) {
 		case kind == "sh service":
 			run = f
 			s.serve(run)
-		case kind != "ini " && kind != "yaml ":
+		case kind != "ini " && kind != "yaml " && f.lang != "go":
 			s.step(blocks[i:])
 		}
 	}
@@ -64,6 +70,21 @@ func TestEventsDocument(t *testing.T) {
 			t.Errorf("got %d messages in %s, want %d", got, queue, want)
 		}
 	}
+}
+
+func TestEventsDocumentInGo(t *testing.T) {
+	t.Parallel()
+	_, url := testenv.SharedNode(t).VirtualHost(t)
+	existingShop(t, url)("order.paid", 17, "DE")
+	program := filepath.Join(t.TempDir(), "go-events")
+	if out, err := exec.CommandContext(t.Context(), "go", "-C", testenv.File(t, "examples/go-events"), "build", "-o", program).CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	cmd := instance.Prepare(t.TempDir(), program)
+	cmd.Env = instance.Environment("MAGNE_BROKER_URL="+url, "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t))
+	p := instance.Follow(t, cmd)
+	p.Says("billing order 17")
+	p.Stop()
 }
 
 // existingShop declares the exchange and the queue of the guide, and the queue of another subscriber.

@@ -17,6 +17,7 @@ var runBy = map[string]struct{ file, test string }{
 	"examples/django/mysite/jobs.py":                   {"test/clienttest/python_package_test.go", "TestPythonPackage"},
 	"examples/fastapi/app.py":                          {"test/clienttest/python_package_test.go", "TestPythonPackage"},
 	"examples/go-child/worker.go":                      {"test/e2e/examples_process_test.go", "TestExamplesProcess"},
+	"examples/go-events/main.go":                       {"test/doctest/events_test.go", "TestEventsDocumentInGo"},
 	"examples/go-web/web.go":                           {"examples/go-web/processes_test.go", "TestWebAndWorkerOnRabbitMQWithPostgreSQL"},
 	"examples/go-web/worker.go":                        {"examples/go-web/processes_test.go", "TestWebAndWorkerOnRabbitMQWithPostgreSQL"},
 	"examples/go-worker/main.go":                       {"examples/go-worker/main_test.go", "TestJobsAndRecordsSurviveARestart"},

@@ -120,8 +120,8 @@ func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
 		Use:   "permissions [POOL...]",
 		Short: "Print the minimal permissions that each kind of user needs",
 		Long: "permissions prints the commands that give RabbitMQ users just the rights they need for the pools: a deployer\n" +
-			"creates exchanges and queues, a worker consumes (declare: passive), a producer publishes, an operator looks\n" +
-			"into queues and handles dead letters. It connects to nothing.",
+			"creates exchanges and queues, a worker consumes (declare: passive or existing), a producer publishes, an operator\n" +
+			"looks into queues and handles dead letters. It connects to nothing.",
 		Example: "  magne-actors topology permissions\n  magne-actors topology permissions --prefix prod- --delays -o json",
 	}
 	f := addTopologyFlags(cmd)
