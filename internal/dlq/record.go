@@ -123,6 +123,9 @@ func Decode(text []byte) (*broker.Delivery, error) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&r); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "body" {
+			return nil, errors.New(`"body" must be a string: put the text in quotes, and escape the quotes in it`)
+		}
 		return nil, err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {

@@ -121,6 +121,28 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	r.Holds(instance.Dead(queue), 21)
 }
 
+func TestDlqEditPrintsTheNewIDOfAnEvent(t *testing.T) {
+	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
+		queue := r.Name("")
+		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: "p: {queue: " + queue + ", events: fail, tasks: {fail: {builtin: fail}}, retry: {max_attempts: 1}}"})
+		r.Publish(queue, amqp091.Publishing{Body: []byte(`{"widht":1}`), Headers: amqp091.Table{"tenant": "a"}})
+		r.Holds(instance.Dead(queue), 1)
+		a.Stop()
+		type letter struct{ ID string }
+		shown := func() string {
+			return instance.Decode[[]letter](t, commandWithFile(t, a, 0, "dlq", "show", "p", "-o", "json"))[0].ID
+		}
+		edit := func(editor string, code int) instance.Result {
+			env := []string{"VISUAL=", "EDITOR=" + editor, "TMPDIR=" + t.TempDir()}
+			return instance.CommandIn(t, a.Dir, env, nil, "dlq", "edit", "p", shown(), "-o", "json").Want(t, code)
+		}
+		instance.Contains(t, edit(`sed -i 's/"body": ".*"/"body": {}/'`, 1).Stderr, "must be a string")
+		if got := instance.Decode[letter](t, edit("sed -i s/widht/width/", 0).Stdout).ID; got != shown() {
+			t.Errorf("got the id %s, want %s", got, shown())
+		}
+	})
+}
+
 // An edit replaces one dead letter. A failed edit changes nothing.
 func TestDlqEdit(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {

@@ -66,7 +66,7 @@ func newDlqEditCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the edited message is invalid: %w", err), "nothing was changed; your text is in %s", file)
 		}
-		out.ID = dlq.IDOf(d)
+		out.ID = dlq.IDOfCopy(d, q.Name)
 		out.Changed = true
 		err = browse(e, cmd, f, func(ctx context.Context, br *browser) error {
 			return explainMove(br.Replace(ctx, q.Name, args[1], old, d))

@@ -25,8 +25,8 @@ func NewTopologyCmd(e *term.Env) *cobra.Command {
 		Use:   "topology",
 		Short: "Check and create the exchanges, queues and bindings on the broker",
 		Long: "topology compares the exchanges, queues and bindings that a configuration needs with those on the\n" +
-			"broker, and creates the missing ones. Workers can then use declare: passive, and their broker user\n" +
-			"needs no configure permission.\n\n" +
+			"broker, and creates the missing ones. Workers can then use declare: passive or existing, and their\n" +
+			"broker user needs no configure permission.\n\n" +
 			"Exit status: 0 ok, 1 something differs or was refused, 2 usage or configuration,\n" +
 			"3 the broker cannot be reached, 75 the command did not finish in time.",
 		Example: "  magne-actors topology plan\n  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology permissions",

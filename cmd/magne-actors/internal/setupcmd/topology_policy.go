@@ -1,8 +1,12 @@
 package setupcmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -27,6 +31,11 @@ func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 	f := addTopologyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		q, _, err := wanted(e, f, nil)
+		url := cmp.Or(f.URL, os.Getenv("MAGNE_BROKER_URL"))
+		if errors.Is(err, fs.ErrNotExist) && !f.given("config") && url != "" { // a Go program has no file
+			f.URL = url
+			q, err = connect.BrokerOf(cmd.Context(), e, &f.BrokerFlags)
+		}
 		if err != nil {
 			return err
 		}
