@@ -140,7 +140,7 @@ linters:
         linters: [forbidigo]
         text: time\.Sleep
       # The introductory examples use the default logger to stay short.
-      - path: ^examples/(go-first|go-web|go-worker|shop)/
+      - path: ^examples/(go-events|go-first|go-web|go-worker|shop)/
         linters: [depguard, sloglint]
         text: (import 'log'|default logger)
       # Test helpers.

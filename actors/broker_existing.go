@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -22,13 +23,27 @@ func (p *Pool) adoptsQueue() bool {
 // consume subscribes to the pool's queue. It refuses to adopt a queue that the user may not bind to the delay queues,
 // because the broker would confirm its retries and not return them.
 func (p *pool) consume(ctx context.Context, s broker.Session, source broker.Source) (broker.Consumer, error) {
-	if p.adoptsQueue() && p.usesDelayQueues() {
-		// RabbitMQ checks the permissions before it looks for the exchange, which may still be missing.
-		if err := s.Apply(ctx, delayqueue.Exit(nextQueue(p))); errors.Is(err, broker.ErrForbidden) {
-			return nil, fmt.Errorf("retries could not return to the queue: %w; without that permission, set retry.delay: memory", err)
-		}
+	if !p.adoptsQueue() || !p.delays.routes {
+		return s.Consume(ctx, source)
 	}
+	// RabbitMQ checks the permissions before it looks for the exchange, which may still be missing.
+	err := s.Apply(ctx, delayqueue.Exit(nextQueue(p)))
+	forbidden := errors.Is(err, broker.ErrForbidden)
+	if forbidden && p.usesDelayQueues() {
+		return nil, fmt.Errorf("retries could not return to the queue: %w; without that permission, set retry.delay: memory, and send no delayed jobs", err)
+	}
+	p.delays.unbindable.Store(forbidden)
 	return s.Consume(ctx, source)
+}
+
+// requeueLimit returns the delivery limit that requeued messages must stay within. A fixed prefetch holds messages that
+// every stop requeues, so such a pool assumes the lowest limit for another application's queue, unless that would
+// change an order that it promises.
+func (p *pool) requeueLimit() int {
+	if p.DeliveryLimit == 0 && queuemode.AsItIs(&p.Queue) && p.keepsSubscription() && !p.keepsOrder() {
+		return 1
+	}
+	return p.deliveryLimit()
 }
 
 // noteStream records whether the queue of a new consumer is a stream, and logs that once.

@@ -129,20 +129,13 @@ func (o *deferrer) done(x *run) {
 	}
 }
 
-// refresh republishes the runs that have waited too long, which moves them to the end of the queue. Otherwise
-// a slow limit, or long tasks with a fixed prefetch, would make the pool replace its consumer before each ack
+// refresh republishes the runs that have waited for a limit for longer than old, which moves them to
+// the end of the queue. Otherwise a slow limit would make the pool replace its consumer before each ack
 // timeout.
-func (o *deferrer) refresh() {
-	p := o.pool
-	hasLimit := p.limits.throttle.gate != nil || p.limits.hasTaskThrottles() || o.limited.isBottleneck()
-	waitsForLimit := hasLimit && p.limits.throttle.waiting.Load() > 0
-	hasFixedPrefetch := p.keepsSubscription() && p.watermarks.Load().adaptiveLimit > 0 && !p.keepsOrder()
-	if !waitsForLimit && !hasFixedPrefetch {
+func (o *deferrer) refresh(old time.Duration) {
+	hasLimit := o.pool.limits.throttle.gate != nil || o.pool.limits.hasTaskThrottles() || o.limited.isBottleneck()
+	if !hasLimit || o.pool.limits.throttle.waiting.Load() == 0 {
 		return
-	}
-	old := p.ages.limit / 4
-	if !waitsForLimit && p.ages.old.Load() > 0 { // the next task may need most of the ack timeout too
-		old = p.ages.limit / 10
 	}
 	o.limiter.ledger.each(func(x *run) {
 		if x.location == waiting && x.lease == nil && x.deliveries[0].age() >= old {

@@ -204,31 +204,37 @@ func (t *poolThrottle) fit(begun int) {
 		return
 	}
 	limit := t.gate.Limit()
-	if t.pool.keepsSubscription() { // the prefetch must not depend on the load
-		begun = mostRunning(limit, t.pool.Timeout)
-	}
 	soon := max(limit.Burst, int(limit.Rate))
 	runningIsStricter := soon == 0 || limit.Running < soon
 	if limit.Running > 0 && runningIsStricter {
 		soon = limit.Running
 	}
+	least := 0
+	if t.pool.keepsSubscription() {
+		begun = min(begun, cmp.Or(limit.Running, begun))
+		least = steadyCeiling(limit, soon, t.pool.ages.limit)
+	}
 	need := int64(begun + max(soon, 1))
 	before := t.pool.prefetchCount()
 	if ceiling := t.ceiling.Load(); need > ceiling || need < ceiling/8 {
-		t.ceiling.Store(2 * need)
+		t.ceiling.Store(max(2*need, int64(least)))
 	}
 	if t.pool.prefetchCount() != before {
 		t.pool.send(t.pool.broker, &intakeChanged{pool: t.pool})
 	}
 }
 
-// mostRunning returns how many tasks with that timeout can run at once under a limit.
-func mostRunning(limit Throttle, timeout time.Duration) int {
-	most := cmp.Or(limit.Running, MaxHigh)
-	if limit.Rate > 0 && timeout > 0 {
-		most = int(min(float64(most), float64(max(limit.Burst, 1))+limit.Rate*timeout.Seconds()))
+// steadyCeiling returns a ceiling that need not change while tasks take less than a sixth of the ack timeout. With a
+// higher one, short tasks would wait for so long that deferrer.refresh changes their order.
+func steadyCeiling(limit Throttle, soon int, ackTimeout time.Duration) int {
+	if ackTimeout <= 0 {
+		ackTimeout = DefaultAckTimeout
 	}
-	return most
+	running := float64(cmp.Or(limit.Running, MaxHigh))
+	if limit.Rate > 0 {
+		running = min(running, limit.Rate*(ackTimeout/6).Seconds())
+	}
+	return max(soon, 1) + int(running)
 }
 
 func (t *poolThrottle) inspect() *supervisor.Throttle {

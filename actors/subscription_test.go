@@ -35,6 +35,7 @@ type subscriptionResult struct {
 	subscriptions int
 	stats         PoolStats
 	order         []int
+	took          time.Duration
 }
 
 func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subscriptionResult) {
@@ -83,6 +84,7 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 		ended.Go(func() { s.Run(ctx) })
 		<-s.Ready()
 
+		began := time.Now()
 		n := 0
 		for _, w := range c.waves {
 			for range w.events {
@@ -94,6 +96,7 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 				<-finished
 			}
 		}
+		r.took = time.Since(began)
 		wait(time.Minute)
 		r.subscriptions = events.count("router:work", EventConsuming)
 		r.stats = s.Stats()[0]
@@ -106,13 +109,14 @@ func asExisting(q *broker.Queue) { q.Declare = broker.DeclareExisting }
 func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	mixed := []wave{{600, time.Millisecond}, {40, 2 * time.Second}, {600, time.Millisecond}}
 	cases := map[string]subscriptionCase{
-		"short and long tasks":  {pool: Pool{Slots: 4}, waves: mixed},
-		"a rate limit":          {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
-		"a limit and a timeout": {pool: Pool{Slots: 50, Timeout: time.Minute}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{30, 50 * time.Second}}},
-		"a limit of running":    {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
-		"a task's limit":        {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
-		"fair queuing":          {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
-		"tasks of many minutes": {pool: Pool{Slots: 2}, waves: []wave{{9, 14 * time.Minute}, {9, 22 * time.Minute}}},
+		"short and long tasks": {pool: Pool{Slots: 4}, waves: mixed},
+		"a rate limit":         {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
+		"a slow rate limit":    {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{90, 4 * time.Minute}, {90, time.Second}}},
+		"a limit of running":   {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
+		"a task's limit":       {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
+		"fair queuing":         {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
+		"tasks of minutes":     {pool: Pool{Slots: 2}, waves: []wave{{9, 7 * time.Minute}}},
+		"a rare long task":     {pool: Pool{Slots: 2}, waves: []wave{{1, 26 * time.Minute}}},
 	}
 	queues := map[string]func(*broker.Queue){
 		"existing":               asExisting,
@@ -122,8 +126,13 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	for name, c := range cases {
 		for kind, change := range queues {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				if r := c.run(t, change); r.subscriptions != 1 || r.stats.Requeued+r.stats.Lost != 0 {
+				r := c.run(t, change)
+				if r.subscriptions != 1 || r.stats.Requeued+r.stats.Lost != 0 {
 					t.Errorf("got %d subscriptions, %d requeued and %d lost, want 1, 0 and 0", r.subscriptions, r.stats.Requeued, r.stats.Lost)
+				}
+				defers := c.pool.Fair != "" || c.policy != task.Policy{}
+				if !defers && r.stats.Delivered != int64(len(r.order)) {
+					t.Errorf("got %d deliveries of %d events", r.stats.Delivered, len(r.order))
 				}
 			})
 		}
@@ -135,27 +144,34 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	})
 }
 
-func TestAFixedPrefetchMovesNoEventThatCanWait(t *testing.T) {
+func TestAFixedPrefetchKeepsTheOrder(t *testing.T) {
 	for name, c := range map[string]subscriptionCase{
 		"one task at a time": {pool: Pool{Slots: 1}, waves: []wave{{4, 20 * time.Minute}}},
-		"a slow rate limit":  {pool: Pool{Slots: 50, Timeout: 10 * time.Second}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{20, time.Second}}},
-		"tasks of minutes":   {pool: Pool{Slots: 2}, waves: []wave{{12, 2 * time.Minute}}},
+		"a slow rate limit":  {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{40, time.Second}}},
 		"set watermarks":     {pool: Pool{Slots: 1, High: 4}, waves: []wave{{8, 200 * time.Second}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := c.run(t, asExisting)
-			inOrder := slices.IsSorted(r.order) || c.pool.Slots == 2 // two tasks start at the same moment
-			if r.subscriptions != 1 || r.stats.Delivered != int64(len(r.order)) || !inOrder {
+			if r.subscriptions != 1 || r.stats.Delivered != int64(len(r.order)) || !slices.IsSorted(r.order) {
 				t.Errorf("got %d subscriptions, %d deliveries and the order %v, want one of each event, in order", r.subscriptions, r.stats.Delivered, r.order)
 			}
 		})
 	}
 }
 
-func TestATaskNearTheAckTimeoutIsIsolatedAlsoWithAFixedPrefetch(t *testing.T) {
-	c := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{1, 29 * time.Minute}}}
-	if r := c.run(t, asExisting); r.subscriptions != 2 {
-		t.Errorf("got %d subscriptions, want 2", r.subscriptions)
+func TestLongTasksLowerAFixedPrefetchOnce(t *testing.T) {
+	for _, takes := range []time.Duration{14 * time.Minute, 20 * time.Minute} {
+		r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{12, takes}}}.run(t, asExisting)
+		if r.subscriptions != 2 || r.stats.High != 2 || r.stats.Requeued > 2 || len(r.order) != 12 {
+			t.Errorf("%v: got %d subscriptions, high %d, %d requeued and %d runs, want 2, 2, at most 2 and 12", takes, r.subscriptions, r.stats.High, r.stats.Requeued, len(r.order))
+		}
+	}
+}
+
+func TestLongTasksGetTheirWholeRateWithAFixedPrefetch(t *testing.T) {
+	c := subscriptionCase{pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{40, 12 * time.Minute}}}
+	if r := c.run(t, asExisting); r.took > 55*time.Minute {
+		t.Errorf("got %v for 40 starts and one task, want 52 minutes", r.took)
 	}
 }
 

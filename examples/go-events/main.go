@@ -1,4 +1,5 @@
-// Command go-events consumes the events of an existing queue on the RabbitMQ in MAGNE_BROKER_URL; see docs/events.md.
+// Command go-events consumes the events of an existing queue on the RabbitMQ in MAGNE_BROKER_URL. It needs
+// MAGNE_STORE_URL too; see docs/events.md.
 package main
 
 import (

@@ -23,6 +23,6 @@ func KeepsSubscription(q *broker.Queue, events bool) bool {
 }
 
 // FixedPrefetch returns the default prefetch count of a pool that keeps its subscription and runs that many tasks
-// concurrently, which is more than one. With twice as many, tasks of 5 ms lose up to a quarter of their rate if the
-// broker is 5 ms away. With more, long tasks would wait here while other instances are idle.
-func FixedPrefetch(tasks int) int { return 3 * tasks }
+// concurrently, which is more than one. That keeps the rate of tasks of 5 to 50 ms with the broker 5 ms away. More
+// would help shorter ones, but long tasks would use up the ack timeout while they wait.
+func FixedPrefetch(tasks int) int { return 2 * tasks }

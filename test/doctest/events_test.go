@@ -74,14 +74,16 @@ func TestEventsDocument(t *testing.T) {
 
 func TestEventsDocumentInGo(t *testing.T) {
 	t.Parallel()
-	_, url := testenv.SharedNode(t).VirtualHost(t)
+	vhost, url := testenv.SharedNode(t).VirtualHost(t)
 	existingShop(t, url)("order.paid", 17, "DE")
 	program := filepath.Join(t.TempDir(), "go-events")
 	if out, err := exec.CommandContext(t.Context(), "go", "-C", testenv.File(t, "examples/go-events"), "build", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	cmd := instance.Prepare(t.TempDir(), program)
-	cmd.Env = instance.Environment("MAGNE_BROKER_URL="+url, "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t))
+	cmd.Env = instance.Environment("MAGNE_BROKER_URL="+url, "MAGNE_STORE_URL=sqlite:jobs.db", "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t))
+	policy := instance.CommandIn(t, cmd.Dir, []string{"MAGNE_BROKER_URL=" + url}, nil, "topology", "policy").Want(t, 0)
+	instance.Contains(t, policy.Stdout, "set_policy -p '"+vhost+"'")
 	p := instance.Follow(t, cmd)
 	p.Says("billing order 17")
 	p.Stop()

@@ -246,6 +246,19 @@ func TestAUserWhoMayNotBindTheQueueDoesNotAdoptIt(t *testing.T) {
 	a.Look(0, "reload")
 	m.retried(1)
 	a.Stop()
+
+	// A delayed child job is not sent to delay queues that would not return it.
+	const parent = `from magne_worker import Worker, current
+worker = Worker()
+worker.add(lambda _: current().options(delay=1).send("bill", 2), "bill")
+worker.run()`
+	s.Pools = fmt.Sprintf("billing: {declare: existing, events: bill, retry: {delay: memory}, mode: process, workers: 1, process: {command: [%q, -c, %q], env: {PYTHONPATH: %q}}}",
+		testenv.Program(t, "python3"), parent, testenv.File(t, "sdk/python"))
+	a = instance.Start(t, s)
+	m.send("order.paid", 1, 1)
+	a.Says("cannot publish a job that the task has sent")
+	holdsQueues(t, m.node, m.vhost, delayqueue.QueuePrefix, 0)
+	a.Kill()
 }
 
 func TestAMisspeltQueueOrExchangeIsNamedAndNotCreated(t *testing.T) {

@@ -109,3 +109,26 @@ func TestTheStandbyOfASingleActiveConsumerRunsNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestPausesLoseNoPrefetchedEventToAnUnknownDeliveryLimit(t *testing.T) {
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		r.Declare("work", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": int32(1)})
+		const events = 4
+		for i := range events {
+			r.Publish("work", amqp091.Publishing{Body: []byte(strconv.Itoa(i))})
+		}
+		e := instance.NewEndpoint(t)
+		e.Hold()
+		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: instance.Hook("work", e.URL, "declare: existing\nevents: hook\nworkers: 2")})
+		e.HasBegun(t, 2)
+		for range 4 {
+			a.UntilNode("router:p", "full", func(n *supervisor.Node) bool { return instance.Number(n.InFlight) == events })
+			a.Look(0, "pause", "p")
+			r.Holds("work", 2)
+			a.Look(0, "resume", "p")
+		}
+		e.Release()
+		e.HasDone(t, events)
+		a.Stop()
+	})
+}

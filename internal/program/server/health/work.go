@@ -97,7 +97,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 		return control.Busy, "", "No other job starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
 	result, stage, text := flow(w, v.now, v.failure)
-	if result == control.Busy && v.queue.Shared && receivesNothing(w) {
+	if result == control.Busy && v.queue.Shared && s.InFlight == 0 && receivesNothing(w) {
 		return control.Idle, "", standby
 	}
 	return result, stage, text

@@ -170,6 +170,7 @@ func TestConditions(t *testing.T) {
 		{"a queue shared with other instances", 9, func(d *day) { steady(d); d.others = 2 }, "Busy. All 4 workers have work."},
 		{"a standby", 9, func(d *day) { d.Running, d.waiting, d.shared = 0, 800, true }, "Idle. Jobs wait, but the broker sends it none. That is normal for the standby of a single active consumer."},
 		{"the active consumer between two jobs", 9, func(d *day) { steady(d); d.Running, d.shared = 0, true }, "Busy. Jobs wait for their turn. A new job starts in about 8 minutes."},
+		{"a pool that is full with its own retry", 0, func(d *day) { d.Running, d.InFlight, d.waiting, d.shared = 0, 1, 800, true }, "Busy. Jobs wait for their turn."},
 		{"a queue that has only ordinary consumers", 0, func(d *day) { d.Running, d.waiting = 0, 800 }, "Busy. Jobs wait for their turn."},
 		{"a queue with priorities", 9, func(d *day) { steady(d); d.Reorders = true }, "Busy. All 4 workers have work."},
 		{"a rate that has dropped", 9, func(d *day) { d.waiting = 800; d.finish(100-int64(d.minute/9*80), time.Second) }, "Busy. All 4 workers have work."},
