@@ -224,15 +224,15 @@ func (t *poolThrottle) fit(begun int) {
 	}
 }
 
-// steadyCeiling returns a ceiling that need not change while tasks take less than a sixth of the ack timeout. With a
-// higher one, short tasks would wait for so long that deferrer.refresh changes their order.
+// steadyCeiling returns a ceiling that need not change while tasks take less than a fifteenth of the ack timeout. With
+// a higher one, a few instances that share the rate would hold short tasks until deferrer.refresh changes their order.
 func steadyCeiling(limit Throttle, soon int, ackTimeout time.Duration) int {
 	if ackTimeout <= 0 {
 		ackTimeout = DefaultAckTimeout
 	}
 	running := float64(cmp.Or(limit.Running, MaxHigh))
 	if limit.Rate > 0 {
-		running = min(running, limit.Rate*(ackTimeout/6).Seconds())
+		running = min(running, float64(limit.Burst)+limit.Rate*(ackTimeout/15).Seconds())
 	}
 	return max(soon, 1) + int(running)
 }

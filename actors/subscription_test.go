@@ -111,7 +111,7 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	cases := map[string]subscriptionCase{
 		"short and long tasks": {pool: Pool{Slots: 4}, waves: mixed},
 		"a rate limit":         {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
-		"a slow rate limit":    {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{90, 4 * time.Minute}, {90, time.Second}}},
+		"a slow rate limit":    {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{90, 110 * time.Second}, {90, time.Second}}},
 		"a limit of running":   {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
 		"a task's limit":       {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
 		"fair queuing":         {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
@@ -165,6 +165,13 @@ func TestLongTasksLowerAFixedPrefetchOnce(t *testing.T) {
 		if r.subscriptions != 2 || r.stats.High != 2 || r.stats.Requeued > 2 || len(r.order) != 12 {
 			t.Errorf("%v: got %d subscriptions, high %d, %d requeued and %d runs, want 2, 2, at most 2 and 12", takes, r.subscriptions, r.stats.High, r.stats.Requeued, len(r.order))
 		}
+	}
+}
+
+func TestOneLongTaskDoesNotLowerAFixedPrefetch(t *testing.T) {
+	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{1, 29 * time.Minute}}}.run(t, asExisting)
+	if r.subscriptions != 2 || r.stats.High != 4 {
+		t.Errorf("got %d subscriptions and high %d, want 2 and 4", r.subscriptions, r.stats.High)
 	}
 }
 

@@ -256,9 +256,10 @@ worker.run()`
 		testenv.Program(t, "python3"), parent, testenv.File(t, "sdk/python"))
 	a = instance.Start(t, s)
 	m.send("order.paid", 1, 1)
-	a.Says("cannot publish a job that the task has sent")
+	m.Holds(instance.Dead("billing"), 1)
+	a.Says("the delay queues for the queue")
 	holdsQueues(t, m.node, m.vhost, delayqueue.QueuePrefix, 0)
-	a.Kill()
+	a.Stop()
 }
 
 func TestAMisspeltQueueOrExchangeIsNamedAndNotCreated(t *testing.T) {
