@@ -103,7 +103,7 @@ func TestTopologyErrorsAdvise(t *testing.T) {
 		q    broker.Queue
 		want []string
 	}{
-		{"other arguments", other, []string{q.Name, "PRECONDITION_FAILED", "declare: passive", "topology apply"}},
+		{"other arguments", other, []string{q.Name, "PRECONDITION_FAILED", "declare: existing"}},
 		{"added priorities", amqp.PriorityQueue(quorum.Name, 5), []string{"undo that"}},
 		{"changed priorities", amqp.PriorityQueue(classic.Name, 5), []string{"undo that"}},
 		{"invalid arguments", invalid, []string{"x-message-ttl", "correct the pool's queue_arguments"}},

@@ -129,7 +129,7 @@ func testTopology(t *testing.T, r *instance.Queues) {
 	r.Remove("magne.v1.x")
 	for _, verb := range []string{"plan", "apply", "plan"} {
 		p := command(1, verb)
-		if state, why, do := p.queue(t, "other"); state != "differs" || !strings.Contains(why, "406") || !strings.Contains(do, "declare: passive in pools.other") {
+		if state, why, do := p.queue(t, "other"); state != "differs" || !strings.Contains(why, "406") || !strings.Contains(do, "declare: existing in pools.other") {
 			t.Errorf("%s: queue other is %s, %q, %q", verb, state, why, do)
 		}
 		if state, _, _ := p.queue(t, "work"); state != "accepted" || !p.Blocked || p.Create == 0 {
