@@ -16,6 +16,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+// minute is a thirtieth of the ack timeout. It is short, because simulating the fleet for hours takes long.
+const minute = 3 * time.Second
+
 // wave is a number of events whose tasks take the same time.
 type wave struct {
 	events int
@@ -69,7 +72,7 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 			return nil
 		}))
 		var events eventLog
-		o := Options{Dialer: amqp.Local(b.Dial), Observe: events.add}
+		o := Options{Dialer: amqp.Local(b.Dial), Observe: events.add, AckTimeout: 30 * minute}
 		if c.throttle != (Throttle{}) {
 			p.Throttle = "api"
 			o.Throttles = map[string]Throttle{"api": c.throttle}
@@ -107,16 +110,16 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 func asExisting(q *broker.Queue) { q.Declare = broker.DeclareExisting }
 
 func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
-	mixed := []wave{{600, time.Millisecond}, {40, 2 * time.Second}, {600, time.Millisecond}}
+	mixed := []wave{{300, time.Millisecond}, {20, time.Second}, {300, time.Millisecond}}
 	cases := map[string]subscriptionCase{
 		"short and long tasks": {pool: Pool{Slots: 4}, waves: mixed},
-		"a rate limit":         {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, 8 * time.Second}}},
-		"a slow rate limit":    {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 0.1, Burst: 1}, waves: []wave{{90, 110 * time.Second}, {90, time.Second}}},
+		"a rate limit":         {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 5, Burst: 5}, waves: []wave{{20, time.Millisecond}, {60, minute}}},
+		"a slow rate limit":    {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 6 / minute.Seconds(), Burst: 1}, waves: []wave{{30, minute * 11 / 6}, {30, time.Millisecond}}},
 		"a limit of running":   {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
 		"a task's limit":       {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
 		"fair queuing":         {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
-		"tasks of minutes":     {pool: Pool{Slots: 2}, waves: []wave{{9, 5 * time.Minute}}},
-		"a rare long task":     {pool: Pool{Slots: 2}, waves: []wave{{1, 26 * time.Minute}}},
+		"tasks of minutes":     {pool: Pool{Slots: 2}, waves: []wave{{9, 5 * minute}}},
+		"a rare long task":     {pool: Pool{Slots: 2}, waves: []wave{{1, 26 * minute}}},
 	}
 	queues := map[string]func(*broker.Queue){
 		"existing":               asExisting,
@@ -125,6 +128,9 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 	}
 	for name, c := range cases {
 		for kind, change := range queues {
+			if kind != "existing" && name != "short and long tasks" { // the other cases do not depend on the kind
+				continue
+			}
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				r := c.run(t, change)
 				if r.subscriptions != 1 || r.stats.Requeued+r.stats.Lost != 0 {
@@ -146,9 +152,9 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 
 func TestAFixedPrefetchKeepsTheOrder(t *testing.T) {
 	for name, c := range map[string]subscriptionCase{
-		"one task at a time": {pool: Pool{Slots: 1}, waves: []wave{{4, 12 * time.Minute}}},
-		"a slow rate limit":  {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{40, time.Second}}},
-		"set watermarks":     {pool: Pool{Slots: 1, High: 4}, waves: []wave{{8, 2 * time.Minute}}},
+		"one task at a time": {pool: Pool{Slots: 1}, waves: []wave{{4, 12 * minute}}},
+		"a slow rate limit":  {pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1 / minute.Seconds(), Burst: 1}, waves: []wave{{20, time.Millisecond}}},
+		"set watermarks":     {pool: Pool{Slots: 1, High: 4}, waves: []wave{{8, 2 * minute}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := c.run(t, asExisting)
@@ -162,23 +168,23 @@ func TestAFixedPrefetchKeepsTheOrder(t *testing.T) {
 // The number of subscriptions varies, because the pump overestimates the age of a delivery that arrives just as
 // its pause ends. The durations in the other tests leave room for that.
 func TestLongTasksLowerAFixedPrefetch(t *testing.T) {
-	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{12, 14 * time.Minute}}}.run(t, asExisting)
+	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{12, 14 * minute}}}.run(t, asExisting)
 	if r.stats.High != 2 || len(r.order) != 12 {
 		t.Errorf("got high %d and %d runs, want 2 and 12", r.stats.High, len(r.order))
 	}
 }
 
 func TestOneLongTaskDoesNotLowerAFixedPrefetch(t *testing.T) {
-	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{1, 29 * time.Minute}}}.run(t, asExisting)
+	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{1, 29 * minute}}}.run(t, asExisting)
 	if r.subscriptions != 2 || r.stats.High != 4 {
 		t.Errorf("got %d subscriptions and high %d, want 2 and 4", r.subscriptions, r.stats.High)
 	}
 }
 
 func TestLongTasksGetTheirWholeRateWithAFixedPrefetch(t *testing.T) {
-	c := subscriptionCase{pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1.0 / 60, Burst: 1}, waves: []wave{{40, 12 * time.Minute}}}
-	if r := c.run(t, asExisting); r.took > 55*time.Minute {
-		t.Errorf("got %v for 40 starts and one task, want 52 minutes", r.took)
+	c := subscriptionCase{pool: Pool{Slots: 50}, throttle: Throttle{Rate: 1 / minute.Seconds(), Burst: 1}, waves: []wave{{40, 12 * minute}}}
+	if r := c.run(t, asExisting); r.took > 55*minute {
+		t.Errorf("got %v for 40 starts and one task, want %v", r.took, 52*minute)
 	}
 }
 

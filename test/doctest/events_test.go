@@ -86,6 +86,10 @@ func TestEventsDocumentInGo(t *testing.T) {
 	instance.Contains(t, policy.Stdout, "set_policy -p '"+vhost+"'")
 	p := instance.Follow(t, cmd)
 	p.Says("billing order 17")
+	testenv.Eventually(t, "status works in the program's directory", func() (bool, any) {
+		status := instance.CommandIn(t, cmd.Dir, nil, nil, "status")
+		return status.Code == 0, status
+	})
 	p.Stop()
 }
 
