@@ -371,6 +371,7 @@ func TestAPolicyForAllQueuesLosesNoEvent(t *testing.T) {
 	})
 	t.Run("a routing key alone", func(t *testing.T) {
 		m, a := start(t, routingKey, false)
+		holdsQueues(t, m.node, m.vhost, delayqueue.UndeliveredQueue, 1)
 		testenv.Eventually(t, "the retries are kept", func() (bool, any) {
 			n := m.Ready(delayqueue.UndeliveredQueue)
 			return n >= 10, n
