@@ -254,12 +254,17 @@ func (c *conn) forceClose(f *failure) bool {
 // drop closes the socket without sending connection.close. It reports false if the connection was
 // already ending.
 func (c *conn) drop() bool {
+	wasOpen := true
+	select {
+	case <-c.stop: // checked first, because closing the socket makes the reader end the connection
+		wasOpen = false
+	default:
+	}
 	c.nc.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	was := c.ended
 	c.endLocked()
-	return !was
+	return wasOpen
 }
 
 func (c *conn) endLocked() {
