@@ -253,8 +253,9 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	w := g.watermark
 	depth := w.Depth()
 	peak := w.Peak()
-	high := w.High()
-	low := w.Low()
+	marks := p.watermarks.Load() // w gets a change only after the command that has made it has returned
+	high := int64(marks.high)
+	low := int64(marks.low)
 	paused := w.Paused()
 	pauses := w.Pauses()
 	queued := p.waiting.Load()
