@@ -198,3 +198,13 @@ func (x *run) leave() {
 	x.next = nil
 	l.n--
 }
+
+// each calls yield for the runs from the first to the last, and stops with false if yield returns false.
+func (l *waitQueue) each(yield func(*run) bool) bool {
+	for x := l.head; x != nil; x = x.next {
+		if !yield(x) {
+			return false
+		}
+	}
+	return true
+}

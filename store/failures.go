@@ -44,7 +44,7 @@ func (r *row) historyFor(j *Job) *history {
 	case r.State == Running:
 		return &history{changed: true, earlier: appendFailure(r.Failures, FailedAttempt{
 			Attempt: r.Attempt, Started: r.Started, Node: r.Node, Kind: "instance_lost",
-			Message: "the attempt has no outcome, because its instance crashed, was killed or could not reach the job store",
+			Message: "the attempt has no outcome, because its instance crashed, was killed or could not reach the job store; its task may not have started",
 		})}
 	}
 	return &history{earlier: r.Failures}
