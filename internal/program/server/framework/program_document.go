@@ -30,6 +30,8 @@ type Layout struct {
 	Workers int    // for each queue; 0 for the default
 	Outbox  bool   // OutboxVariable is set
 
+	ClaimAhead bool // for each queue
+
 	Environ []string // the environment, whose variables may override keys
 
 	// autoscaled remembers the choice for each queue, because changing it in a reload would restart the pool.
@@ -56,6 +58,7 @@ type programPool struct {
 	Priorities      int            `yaml:"priorities,omitempty"`
 	MaxBody         string         `yaml:"max_body,omitempty"`
 	Store           bool           `yaml:"store"`
+	ClaimAhead      bool           `yaml:"claim_ahead,omitempty"`
 	Retry           programRetry   `yaml:"retry,flow"`
 	UnknownTaskWait string         `yaml:"unknown_task_wait"`
 	StartTimeout    string         `yaml:"start_timeout"`
@@ -190,7 +193,7 @@ func (p *Program) queues() []string {
 
 func (p *Program) pool(l *Layout, queue, name string) programPool {
 	pool := programPool{
-		Queue: literal(queueKey(queue, name)), Mode: "process", Priorities: p.Priorities, Store: true,
+		Queue: literal(queueKey(queue, name)), Mode: "process", Priorities: p.Priorities, Store: true, ClaimAhead: l.ClaimAhead,
 		Workers:         cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)),
 		UnknownTaskWait: "1h", StartTimeout: "2m", // as long as describeTimeout
 		Retry:   programRetry{MaxAttempts: 20, Max: "4h", Delay: "durable"}, // about a day; such waits do not fit in memory
