@@ -84,12 +84,13 @@ func (r *backlogRig) start(changes ...func(*Options)) (stop func()) {
 func (r *backlogRig) call(ctx context.Context, m *task.Message) error {
 	r.mu.Lock()
 	r.ran = append(r.ran, fmt.Sprint(string(m.Args), " ", m.Redelivered))
+	takes := r.takes
 	r.mu.Unlock()
 	if strings.Contains(string(m.Args), "failing") {
 		return errors.New("the service is down")
 	}
 	select {
-	case <-elapsed(r.takes):
+	case <-elapsed(takes):
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		err := r.err
