@@ -22,8 +22,10 @@ func TestMain(m *testing.M) {
 }
 
 // shortRun has the seeds that run by default. Seed 23741 has Node.js workers with tasks in their pipes,
-// in seed 161 a throttle limits the prefetch, and the last two have faults of the broker.
-func shortRun() []uint64 { return []uint64{1559, 2249, 324, 8072, 93, 2870, 23741, 161, 1326, 1338} }
+// in seed 161 a throttle limits the prefetch, seed 14 undoes early claims, and the last two have faults of the broker.
+func shortRun() []uint64 {
+	return []uint64{1559, 2249, 324, 8072, 93, 2870, 23741, 161, 14, 1326, 1338}
+}
 
 // seeds returns the seeds that the environment selects.
 func seeds(t *testing.T) []uint64 {

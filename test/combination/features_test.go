@@ -31,6 +31,7 @@ const (
 	jobStore      = "job store"
 	postgres      = "store in PostgreSQL"
 	outage        = "database outage"
+	claimAhead    = "claim ahead"
 )
 
 // features lists all features in the order in which they are chosen.
@@ -168,6 +169,11 @@ func databaseFeatures() []feature {
 			j := g.cancelled()
 			g.step(func(d *driver) { d.cancelInStore(j) })
 		}},
+		{name: claimAhead, percent: 75, needs: jobStore, apply: func(g *generator) { g.set("claim_ahead: true") }},
+		{
+			name: "undone early claims", percent: 100, needs: claimAhead, excludes: []string{"one worker", "fair", "rate limit", "running limit"},
+			apply: func(g *generator) { g.step((*driver).undoEarlyClaims) },
+		},
 		{name: outage, percent: 50, needs: jobStore, apply: func(g *generator) {
 			running, during := g.job(100, "ok"), g.plain(10, 0)
 			g.step(func(d *driver) { d.interruptDatabase(running, during, false) })
