@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
@@ -16,6 +17,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+// slots is how many jobs of a queue an instance runs at a time.
+const slots = 8
+
 // arguments tell a task which job it runs, and what to do.
 type arguments struct{ Job, Fails, Takes int }
 
@@ -24,11 +28,15 @@ type cluster struct {
 	dialer    amqp.Dialer
 	observer  amqp.Dialer // without latency, for what only the test reads
 	db        *sql.DB
+	stall     *atomic.Int64 // see slowDatabase; nil on servers
 	instances []*magne.Runtime
 	began     time.Time
 
-	mu   sync.Mutex
-	runs []*run
+	claimAhead bool
+
+	mu      sync.Mutex
+	runs    []*run
+	fillers []*run
 }
 
 // must stops the sequence at an error that no operation may have; see cluster.guarded.
@@ -67,17 +75,18 @@ func (c *cluster) declareDelays(ctx context.Context) {
 }
 
 func (c *cluster) start(ctx context.Context) {
-	var roles []magne.Role
+	roles := []magne.Role{filler.Do(c.runFiller)}
 	for _, name := range []string{ordinary, longBackoff, unique, limited, durable, elsewhere} {
 		roles = append(roles, definition(name).Do(c.handle))
 	}
-	c.startWith(ctx, 8, func(*actors.Options) {}, func() []magne.Role { return roles })
+	c.startWith(ctx, slots, func(*actors.Options) {}, func() []magne.Role { return roles })
 }
 
 func (c *cluster) startWith(ctx context.Context, workers int, configure func(*actors.Options), roles func() []magne.Role) {
 	for i := range c.instances {
 		c.instances[i] = must(magne.Start(ctx, magne.Options{
 			URL: c.dialer.URL, Concurrency: workers, Logger: slog.New(slog.DiscardHandler), Store: must(store.Open(ctx, c.db, store.Options{})),
+			ClaimAhead: c.claimAhead,
 			Configure: func(o *actors.Options) {
 				o.Dialer = c.dialer
 				o.CrashDir = ""

@@ -38,6 +38,15 @@
 //
 // views_test.go adds the rule that all views agree once nothing moves, also after a restart.
 //
+// # Early claims
+//
+// About a third of the sequences set Options.ClaimAhead, and send some of their jobs behind fillers; see
+// filler_test.go. Short fillers cause the job's early claim. If long ones then take all slots, the claim is undone, and
+// the next step comes before or after that. TestSequencesReachEarlyClaimsAndTheirUndo checks that this happens.
+//
+// The rule late does not apply while fillers run. The model has no other exception for early claims, because their
+// 250 ms are less than its margin. early_test.go checks each guarantee with exact times.
+//
 // # Backlogs
 //
 // The files backlog*_test.go do the same for bursts of limited jobs that are larger than a pool, on one and

@@ -43,6 +43,7 @@ func (c *cluster) test(ctx context.Context, steps []step, margin time.Duration) 
 		s.finish(ctx)
 	})
 	h.runs = c.runs
+	h.fillers = c.fillers
 	if err != nil {
 		h.violate("error", "%v", err)
 		return h
@@ -124,6 +125,9 @@ func (s *session) isWorking(ctx context.Context) bool {
 
 func (s *session) do(ctx context.Context, st step) {
 	elapse(seconds(st.after))
+	if st.behind != "" {
+		s.sendFillers(ctx, st.behind)
+	}
 	e := &event{step: st, start: s.now()}
 	m := s.instances[len(s.history.events)%len(s.instances)]
 	switch st.op {
@@ -155,6 +159,9 @@ func (s *session) do(ctx context.Context, st step) {
 	}
 	e.end = s.now()
 	s.history.events = append(s.history.events, e)
+	if st.behind == longJobs {
+		s.awaitLongFillers(e.start)
+	}
 }
 
 func (s *session) cancel(ctx context.Context, m *magne.Runtime, e *event) {

@@ -55,6 +55,7 @@ type history struct {
 	margin     time.Duration // things that are closer together may have happened in either order
 	events     []*event
 	runs       []*run
+	fillers    []*run
 	dead       []message // in the end
 	final      map[string]status
 	violations []string
@@ -119,8 +120,11 @@ func (h *history) repeatsOf(job *event) []*event {
 	return filter(h.on(job.id, sendAgain), func(e *event) bool { return e.job == job.job })
 }
 
-// unavailable reports whether the pools may have been paused or stopped between two times.
+// unavailable reports whether the pools may have been paused, stopped or busy with fillers between two times.
 func (h *history) unavailable(from, to time.Duration) bool {
+	if slices.ContainsFunc(h.fillers, func(r *run) bool { return r.start <= to && r.end+h.margin >= from }) {
+		return true
+	}
 	for _, e := range h.on("", pause) {
 		if e.start <= to && h.after(e, resume, restart)[0].end+h.margin >= from {
 			return true

@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,18 +32,20 @@ func (c slowConn) Read(p []byte) (int, error) {
 type slowDatabase struct {
 	driver.Connector
 	latency time.Duration
-	shared  bool // by several instances
+	shared  bool          // by several instances
+	stall   *atomic.Int64 // a further delay in nanoseconds, which a test can change
 }
 
 func (d slowDatabase) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := d.Connector.Connect(ctx)
-	return &slowSession{c, d.latency, d.shared}, err
+	return &slowSession{c, d.latency, d.shared, d.stall}, err
 }
 
 type slowSession struct {
 	driver.Conn
 	latency time.Duration
 	shared  bool
+	stall   *atomic.Int64
 }
 
 // BeginTx has the latency of the whole transaction if the database is shared. Another instance waits for SQLite's
@@ -89,6 +92,6 @@ type slowStatement struct {
 }
 
 func (s slowStatement) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	elapse(s.session.latency)
+	elapse(s.session.latency + time.Duration(s.session.stall.Load()))
 	return s.Stmt.(driver.StmtQueryContext).QueryContext(context.WithoutCancel(ctx), args)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,7 +35,10 @@ func TestMain(m *testing.M) {
 // simulate runs a sequence in virtual time.
 func simulate(t *testing.T, s sequence, instances int) (h *history) {
 	t.Helper()
-	inVirtualTime(t, s.brokerMillis, s.storeMillis, instances, func(ctx context.Context, c *cluster) { h = c.test(ctx, s.steps, 500*time.Millisecond) })
+	inVirtualTime(t, s.brokerMillis, s.storeMillis, instances, func(ctx context.Context, c *cluster) {
+		c.claimAhead = s.claimAhead
+		h = c.test(ctx, s.steps, 500*time.Millisecond)
+	})
 	return h
 }
 
@@ -45,10 +49,11 @@ func inVirtualTime(t *testing.T, brokerMillis, storeMillis, instances int, test 
 		b := must(embedded.Open(embedded.Options{}))
 		defer b.Close()
 		file := must(sqlite.NewConnector("file:" + filepath.Join(t.TempDir(), "jobs.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=5000"))
-		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond, instances > 1})
+		stall := new(atomic.Int64)
+		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond, instances > 1, stall})
 		defer db.Close()
 		db.SetMaxIdleConns(16)
-		c := &cluster{db: db, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
+		c := &cluster{db: db, stall: stall, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
 			conn, err := b.Dial(ctx)
 			return slowConn{conn, time.Duration(brokerMillis) * time.Millisecond}, err
 		})}
@@ -84,6 +89,7 @@ func TestOnServers(t *testing.T) {
 			_, url := testenv.SharedNode(t).VirtualHost(t)
 			c := &cluster{db: db, instances: make([]*magne.Runtime, 2), dialer: amqp.Dialer{URL: url}, observer: amqp.Dialer{URL: url}}
 			s := rapid.Custom(drawSequence).Example(int(testenv.Seed()%(1<<30)) + n)
+			c.claimAhead = s.claimAhead
 			if h := c.test(t.Context(), s.steps, 2*time.Second); h.violations != nil {
 				t.Errorf("%#v\n%v", s, h)
 			}

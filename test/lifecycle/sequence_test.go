@@ -93,7 +93,8 @@ type step struct {
 	recorded bool // with record_queued
 	senders  int  // how many send the job at the same time, if more than one
 	killed   string
-	equal    bool // a send with unless_pending has the arguments of the first send of its id; never drawn
+	behind   string // the fillers that are sent just before the job
+	equal    bool   // a send with unless_pending has the arguments of the first send of its id; never drawn
 }
 
 func (s step) String() string {
@@ -103,6 +104,7 @@ func (s step) String() string {
 
 type sequence struct {
 	brokerMillis, storeMillis int // the latencies
+	claimAhead                bool
 	steps                     []step
 }
 
@@ -111,7 +113,7 @@ func (s sequence) GoString() string {
 	for _, step := range s.steps {
 		fmt.Fprintf(&lines, "\t%v,\n", step)
 	}
-	return fmt.Sprintf("{%d, %d, []step{\n%s}}", s.brokerMillis, s.storeMillis, &lines)
+	return fmt.Sprintf("{%d, %d, %v, []step{\n%s}}", s.brokerMillis, s.storeMillis, s.claimAhead, &lines)
 }
 
 // oneOf draws a value. A failure shrinks towards the first.
@@ -135,11 +137,32 @@ func drawSequence(t *rapid.T) sequence {
 	for range 2 {
 		tasks = append(tasks, oneOf(t, "task", ordinary, durable, elsewhere, longBackoff, unique, limited))
 	}
-	s.steps = []step{drawStep(t, ops[:1], tasks)}
-	next := rapid.Custom(func(t *rapid.T) step { return drawStep(t, ops, tasks) })
+	s.claimAhead = oneOf(t, "claim ahead", false, true, false)
+	draw := func(t *rapid.T, ops []string) step {
+		if s.claimAhead && oneOf(t, "has fillers", false, true, false, false, false) {
+			return drawStepBehindFillers(t, tasks)
+		}
+		return drawStep(t, ops, tasks)
+	}
+	if s.claimAhead { // an id gets an early claim only while it has no record, or that of a queued job
+		s.steps = []step{drawStepBehindFillers(t, tasks), drawStep(t, ops, tasks)}
+		s.steps[1].after = oneOf(t, "after the early claim", 0, 0, 1)
+	} else {
+		s.steps = []step{drawStep(t, ops[:1], tasks)}
+	}
+	next := rapid.Custom(func(t *rapid.T) step { return draw(t, ops) })
 	for range 2 { // rapid prefers short slices
 		s.steps = append(s.steps, rapid.SliceOfN(next, 0, 10).Draw(t, "steps")...)
 	}
+	return s
+}
+
+// drawStepBehindFillers draws the send of a job that is likely to be claimed early.
+func drawStepBehindFillers(t *rapid.T, tasks []string) step {
+	s := drawStep(t, []string{send}, []string{ordinary, tasks[0]})
+	s.delay = 0
+	s.expires = 0
+	s.behind = oneOf(t, "behind", longJobs, shortJobs, longJobs)
 	return s
 }
 

@@ -100,7 +100,7 @@ func (v *views) compareJob(ctx context.Context, id string) {
 	waited := must(records.Wait(briefly, id))
 	v.expect(waited.State == r.State, "%s is %s, but %s for wait", id, r.State, waited.State)
 
-	listed := must(records.List(ctx, store.Filter{State: r.State, Queue: r.Queue})).Jobs
+	listed := must(records.List(ctx, store.Filter{State: r.State, Queue: r.Queue, IDPrefix: id})).Jobs
 	v.expect(slices.ContainsFunc(listed, func(l store.Record) bool { return l.ID == id && l.State == r.State }), "%s is %s, but not in job list", id, r.State)
 
 	_, lead, _ := strings.Cut(get(ctx, v.web, control.PagePath+"job?id="+id), `<p class="lead">`)
