@@ -271,3 +271,21 @@ func TestCompareFillsTheQueueOfAProgramThatContainsTheBroker(t *testing.T) {
 		t.Errorf("want one run with all figures, got %#v", runs)
 	}
 }
+
+func TestOnlyRunWithAProgramGetsAPortForTheWebUI(t *testing.T) {
+	v := &environment{programs: map[string]string{"magne-actors": "magne-actors"}}
+	for line, want := range map[string]bool{
+		"CONCURRENCY=8 magne-actors run tasks:worker": true,
+		"magne-actors run -c records.yaml":            false,
+		"magne-actors pause work":                     false,
+	} {
+		cmd, err := v.command(t.Context(), line, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := slices.ContainsFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "MAGNE_CONTROL_WEB_LISTEN=") })
+		if got != want {
+			t.Errorf("%s: having an address is %v, want %v", line, got, want)
+		}
+	}
+}

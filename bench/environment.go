@@ -16,6 +16,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 //go:embed apps/*.js apps/*.py apps/*.yaml
@@ -211,7 +213,20 @@ func (v *environment) command(ctx context.Context, line string, env []string) (*
 	if python := v.programs["python3"]; python != "" {
 		cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(python)+":"+os.Getenv("PATH"))
 	}
+	if servesWebUI(words[first:]) {
+		port, err := testenv.FreePort()
+		if err != nil {
+			return nil, err
+		}
+		cmd.Env = append(cmd.Env, fmt.Sprint("MAGNE_CONTROL_WEB_LISTEN=127.0.0.1:", port))
+	}
 	return cmd, nil
+}
+
+// servesWebUI reports whether the command is `magne-actors run PROGRAM`. Other commands must not get an address
+// for the web UI, because that would turn it on.
+func servesWebUI(words []string) bool {
+	return len(words) > 2 && words[0] == "magne-actors" && words[1] == "run" && !strings.HasPrefix(words[2], "-")
 }
 
 // run runs a command line to its end.
