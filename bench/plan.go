@@ -117,14 +117,14 @@ const (
 )
 
 // mainTargets returns, for each workload, the targets that compare measures by default. Five rounds of
-// them should take at most 25 minutes on two cores.
+// them should take at most 30 minutes on two cores.
 func mainTargets() map[string][]string {
 	python := []string{"magne-python-run", "huey"}
 	river := []string{"magne-go-sqlite", "magne-go-postgres", "magne-postgres", "river"}
 	return map[string][]string{
-		report.IO:           append(readmeSystems(), "io-huey-fsync", "io-celery-prefork"),
+		report.IO:           append(andClaimAhead(readmeSystems()...), "io-huey-fsync", "io-celery-prefork"),
 		report.IODefault:    readmeSystems(),
-		report.Distant:      distantSystems(),
+		report.Distant:      andClaimAhead(distantSystems()...),
 		report.Live:         slices.Concat(python, river),
 		report.LiveSingle:   river,
 		report.Latency:      python,

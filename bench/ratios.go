@@ -58,6 +58,9 @@ func ratios() []report.Ratio {
 func summaryRatios() (all []report.Ratio) {
 	add := func(work string, m report.Metric, ours string, others ...string) {
 		all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
+		if work != report.IODefault && slices.Contains(claimAheadSystems(), ours) {
+			all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours + claimAheadSuffix, Others: others})
+		}
 	}
 	add(report.IO, report.Rate(), "io-python", "io-huey")
 	add(report.IO, report.Rate(), "io-python", "io-huey-fsync")

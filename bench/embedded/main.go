@@ -28,7 +28,9 @@ type batch struct {
 func main() {
 	concurrency := flag.Int("concurrency", 0, "how many jobs run at a time (default: that of magne.Options)")
 	flag.Parse()
-	exitOn(run(context.Background(), magne.Options{Concurrency: *concurrency}))
+	o := magne.Options{Concurrency: *concurrency}
+	o.ClaimAhead = os.Getenv("CLAIM_AHEAD") != ""
+	exitOn(run(context.Background(), o))
 }
 
 func exitOn(err error) {

@@ -17,14 +17,30 @@ func headlineColumns() []series {
 	}
 }
 
+// withClaimAhead returns the target that is the named one with claim_ahead, if there is one.
+func (r *Report) withClaimAhead(name string) (Target, bool) {
+	i := slices.IndexFunc(r.Targets, func(c Target) bool { return c.WithoutClaimAhead == name })
+	if i < 0 {
+		return Target{}, false
+	}
+	return r.Targets[i], true
+}
+
 // checkHeadline returns an error if a figure of the README's table has too few runs.
 func (r *Report) checkHeadline() error {
 	var missing []string
+	check := func(s series, name string) {
+		if runs := r.cell(s, name).runs; runs < LeastRuns {
+			missing = append(missing, fmt.Sprintf("%s on %s has %d", s.work, name, runs))
+		}
+	}
+	columns := headlineColumns()
 	for _, name := range r.Headline {
-		for _, s := range headlineColumns() {
-			if runs := r.cell(s, name).runs; runs < LeastRuns {
-				missing = append(missing, fmt.Sprintf("%s on %s has %d", s.work, name, runs))
-			}
+		for _, s := range columns {
+			check(s, name)
+		}
+		if target, ok := r.withClaimAhead(name); ok {
+			check(columns[0], target.Name)
 		}
 	}
 	if missing == nil {
@@ -34,18 +50,24 @@ func (r *Report) checkHeadline() error {
 		LeastRuns, strings.Join(slices.Compact(missing), ", "))
 }
 
-// headlineTable returns the README's table, which has one median in each cell.
+// headlineTable returns the README's table, which has one median in each cell. The rate with claim_ahead
+// follows the rate without it.
 func (r *Report) headlineTable() string {
 	var b strings.Builder
 	columns := headlineColumns()
-	b.WriteString("| | concurrency |")
-	for _, s := range columns {
+	rate := columns[0]
+	fmt.Fprintf(&b, "| | concurrency | %s | %[1]s with `claim_ahead` |", rate.title)
+	for _, s := range columns[1:] {
 		b.WriteString(" " + s.title + " |")
 	}
-	b.WriteString("\n|---|--:|" + strings.Repeat("--:|", len(columns)) + "\n")
+	b.WriteString("\n|---|--:|" + strings.Repeat("--:|", len(columns)+1) + "\n")
 	for _, name := range r.Headline {
-		fmt.Fprintf(&b, "| %s | %s |", r.target(name).rowLabel(), r.concurrency(name))
-		for _, s := range columns {
+		claimAhead := "–"
+		if target, ok := r.withClaimAhead(name); ok {
+			claimAhead = r.cell(rate, target.Name).brief()
+		}
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |", r.target(name).rowLabel(), r.concurrency(name), r.cell(rate, name).brief(), claimAhead)
+		for _, s := range columns[1:] {
 			b.WriteString(" " + r.cell(s, name).brief() + " |")
 		}
 		b.WriteString("\n")
@@ -64,6 +86,9 @@ func (r *Report) headlineChart() string {
 	chart := &Report{Runs: r.Runs}
 	for _, name := range r.Headline {
 		chart.Targets = append(chart.Targets, r.target(name))
+		if target, ok := r.withClaimAhead(name); ok {
+			chart.Targets = append(chart.Targets, target)
+		}
 	}
 	return chart.plot(headlineTitle, headlineColumns())
 }

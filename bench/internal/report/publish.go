@@ -103,7 +103,7 @@ func (r *Report) write(root, omitted string) error {
 func (r *Report) checkBuilds() error {
 	var compared [][]string
 	for _, target := range r.Targets {
-		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault})
+		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault}, []string{target.Name, target.WithoutClaimAhead})
 	}
 	inRatios := map[string][][]string{} // by workload
 	for _, q := range r.Ratios {
