@@ -88,6 +88,19 @@ func TestCompareMeasuresTheSenderWithOptions(t *testing.T) {
 	}
 }
 
+func TestCompareRunsOneshotJobs(t *testing.T) {
+	testenv.Extended(t)
+	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work oneshot -n 20")
+	if len(runs) != 2 {
+		t.Errorf("got %d runs, want one with records and one without", len(runs))
+	}
+	for _, r := range runs {
+		if r.Done != 20 || r.TasksPerS <= 0 || r.PSSMiB <= 0 {
+			t.Errorf("a figure is missing: %#v", r)
+		}
+	}
+}
+
 func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only bare,asynq -work sleep -n 1000 -bound 5s")

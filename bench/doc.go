@@ -10,7 +10,7 @@
 // performs one. Each task records its own completion time (internal/tally). report turns the results
 // into tables and plots. The Python and Node.js programs are in the folder apps, asynq and River are
 // in peers, the README's Go program is in embedded, and the Go worker with optional features is in
-// features. results/README.md describes the method.
+// features. The task of the workload oneshot is in oneshot. results/README.md describes the method.
 //
 // # The runtime's overhead
 //

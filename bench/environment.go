@@ -179,7 +179,7 @@ func (v *environment) missing(ctx context.Context, c *target) string {
 func (v *environment) program(ctx context.Context, name string) (string, error) {
 	if v.programs[name] == "" {
 		fmt.Fprintln(v.log, "building", name)
-		source := map[string]string{"magne-actors": "cmd/magne-actors", "embedded": "bench/embedded", "features": "bench/features", "peers": "bench/peers"}[name]
+		source := map[string]string{"magne-actors": "cmd/magne-actors", "embedded": "bench/embedded", "features": "bench/features", "oneshot": "bench/oneshot", "peers": "bench/peers"}[name]
 		binary := filepath.Join(v.root, ".build", "bench", name)
 		if out, err := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join(v.root, source), "-o", binary).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("build %s: %w\n%s", source, err, out)

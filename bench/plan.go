@@ -22,6 +22,7 @@ func workloads() []workload {
 		{report.Features, 16, []int{0}},
 		{report.Large, 100_000, []int{0}},
 		{report.Nested, 100_000, []int{1000}},
+		{report.Oneshot, 16, []int{1500}},
 		{report.Steps, 16, []int{0}},
 		{report.Sleep, 16, []int{10_000, manySleepers}},
 		{report.Live, 16, []int{0}},

@@ -71,7 +71,7 @@ func targets() []*target {
 			c.works = append(c.works, report.Nested, report.Live, report.OneSend)
 		}
 	}
-	return slices.Concat(ioTargets(), workers, stepTargets(), sendTargets(), optionTargets(), featureTargets())
+	return slices.Concat(ioTargets(), workers, oneshotTargets(), stepTargets(), sendTargets(), optionTargets(), featureTargets())
 }
 
 func goTargets() []*target {

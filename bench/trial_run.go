@@ -171,6 +171,13 @@ func (l *trialRun) variables(ctx context.Context, v *environment, url, queue str
 		"BENCH_URL=" + url, "BENCH_QUEUE=" + queue, "BENCH_TALLY=" + file, "BENCH_N=" + strconv.Itoa(l.n),
 		"BENCH_WORK=" + l.work.name, "MAGNE_CONTROL_SOCKET=" + filepath.Join(v.dir, queue),
 	}
+	if l.work.name == report.Oneshot {
+		task, err := v.program(ctx, "oneshot")
+		if err != nil {
+			return nil, err
+		}
+		env = append(env, "BENCH_TASK="+task)
+	}
 	if l.target.store.server == serverInProcess && !l.target.store.inWorker {
 		port, err := testenv.FreePort()
 		l.address = fmt.Sprint("127.0.0.1:", port)

@@ -26,6 +26,7 @@ const (
 	LiveSingle = "live-single" // like Live, but 64 goroutines send one task in each call
 
 	Nested      = "nested"       // empty tasks with 100 KB of nested JSON
+	Oneshot     = "oneshot"      // empty tasks, each in a new process
 	Steps       = "steps"        // tasks of five empty durable steps
 	StepLatency = "step-latency" // the same, sent so slowly that one runs at a time
 

@@ -77,6 +77,7 @@ func (r *Report) sections() []section {
 		plain("Disk writes at 10 jobs a second", "", Disk, 0, Written()),
 		plain("An idle system", "", Idle, 0, wakeUps()),
 		plain("Jobs with 100 KB of nested JSON", "", Nested, 0, Rate(), CPU(), Memory()),
+		plain("A new process for each job", "The CPU time is that of the instance, without the jobs' processes.", Oneshot, 0, Rate(), CPU(), Memory()),
 		plain("Jobs of five steps", "", Steps, 0, Rate(), CPU(), serverCPU()),
 		plain("Latency of a single job of five steps", "This is the time from sending the job until its last step has been recorded.", StepLatency, 0, P50(), P99()),
 		plain("Sending jobs", "", Send, 0, Rate(), CPU()),
