@@ -38,7 +38,7 @@ def plain(name: str) -> None:
     while not os.path.exists("open"):
         time.sleep(0.01)
 
-@worker.task(unique="args")
+@worker.task(unique="arg:0")
 def single(name: str) -> None:
     plain(name)
 `
