@@ -253,7 +253,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	w := g.watermark
 	depth := w.Depth()
 	peak := w.Peak()
-	marks := p.watermarks.Load() // w gets a change only after the command that has made it has returned
+	marks := p.watermarks.Load() // the router updates w later, so w may still have the old values
 	high := int64(marks.high)
 	low := int64(marks.low)
 	paused := w.Paused()
