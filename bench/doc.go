@@ -9,7 +9,7 @@
 // box (targets*.go). plan.go decides which runs are still needed and in which order, and trial_run.go
 // performs one. Each task records its own completion time (internal/tally). report turns the results
 // into tables and plots. The Python and Node.js programs are in the folder apps, asynq and River are
-// in peers, the README's Go program is in embedded, and the Go worker with optional features is in
+// in peers, the Go guide's program is in embedded, and the Go worker with optional features is in
 // features. The task of the workload oneshot is in oneshot. results/README.md describes the method.
 //
 // # The runtime's overhead

@@ -180,7 +180,7 @@ func ioGoTargets() []*target {
 	tuned := setup{"embedded -concurrency 100", 1, 100}
 	return []*target{
 		{
-			Target: report.Target{Name: "io-go", Label: "magne-actors, Go, SQLite", About: "The Go program of the README, which contains the broker."},
+			Target: report.Target{Name: "io-go", Label: "magne-actors, Go, SQLite", About: "The program of the Go guide, which contains the broker."},
 			store:  embeddedGoStore(), defaults: defaults, tuned: tuned,
 		},
 		{

@@ -13,13 +13,13 @@ func recordTargets() []*target {
 
 func embeddedGoStore() store { return store{server: serverInProcess, inWorker: true, bulk: true} }
 
-// embeddedGoTargets returns the Go program of the README, with the concurrency of River's benchmark.
+// embeddedGoTargets returns the program of the Go guide, with the concurrency of River's benchmark.
 func embeddedGoTargets() []*target {
 	works := []string{report.Live, report.LiveSingle}
 	command := goCommand("embedded -concurrency")
 	return []*target{
 		{
-			Target: report.Target{Name: "magne-go-sqlite", Label: "magne-actors, Go, SQLite", About: "The Go program of the README. It contains the broker and sends the jobs, so its CPU time and memory include both."},
+			Target: report.Target{Name: "magne-go-sqlite", Label: "magne-actors, Go, SQLite", About: "The program of the Go guide. It contains the broker and sends the jobs, so its CPU time and memory include both."},
 			works:  works, estimatedRate: 16_000, store: embeddedGoStore(), shortSlots: 2000, command: command,
 		},
 		{

@@ -78,7 +78,7 @@ in_folder() { (cd "$1" && shift && exec "${as_user[@]}" "$@"); }
 
 # readme: types the README's blocks into two shells. The first runs `magne-actors run tasks:worker`,
 # and the second begins when that has started. The Python file is saved just before that command. The
-# second shell then starts the instance again, with the configuration file.
+# instance is then started again with the README's magne.yaml. TestReadmeConfiguration checks its tree.
 readme() {
 	echo "-- README"
 	awk -v file="$top/terminal1" -v second="$top/terminal2" '
@@ -98,14 +98,14 @@ readme() {
 		sleep 0.2
 	done
 	soon in_folder "$home/hello" "$home/venv/bin/magne-actors" status
-	grep -v '^magne-actors run -c' "$top/terminal2" >"$top/commands"
-	in_folder "$home" bash -e "$top/commands" | tee "$top/output"
+	in_folder "$home" bash -e "$top/terminal2" | tee "$top/output"
 	wait "$running"
 	running=
 	grep '^Summary: ' "$home/log"
 	grep -qx 'sales.csv done' "$top/output"
 	local activate='. ~/venv/bin/activate &&'
-	session "$home/hello" "$activate exec $(grep '^magne-actors run -c' "$top/terminal2")" "$activate magne-actors publish --wait report yaml" consuming
+	awk '/^```/ { inside = /save:magne.yaml/; next } inside' README.md | in_folder "$home/hello" tee magne.yaml >/dev/null
+	session "$home/hello" "$activate exec $(grep '^magne-actors run -c' README.md)" "$activate magne-actors publish --wait --queue work report yaml" consuming
 }
 
 # apps PLACE LANGUAGE...: creates an application for each language, and runs the commands that init

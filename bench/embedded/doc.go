@@ -1,4 +1,4 @@
-// Command embedded is the Go program of the README, for `go run ./bench compare`, which builds and
+// Command embedded is the program of the Go guide, for `go run ./bench compare`, which builds and
 // starts it. It contains the broker, runs the jobs, and also sends them. It is a separate program
 // because the package instance would add to the memory of the other Go workers.
 //

@@ -11,10 +11,12 @@
 //     "yaml addition" must be valid when it is added to a file with one pool.
 //   - go, python, ts, js, yml: with a file name, must be consecutive lines of that file.
 //   - text tree: the node ids must match the service's supervision tree. "..." stands for further nodes.
+//     If the block begins with column titles, the cells of those columns must match too.
 //   - text and others: not checked.
 //
 // scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md, and
 // `make packages` its block "js save:FILE". `make install-from-git` runs the block "sh from-git".
+// TestReadmeConfiguration runs the README's magne.yaml, and the blocks that follow it.
 // TestTutorial runs docs/tutorial.md, and TestEventsDocument docs/events.md. They have these kinds
 // besides sh and "sh service":
 //

@@ -2,7 +2,9 @@ package doctest
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +31,7 @@ func TestYAMLOfDocuments(t *testing.T) {
 	for _, doc := range documents(t) {
 		for _, f := range fences(t, doc) {
 			switch {
-			case strings.HasPrefix(f.word, savePrefix): // run by TestTutorial or scripts/newcomer.sh
+			case strings.HasPrefix(f.word, savePrefix): // run by the test of its document, or by scripts/newcomer.sh
 			case f.lang == "yaml" && strings.HasPrefix(f.text, "version:"):
 				checkYAML(t, f)
 				checked++
@@ -44,6 +46,37 @@ func TestYAMLOfDocuments(t *testing.T) {
 	if checked < 4 {
 		t.Errorf("%d configurations are found: is the pattern right?", checked)
 	}
+}
+
+// TestReadmeConfiguration runs the README's magne.yaml with its tasks.py, and crashes a worker.
+func TestReadmeConfiguration(t *testing.T) {
+	w := newEmbeddedWorld(t)
+	r := &reader{student{t: t, w: w, dir: w.tmp, web: instance.FreeAddress(t)}}
+	var ran []string
+	for _, f := range fences(t, "README.md") {
+		if name, ok := strings.CutPrefix(f.word, savePrefix); ok {
+			r.save(name, f.text)
+		}
+		if f.isCode() || f.word == "newcomer" {
+			continue
+		}
+		if f.lang == "yaml" {
+			f.word = "" // there is no file in the repository to compare it with
+		}
+		r.block(f)
+		if f.lang == "sh" && f.word == "" && !matches(r.output, "sales.csv done") {
+			t.Errorf("%s:%d: got the output %q, want the result of tasks.py", f.file, f.line, r.output)
+		}
+		ran = append(ran, strings.TrimSpace(f.lang+" "+f.word))
+	}
+	if want := []string{"yaml", "sh service", "sh", "text tree"}; !slices.Equal(ran, want) {
+		t.Fatalf("got the blocks %q, want %q", ran, want)
+	}
+	if !isFile(filepath.Join(r.dir, "backup.tgz")) {
+		t.Error("the pool backup has written no backup.tgz")
+	}
+	r.command("magne-actors stop")
+	r.awaitExit()
 }
 
 func TestOperations(t *testing.T) {
@@ -200,6 +233,10 @@ func TestLandingPage(t *testing.T) {
 
 // picture compares the node ids in a block with those that `tree` prints, in their order.
 func (r *reader) picture(f fence) {
+	if strings.HasPrefix(f.text, "ID ") {
+		r.treeTable(f)
+		return
+	}
 	_, printed, _ := strings.Cut(r.command("magne-actors tree"), "\nroot ")
 	got := strings.Join(ids("root "+printed), " ")
 	want := strings.Join(ids(f.text), " ")
@@ -207,6 +244,49 @@ func (r *reader) picture(f fence) {
 	if !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
 		r.t.Errorf("%s:%d: got the nodes %s, want %s", f.file, f.line, got, want)
 	}
+}
+
+// treeTable waits until `tree` prints the rows of a block that begins with column titles. It compares
+// only those columns. "..." stands for any text in a cell, or on a line of its own for further rows.
+func (r *reader) treeTable(f fence) {
+	titles := treeRows(f.text)[0]
+	want := regexp.QuoteMeta(treeColumns(f.text, titles))
+	want = strings.NewReplacer("\n"+`\.\.\.`+"\n", `\n(.+\n)+`, `\.\.\.`, `[^\t\n]+`).Replace(want)
+	pattern := regexp.MustCompile("^" + want + "$")
+	command := fence{file: f.file, line: f.line, text: "magne-actors tree " + ids(f.text)[1] + "\n"}
+	testenv.Eventually(r.t, "the tree is\n"+f.text, func() (bool, any) {
+		err := r.run(command) // fails while a worker is restarting
+		_, printed, _ := strings.Cut(r.output, "\n")
+		return err == nil && pattern.MatchString(treeColumns(printed, titles)), r.output
+	})
+}
+
+// treeRows splits a drawn tree into cells. The first cell of a row includes the lines that lead to its node.
+func treeRows(tree string) (rows [][]string) {
+	gap := regexp.MustCompile(` {2,}`)
+	for line := range strings.Lines(tree) {
+		text := strings.TrimLeft(line, "|`- ")
+		cells := gap.Split(strings.TrimSpace(text), -1)
+		cells[0] = strings.TrimSuffix(line, text) + cells[0]
+		rows = append(rows, cells)
+	}
+	return rows
+}
+
+// treeColumns returns the columns of a drawn tree that have these titles, separated by tabs.
+func treeColumns(tree string, titles []string) string {
+	var b strings.Builder
+	rows := treeRows(tree)
+	for _, row := range rows {
+		var kept []string
+		for i, cell := range row {
+			if slices.Contains(titles, rows[0][i]) {
+				kept = append(kept, cell)
+			}
+		}
+		b.WriteString(strings.Join(kept, "\t") + "\n")
+	}
+	return b.String()
 }
 
 // ids returns the first word of each line of a drawn tree.
