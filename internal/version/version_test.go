@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the version into the SDKs")
+var update = flag.Bool("update", false, "write the version into the SDKs and the README")
 
 func TestSDKsHaveTheVersion(t *testing.T) {
 	for file, pattern := range map[string]string{
@@ -20,18 +20,33 @@ func TestSDKsHaveTheVersion(t *testing.T) {
 		"sdk/node/package.json":          `(?m)^  "version": "(.*)",$`,
 		"sdk/sh/magne-worker.sh":         `(?m)^magne_version=(.*)$`,
 	} {
-		text := read(t, file)
-		at := regexp.MustCompile(pattern).FindStringSubmatchIndex(text)
-		if at == nil {
-			t.Fatalf("%s has no line that matches %s", file, pattern)
+		checkVersion(t, file, pattern, Number)
+	}
+}
+
+func TestReadmeHasTheVersions(t *testing.T) {
+	latest := Number
+	if strings.HasSuffix(Number, "-dev") {
+		latest = regexp.MustCompile(`(?m)^## \[(\d.*?)\]`).FindStringSubmatch(read(t, "CHANGELOG.md"))[1]
+	}
+	checkVersion(t, "README.md", `This source tree is version (\S+),`, Number)
+	checkVersion(t, "README.md", `\[latest release\]\(CHANGELOG\.md\) is (\S+)\.`, latest)
+}
+
+// checkVersion compares the pattern's group in a file with want. With -update, it writes want there.
+func checkVersion(t *testing.T, file, pattern, want string) {
+	t.Helper()
+	text := read(t, file)
+	at := regexp.MustCompile(pattern).FindStringSubmatchIndex(text)
+	if at == nil {
+		t.Fatalf("%s has no line that matches %s", file, pattern)
+	}
+	if *update {
+		if err := os.WriteFile("../../"+file, []byte(text[:at[2]]+want+text[at[3]:]), 0o644); err != nil {
+			t.Fatal(err)
 		}
-		if *update {
-			if err := os.WriteFile("../../"+file, []byte(text[:at[2]]+Number+text[at[3]:]), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		} else if got := text[at[2]:at[3]]; got != Number {
-			t.Errorf("%s: got version %s, want %s: run go test ./internal/version -update", file, got, Number)
-		}
+	} else if got := text[at[2]:at[3]]; got != want {
+		t.Errorf("%s: got version %s, want %s: run go test ./internal/version -update", file, got, want)
 	}
 }
 
