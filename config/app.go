@@ -133,7 +133,8 @@ func (p *Pool) codec() (task.Codec, error) {
 // app rejects an app in a pool whose codec is neither celery nor dramatiq.
 func (c *checker) app(p *Pool, at string) {
 	if p.App != "" && frameworks()[p.Codec] == nil && c.read.usable(at+".codec", at+".app") {
-		c.read.addError(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery", p.Codec)
+		c.read.addError(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery, "+
+			"or for a magne_actors.Worker replace it with mode: process and %s", p.Codec, processExample)
 	}
 }
 

@@ -11,11 +11,18 @@ func (c *checker) modes(p *Pool) {
 	if !c.read.usable(at + ".mode") {
 		return
 	}
-	c.mode(c.read.root.child("pools").each, at, p.Mode)
+	if !p.HasProcesses() && !c.read.given(at+".mode") && c.read.given(at+".process") && len(p.Tasks) == 0 {
+		c.read.addError(at+".mode", "missing: add mode: process to the pool, so that it runs process.command")
+		return
+	}
+	if !c.mode(c.read.root.child("pools").each, at, p.Mode) {
+		c.read.markInvalid(at + ".tasks") // in the intended mode, the pool may need none
+	}
 }
 
-// mode checks the keys below n against the pool's mode. Keys that list no modes inherit those of n.
-func (c *checker) mode(n *node, at, mode string) {
+// mode reports whether the keys below n apply to the pool's mode. Keys that list no modes inherit those of n.
+func (c *checker) mode(n *node, at, mode string) bool {
+	ok := true
 	for _, sub := range n.nodes {
 		here := at + "." + sub.name
 		limits := &sub.key
@@ -24,26 +31,28 @@ func (c *checker) mode(n *node, at, mode string) {
 		}
 		switch {
 		case sub.absent != "":
-		case !limits.isFor(mode) && c.read.given(here) && !c.read.bad[here] && !c.emptyTasks(sub, here):
+		case !limits.isFor(mode) && c.read.given(here) && !c.emptyTasks(sub, here):
 			hint := ""
 			if limits.hint != "" {
-				hint = "; " + limits.hint
+				hint = "; with mode " + mode + ", " + limits.hint
 			}
-			c.read.addError(here, "it is for %s, and the pool has mode %s: remove it or change the mode%s", limits.modeNames(), mode, hint)
-		case sub.kind == section && limits == &sub.key:
-			c.mode(sub, here, mode)
+			// Correcting the value would not help, so this error replaces those about the value.
+			c.read.errs = slices.DeleteFunc(c.read.errs, func(e *FieldError) bool { return strings.HasPrefix(e.Path+".", here+".") })
+			c.read.addError(here, "it is for %s, and the pool has mode %s: remove it or set mode: %s%s", limits.modeNames(), mode, limits.modes[0], hint)
+			ok = false
 		case sub.kind == section:
 			inherits := *sub
-			inherits.modes = n.modes
-			inherits.hint = n.hint
-			c.mode(&inherits, here, mode)
+			inherits.modes = limits.modes
+			inherits.hint = limits.hint
+			ok = c.mode(&inherits, here, mode) && ok
 		}
 	}
+	return ok
 }
 
 // emptyTasks reports whether n is an empty tasks section, which is harmless in any mode.
 func (c *checker) emptyTasks(n *node, at string) bool {
-	return n.name == "tasks" && len(c.read.chosen[at]) == 0
+	return n.name == "tasks" && len(c.read.chosen[at]) == 0 && !c.read.bad[at]
 }
 
 // processes validates a pool whose tasks run in OS processes.
@@ -55,7 +64,7 @@ func (c *checker) processes(p *Pool) {
 	}
 	if p.Process == nil {
 		if !r.bad[at+".process"] {
-			r.addError(at+".process", "missing: mode %s needs to know what to run, for example process: {command: [python3, -u, worker.py]}", p.Mode)
+			r.addError(at+".process", "missing: mode %s needs to know what to run, for example %s", p.Mode, processExample)
 		}
 		return
 	}
@@ -68,7 +77,7 @@ func (c *checker) processes(p *Pool) {
 
 func (c *checker) command(o *Process, at, app string) {
 	switch {
-	case !c.read.usable(at+".command") || app != "" && len(o.Command) > 0:
+	case !c.read.usable(at, at+".command", parent(at)+".app") || app != "" && len(o.Command) > 0:
 	case !c.read.given(at + ".command"):
 		c.read.addError(at+".command", "missing: the program and its arguments, for example [python3, -u, worker.py]")
 	case len(o.Command) == 0 || o.Command[0] == "":

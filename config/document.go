@@ -121,6 +121,13 @@ func (r *reader) syntaxError(text []byte, err error) *FieldError {
 		return &FieldError{Source: r.file, Line: i + 1, Message: "not valid YAML: a no-break space, as copied from a web page: replace it with a normal space"}
 	}
 	message := regexp.MustCompile(`^yaml: (line \d+: )?`).ReplaceAllString(err.Error(), "")
+	// Without a space after its colon, a key is read as text, and the parser may fail only in the next line.
+	keyAsText := message == "could not find expected ':'" || message == "mapping values are not allowed in this context"
+	for i := max(n-1, 0); keyAsText && i <= n; i++ {
+		if key := regexp.MustCompile(`^ *(\w+:)[\w\[{"']`).FindSubmatch(lines[i]); key != nil {
+			return &FieldError{Source: r.file, Line: i + 1, Message: fmt.Sprintf("not valid YAML: add a space after %q", key[1])}
+		}
+	}
 	switch {
 	case regexp.MustCompile(`^ *\t`).Match(lines[n]):
 		message = "not valid YAML: a tab at the beginning of the line: indent with spaces"
@@ -128,6 +135,8 @@ func (r *reader) syntaxError(text []byte, err error) *FieldError {
 		message = `not valid YAML: a value that begins with * or @ needs quotes, as in cron: "*/5 * * * *"`
 	case message == "did not find expected key":
 		message = "not valid YAML: this line does not fit the structure above it: indent it like the keys around it"
+	case message == "mapping values are not allowed in this context":
+		message = `not valid YAML: indent this line like the keys around it, or put quotes around a value that contains ": "`
 	default:
 		message = fmt.Sprintf("not valid YAML: %s", message)
 	}

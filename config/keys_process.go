@@ -167,7 +167,7 @@ func processKeys() []key {
 			path: at, kind: section, reload: ActionRoll, optional: true, modes: withProcess(),
 			doc: "The program that runs the tasks.",
 		},
-		{path: at + ".command", kind: list, required: true, shown: "[python3, -u, worker.py]", doc: "The program and its arguments. The program is looked up in PATH or cwd, and is not run through a shell."},
+		{path: at + ".command", kind: list, required: true, aliases: []string{"cmd", "args"}, shown: "[python3, -u, worker.py]", doc: "The program and its arguments. The program is looked up in PATH or cwd, and is not run through a shell."},
 		pathKey(key{
 			path: at + ".cwd", rule: "that of magne-actors", doc: "The working directory of the process.",
 			aliases: []string{"dir", "directory", "workdir", "working_dir", "working_directory", "chdir"},

@@ -4,7 +4,7 @@ package config
 func retryKeys() []key {
 	const at = "pools.<pool>.retry"
 	rows := []key{{
-		path: at, kind: section,
+		path: at, kind: section, aliases: []string{"retries", "max_retries", "attempts"},
 		doc: "The retry policy. A failed job runs again with exponential backoff, and is dead-lettered after its last attempt. See docs/retries.md.",
 	}}
 	forADay := map[string]string{at + ".max_attempts": "20", at + ".max": "4h", at + ".delay": "durable"} // what `init` writes
@@ -28,7 +28,7 @@ func retryKeys() []key {
 // policyKeys returns the keys of a retry policy, which both pools and tasks can have.
 func policyKeys(at string) []key {
 	rows := []key{{
-		path: at + ".max_attempts", kind: whole, def: "5", lo: "1", hi: "1000",
+		path: at + ".max_attempts", kind: whole, def: "5", lo: "1", hi: "1000", aliases: []string{"retries", "max_retries", "attempts"},
 		doc: "The total number of attempts, including the first, before a job is dead-lettered.",
 	}}
 	rows = append(rows, backoff(at, "1s", "30s", "0.5")...)

@@ -105,7 +105,7 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 	case y.Kind == yaml.ScalarNode && y.Tag == "!!null":
 		return map[string]any{}, true // a section whose lines are all commented out
 	}
-	r.fail(p, "%s where keys are expected: %s", nodeName(y), expected(n))
+	r.fail(p, "%s where keys are expected: %s", nodeName(y), expected(n, y))
 	return nil, false
 }
 
@@ -117,14 +117,6 @@ func (r *reader) countValue(p path) bool {
 		r.fail(p, "more than %d values after expanding anchors and aliases: write fewer", maxAliased)
 	}
 	return r.nodes <= r.maxNodes
-}
-
-// expected returns a hint about which keys belong under n.
-func expected(n *node) string {
-	if n.kind == names {
-		return "write " + strings.Trim(n.each.name, "<>") + " names as keys, each with its settings below it"
-	}
-	return "write " + enumerate(n.known(), "or")
 }
 
 func nodeName(y *yaml.Node) string {
@@ -142,8 +134,12 @@ func nodeName(y *yaml.Node) string {
 func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 	out := map[string]any{}
 	seen := map[string]int{}
-	meant := map[string]bool{}
-	for _, e := range r.entries(p, y, 0) {
+	entries := r.entries(p, y, 0)
+	if n.path == "pools" && r.settingAsPool(n.each, p, entries) {
+		return out
+	}
+	var unknown []entry
+	for _, e := range entries {
 		name := e.key.Value
 		c := n.child(name)
 		if c == nil {
@@ -159,17 +155,13 @@ func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 		seen[name] = e.key.Line
 		r.note(q, e.key)
 		if n.child(name) == nil {
-			meant[r.unknown(n, q, name)] = true
+			unknown = append(unknown, e)
 			continue
 		}
 		r.entry(c, q, e, out)
 	}
-	for name := range meant {
-		// The value of a misspelled key is unknown. Mark the intended key as invalid, so that it is
-		// neither reported as missing nor checked with its default.
-		if _, given := seen[name]; name != "" && !given {
-			r.markInvalid(p.add(n.child(name), name).String())
-		}
+	for _, e := range unknown {
+		r.unknown(n, p, e)
 	}
 	return out
 }
@@ -196,34 +188,14 @@ func (r *reader) entry(c *node, q path, e entry, out map[string]any) {
 	}
 }
 
-// unknown records an error for an unknown key, and returns the key that was probably meant, if any.
-// The enclosing section stays valid, so its other values are still checked.
-func (r *reader) unknown(n *node, p path, name string) (near string) {
-	at := r.places[p.String()]
-	note := func(format string, args ...any) {
-		r.errs = append(r.errs, &FieldError{Source: at.source, Path: p.String(), Line: at.line, Column: at.column, Message: fmt.Sprintf(format, args...)})
-	}
-	// Top-level keys that begin with x- are allowed, as a place to define YAML anchors.
-	if len(p) == 1 && strings.HasPrefix(name, "x-") {
-		return ""
-	}
-	if near := n.meant(name); near != "" {
-		note("unknown key: did you mean %s?", near)
-		return near
-	}
-	if homes := r.root.homes(name); len(homes) > 0 && len(homes) <= 4 {
-		note("unknown key here: %s is one", enumerate(homes, "or"))
-		return ""
-	}
-	note("unknown key: remove it, or use %s", enumerate(n.known(), "or"))
-	return ""
-}
-
 // scalar reads a single value.
 func (r *reader) scalar(n *node, p path, y *yaml.Node) (any, bool) {
 	switch {
+	case y.Kind != yaml.ScalarNode && n.kind == list:
+		r.fail(p, "%s where a list is expected: write it like %s", nodeName(y), n.example())
+		return nil, false
 	case y.Kind != yaml.ScalarNode:
-		r.fail(p, "%s where %s is expected", nodeName(y), map[bool]string{true: "a list", false: "a single value"}[n.kind == list])
+		r.fail(p, "%s where a single value is expected: write %s: VALUE", nodeName(y), p[len(p)-1].name)
 		return nil, false
 	case y.Tag == "!!null":
 		r.fail(p, "no value: give it one or remove the key")

@@ -67,17 +67,21 @@ func (n *node) meant(name string) string {
 	return nearest(name, n.known())
 }
 
-// homes returns the paths of all keys called name, to suggest where a misplaced key belongs.
+// homes returns the paths of the least deeply nested keys called name, to suggest where a misplaced key belongs.
 func (n *node) homes(name string) []string {
 	var list []string
-	for _, c := range n.nodes {
-		if c.name == name && c.absent == "" {
-			list = append(list, c.path)
+	for level := []*node{n}; len(level) > 0 && len(list) == 0; {
+		var below []*node
+		for _, c := range level {
+			if slices.Contains(c.known(), name) {
+				list = append(list, c.child(name).path)
+			}
+			below = append(below, c.nodes...)
+			if c.each != nil {
+				below = append(below, c.each)
+			}
 		}
-		list = append(list, c.homes(name)...)
-	}
-	if n.each != nil {
-		list = append(list, n.each.homes(name)...)
+		level = below
 	}
 	return list
 }
