@@ -58,7 +58,7 @@ func (f Func[A, R]) Wait(ctx context.Context, to Caller, id string) (R, error) {
 }
 
 func awaitEnd(ctx context.Context, to Caller, id string) (store.Record, error) {
-	last := "no instance with a job store has replied"
+	last := "no instance with a job store has replied: check that one is running, and that the job's pool has store: true in magne.yaml"
 	for ctx.Err() == nil {
 		// A reply can be lost with a connection, so each request has a time limit of its own.
 		limited, cancel := context.WithTimeout(ctx, 2*store.MaxWait)
@@ -69,6 +69,8 @@ func awaitEnd(ctx context.Context, to Caller, id string) (store.Record, error) {
 		switch {
 		case err == nil && r.State.Final():
 			return r, nil
+		case err == nil && r.State == store.Unknown:
+			last = "it has no record: it is still queued or delayed, the id is wrong, or its pool lacks store: true"
 		case err == nil:
 			last = "its state is " + string(r.State)
 		case failed != nil && (failed.Kind == store.KindUnavailable || failed.State == string(store.Expired)):
@@ -77,7 +79,7 @@ func awaitEnd(ctx context.Context, to Caller, id string) (store.Record, error) {
 			return r, err
 		}
 	}
-	return store.Record{}, fmt.Errorf("magne: job %q has not ended: %s: %w", id, last, ctx.Err())
+	return store.Record{}, fmt.Errorf("magne: no result of job %q: %s: %w", id, last, ctx.Err())
 }
 
 func askStore(ctx context.Context, to Caller, name, id string, more ...any) (r store.Record, err error) {
@@ -116,7 +118,7 @@ func callStore(ctx context.Context, to Caller, m *task.Message, result any) erro
 		raw, err = to.Call(ctx, store.Queue, m)
 	}
 	if errors.Is(err, broker.ErrUnroutable) {
-		err = fmt.Errorf("no instance with a job store has ever been started on this broker: %w", err)
+		err = fmt.Errorf("no instance with a job store has ever been started on this broker: start one whose pool has store: true in magne.yaml: %w", err)
 	}
 	if err != nil {
 		return job.WithoutRequestID(err, m.ID)

@@ -64,3 +64,27 @@ func TestWaitNamesTheJobThatHasFailed(t *testing.T) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
+
+// lastReply cancels the caller's context after one request.
+type lastReply struct {
+	record *store.Record // nil: no reply
+	cancel context.CancelFunc
+}
+
+func (l lastReply) Call(ctx context.Context, _ string, _ *task.Message, _ ...publisher.TaskOption) (json.RawMessage, error) {
+	l.cancel()
+	if l.record == nil {
+		return nil, ctx.Err()
+	}
+	return json.Marshal(l.record)
+}
+
+func TestWaitWithoutARecordNamesTheSetting(t *testing.T) {
+	for _, record := range []*store.Record{nil, {ID: "a", State: store.Unknown}} {
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := magne.Wait[int](ctx, lastReply{record, cancel}, "a")
+		if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "store: true") || strings.Contains(err.Error(), "has not ended") {
+			t.Errorf("got %v, want an error that names store: true and does not say that the job has not ended", err)
+		}
+	}
+}

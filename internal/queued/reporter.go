@@ -248,9 +248,9 @@ func (r *Reporter) warnOnce(cause string) {
 func explain(err error) string {
 	switch {
 	case errors.Is(err, broker.ErrUnroutable):
-		return "no instance with a job store has ever been started on this broker: start one"
+		return "no instance with a job store has ever been started on this broker: start one whose pool has store: true in magne.yaml"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "no instance with a job store has replied in time: check that one is running"
+		return "no instance with a job store has replied in time: check that one is running, and that the job's pool has store: true in magne.yaml"
 	case strings.Contains(err.Error(), job.StoreRequest):
 		return fmt.Sprintf("%v; check `magne-actors status`", err)
 	}

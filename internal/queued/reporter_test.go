@@ -83,6 +83,9 @@ func TestOnlyOneSendWaitsForAMissingInstance(t *testing.T) {
 		if took := time.Since(began); took != replyTimeout || len(f.warnings) != 1 || len(f.reports) != 4 {
 			t.Errorf("got %v, %q and %d requests, want one timeout, one warning and 4 requests", took, f.warnings, len(f.reports))
 		}
+		if got := strings.Join(f.warnings, "\n"); !strings.Contains(got, "store: true") {
+			t.Errorf("got %q, want a warning that names store: true", got)
+		}
 		<-time.After(backoff)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -89,7 +89,7 @@ const TimeoutError = sharedClass(
   class extends Error {
     /** @param {string} id @param {number} wait @param {string} [cause] */
     constructor(id, wait, cause = 'it is still queued or running') {
-      super(`job ${id} has not ended within ${wait} s: ${cause}`)
+      super(`job ${id}: no result within ${wait} s: ${cause}`)
       this.name = 'TimeoutError'
       this.id = id
     }

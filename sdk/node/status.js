@@ -14,6 +14,7 @@ const LARGEST_PAGE = 1000
 const LONGEST_REQUEST = 10 // seconds; an instance replies to magne.wait after this time at the latest
 const REPLY_TIME = 2 // seconds that wait allows for a reply to arrive
 const CLOCK_SKEW = 60 // seconds by which the instance's clock may be ahead before it drops requests as expired
+const NO_RECORD = 'it has no record: it is still queued or delayed, the id is wrong, or its pool lacks `store: true`'
 
 /** The job store cannot be reached: no instance has one, its database is down, or the broker is unreachable. */
 const StoreUnavailable = sharedClass(
@@ -52,7 +53,8 @@ class Store {
     const reply = await this.#replyTo(newRequest(task, args, wait, kwargs), wait)
     if (!reply) {
       throw new Interrupted(
-        `no instance with a job store has replied within ${Math.ceil(wait)} s: check that one is running`,
+        `no instance with a job store has replied within ${Math.ceil(wait)} s: ` +
+          "check that one is running, and that the job's pool has `store: true` in magne.yaml",
       )
     }
     const { state, result, error } = JSON.parse(reply.toString())
@@ -102,7 +104,7 @@ class Store {
       try {
         const record = await this.request('magne.wait', [id, hold], hold + REPLY_TIME)
         if (hasEnded(record)) return record
-        cause = `its state is ${record.state}`
+        cause = record.state === 'unknown' ? NO_RECORD : `its state is ${record.state}`
       } catch (e) {
         if (!(e instanceof StoreUnavailable)) throw e
         const restarting = !first && !(e.cause instanceof Unroutable) // the broker was reachable at first

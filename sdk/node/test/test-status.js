@@ -110,3 +110,14 @@ test('an expired request names the clocks', async () => {
     message: /synchronize the clocks/,
   })
 })
+
+test('wait without a record names the setting', async () => {
+  const unknown = Buffer.from(JSON.stringify({ state: 'done', result: { state: 'unknown' } }))
+  for (const reply of [undefined, unknown]) {
+    const store = new Store(async () => ({ reply: Promise.resolve(reply) }))
+    await assert.rejects(store.finalRecord('a', 0), {
+      name: 'TimeoutError',
+      message: /^job a: no result within 0 s: .*`store: true`/,
+    })
+  }
+})

@@ -253,7 +253,7 @@ def result(job: Job, reply: Optional[bytes]) -> Any:
 
 
 def timed_out(id: str, seconds: float, cause: str) -> JobTimeout:
-    late = JobTimeout(f"job {id} has not ended within {seconds:g} s: {cause}")
+    late = JobTimeout(f"job {id}: no result within {seconds:g} s: {cause}")
     late.id = id
     return late
 

@@ -22,6 +22,7 @@ _UNFINISHED = ("unknown", "running", "waiting")
 _LONGEST_REQUEST = 10.0  # seconds; an instance replies to magne.wait after this time at the latest
 _REPLY_TIME = 2.0  # seconds that `wait` allows for a reply to arrive
 _CLOCK_SKEW = 60.0  # seconds by which the instance's clock may be ahead before it drops requests as expired
+_NO_RECORD = "it has no record: it is still queued or delayed, the id is wrong, or its pool lacks `store: true`"
 
 
 class _Publisher(Protocol):
@@ -194,7 +195,9 @@ async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
         raise _unavailable(f"cannot reach the job store: {cause}", temporary=isinstance(reply, Unknown)) from reply
     if reply is None:
         raise _unavailable(
-            f"no instance with a job store has replied within {patience:g} s: check that one is running", temporary=True
+            f"no instance with a job store has replied within {patience:g} s: "
+            "check that one is running, and that the job's pool has `store: true` in magne.yaml",
+            temporary=True,
         )
     data = json.loads(reply)
     error = data.get("error") or {}
@@ -232,7 +235,7 @@ async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool
             if record["state"] not in _UNFINISHED:
                 return record
             pause = 0.0
-            cause = f"its state is {record['state']}"
+            cause = _NO_RECORD if record["state"] == "unknown" else f"its state is {record['state']}"
         except StoreUnavailable as e:
             # A broker that was reachable at first is presumably restarting.
             restarting = not first and not isinstance(e.__cause__, Unroutable)

@@ -79,6 +79,12 @@ class Requests(unittest.TestCase):
         ):
             self.assertEqual(self.jobs.wait("a", same, timeout=600), DAY)
 
+    def test_wait_without_a_record_names_the_setting(self) -> None:
+        with replying(None, record("unknown")):
+            for cause in "no instance with a job store has replied", "it has no record":
+                message = f"^job a: no result within 0 s: {cause}.*`store: true`"
+                self.assertRaisesRegex(JobTimeout, message, self.jobs.wait, "a", timeout=0)
+
     def test_an_expired_request_names_the_clocks(self) -> None:
         with replying({"state": "expired", "error": {"kind": "expired"}}, record("expired")):
             self.assertRaisesRegex(StoreUnavailable, "synchronize the clocks", self.jobs.status, "a")
