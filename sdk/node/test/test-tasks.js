@@ -142,3 +142,12 @@ test('a schema that changes its own output gets one warning', async (t) => {
   await send(define('cents', { input: { '~standard': { validate: (n) => ({ value: 100 * Number(n) }) } } }))
   assert.equal(warn.mock.callCount(), 1)
 })
+
+test('a name that no job can have gets a warning', (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+  const worker = new Worker()
+  worker.task('reports.daily', () => {})
+  worker.task('daily report', () => {})
+  assert.equal(warn.mock.callCount(), 1)
+  assert.match(String(warn.mock.calls[0].arguments[0]), /^task "daily report": want a name of .*rename it$/)
+})

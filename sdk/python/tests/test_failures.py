@@ -13,6 +13,15 @@ class Failures(unittest.TestCase):
         self.check_reason(ValueError("no"), RetryPolicy(retry_on=["Index*"]), "discarded")
         self.check_reason(ValueError("no"), RetryPolicy(discard_on=[LookupError]), "max_attempts")
 
+    def test_a_name_that_no_job_can_have_gets_a_warning(self) -> None:
+        worker = Worker()
+        with self.assertLogs("magne_worker") as logs:
+            worker.add(lambda: 1, "reports.daily")
+            worker.add(lambda: 2, "daily report")
+        (warning,) = logs.output
+        self.assertRegex(warning, "task 'daily report': want a name of .*rename it$")
+        self.assertEqual(Jobs.fake("work", worker=worker).call("reports.daily"), 1)
+
     def check_reason(self, error: Exception, policy: RetryPolicy, reason: str) -> None:
         worker = Worker()
 
