@@ -2,11 +2,11 @@ package actors
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -180,7 +180,7 @@ func (b *observer) warnings(now time.Time) []supervisor.Warning {
 	}
 	return []supervisor.Warning{{
 		Kind: warnRecordsDropped, Name: storeName(b.store),
-		Cause:  fmt.Sprintf("%d changes of job records were dropped, because the database was unavailable or too slow. The jobs were not affected.", b.dropped),
+		Cause:  display.CountPhrase(b.dropped, "change of a job record was", "changes of job records were") + " dropped, because the database was unavailable or too slow. The jobs were not affected.",
 		Remedy: "Check the database. The records of those jobs are missing, or show an earlier state.",
 	}}
 }

@@ -335,7 +335,7 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 	case !s.Consuming && v.known && v.queue.Ready == 0:
 		return Connecting, true, because("has no consumer yet, and its queue is empty", lastError)
 	case !s.Consuming && v.known:
-		return Connecting, false, because(fmt.Sprintf("is not consuming although %d messages wait in queue %q", v.queue.Ready, s.Queue), lastError)
+		return Connecting, false, because(fmt.Sprintf("is not consuming although %s in queue %q", messagesWait(v.queue.Ready), s.Queue), lastError)
 	case !s.Consuming:
 		return Connecting, false, because(fmt.Sprintf("is not consuming, and the length of queue %q is unknown", s.Queue), lastError)
 	case v.known && v.queue.Consumers == 0 && since.Before(v.at) && (v.queue.Ready > 0 || v.stall.stalled()):
@@ -347,8 +347,8 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 	case s.Paused:
 		return Paused, true, fmt.Sprintf("is full: %d in flight, high %d, resumes at %d", s.InFlight, s.High, s.Low)
 	case v.stall.stalled():
-		return Stalled, false, fmt.Sprintf("has received nothing for %v although %d messages wait in queue %q and only %d of %d are in flight",
-			v.stall.last.Sub(v.stall.since).Round(time.Second), v.queue.Ready, s.Queue, s.InFlight, s.High)
+		return Stalled, false, fmt.Sprintf("has received nothing for %v although %s in queue %q and only %d of %d %s in flight",
+			v.stall.last.Sub(v.stall.since).Round(time.Second), messagesWait(v.queue.Ready), s.Queue, s.InFlight, s.High, display.Plural(s.InFlight, "is", "are"))
 	case s.InFlight == 0 && v.known && v.queue.Ready == 0:
 		return Idle, true, "is idle: its queue is empty"
 	}

@@ -3,10 +3,10 @@ package health
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -61,11 +61,11 @@ func (p Pool) Finding() (text string, starved bool) {
 		return "the queue length is unknown", false
 	case *p.Messages == 0:
 		return "no message waits", false
-	case *p.Messages == 1:
-		return "1 message waits", false
 	}
-	return fmt.Sprintf("%d messages wait", *p.Messages), false
+	return messagesWait(*p.Messages), false
 }
+
+func messagesWait(n int) string { return display.CountPhrase(n, "message waits", "messages wait") }
 
 // State says what a pool is doing.
 type State string
