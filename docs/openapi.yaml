@@ -738,6 +738,15 @@ components:
         settled: {type: integer, description: Sum over the pools.}
         dead_lettered: {type: integer, description: Of settled.}
         restarts: {type: integer, description: Sum over the nodes.}
+        store_requests:
+          type: object
+          description: The part of these sums that counts requests to the job store, not jobs. Absent if there were none.
+          required: [in_flight, running, settled]
+          properties:
+            in_flight: {type: integer}
+            running: {type: integer}
+            settled: {type: integer}
+            dead_lettered: {type: integer}
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: They do not change health.}
         problems: {type: array, items: {$ref: "#/components/schemas/Unhealthy"}, description: All nodes that are not healthy.}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -25,6 +26,9 @@ type Status struct {
 	Dead     int64 `json:"dead_lettered,omitempty"` // how many of Settled became dead letters
 	Restarts int64 `json:"restarts"`                // sum over all nodes
 
+	// StoreRequests is the part of those sums that belongs to the built-in pool that answers requests about jobs.
+	StoreRequests Counts `json:"store_requests,omitzero"`
+
 	// Pools holds the condition of each pool, without the per-minute history.
 	Pools []PoolWork `json:"pools,omitempty"`
 	// Warnings do not change Health, because restarting the instance would not help.
@@ -34,6 +38,20 @@ type Status struct {
 	// Suspended lists the routers that an operator has paused. They do not affect Health. Their
 	// last_error says who paused them.
 	Suspended []Problem `json:"suspended,omitempty"`
+}
+
+// Counts are the figures of a Status for some of its pools.
+type Counts struct {
+	InFlight int64 `json:"in_flight"`
+	Running  int64 `json:"running"`
+	Settled  int64 `json:"settled"`
+	Dead     int64 `json:"dead_lettered,omitempty"`
+}
+
+// Jobs returns the figures of the user's own pools.
+func (s *Status) Jobs() Counts {
+	r := s.StoreRequests
+	return Counts{InFlight: s.InFlight - r.InFlight, Running: s.Running - r.Running, Settled: s.Settled - r.Settled, Dead: s.Dead - r.Dead}
 }
 
 // Problem is a node that is not healthy.
@@ -96,8 +114,16 @@ func (s *Status) add(n *supervisor.Node) {
 	case n.State == treenode.Suspended && n.HeldBy != treenode.HeldByParking: // a parked pool is already listed under Problems
 		s.Suspended = append(s.Suspended, Problem{ID: n.ID, Kind: n.Kind, State: n.State, LastError: n.Detail, HeldBy: n.HeldBy})
 	}
+	before := s.Jobs()
 	for _, c := range n.Children {
 		s.add(c)
+	}
+	if id, _ := CutReplica(n.ID); id == store.Queue {
+		r := &s.StoreRequests
+		r.InFlight = s.InFlight - before.InFlight
+		r.Running = s.Running - before.Running
+		r.Settled = s.Settled - before.Settled
+		r.Dead = s.Dead - before.Dead
 	}
 }
 

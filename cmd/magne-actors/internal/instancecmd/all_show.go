@@ -33,7 +33,8 @@ func statusOfAll(ctx context.Context, l *runner, c *fleet.Client, strict bool) e
 	for _, r := range g.done() {
 		s := r.Result
 		role := map[bool]string{true: "leader", false: "member"}[r.Leads]
-		table.Row(who(r.Identity), role, healthCell(s), s.Running, s.InFlight, s.Settled, s.Dead, s.Restarts, display.Word(s.Version))
+		jobs := s.Jobs()
+		table.Row(who(r.Identity), role, healthCell(s), jobs.Running, jobs.InFlight, jobs.Settled, jobs.Dead, s.Restarts, display.Word(s.Version))
 		for _, p := range slices.Concat(s.Problems, s.Suspended) {
 			fmt.Fprintf(&notes, "%s: %s\n", who(r.Identity), treeview.Clean(strings.TrimSuffix(p.ID+" is "+p.State+": "+p.LastError, ": ")))
 		}

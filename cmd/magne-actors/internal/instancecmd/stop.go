@@ -86,8 +86,8 @@ func (l *runner) startShutdown(ctx context.Context, pid int) (*os.Process, error
 func waitingFor(s *control.Status) string {
 	var text string
 	switch {
-	case s.Running > 0:
-		text = "waiting for " + display.Count(s.Running, "running job")
+	case s.Jobs().Running > 0:
+		text = "waiting for " + display.Count(s.Jobs().Running, "running job")
 	case s.Stopping:
 		text = "waiting for the shutdown that has already begun"
 	default:

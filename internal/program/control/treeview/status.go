@@ -84,7 +84,9 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, display.Since(s.Since, now), gap,
 		headline(s, o), suspended(pausedPools(s)))
 	fmt.Fprintf(&b, "%s, %s\n", display.Count(s.Nodes, "node"), display.Count(s.Restarts, "restart"))
-	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", display.Count(s.Running, "job"), s.InFlight, s.Settled, deadLetters(s.Dead))
+	jobs := s.Jobs()
+	fmt.Fprintf(&b, "%s running, %s in flight, %d settled%s\n",
+		display.Count(jobs.Running, "job"), display.CountPhrase(jobs.InFlight, "delivery", "deliveries"), jobs.Settled, deadLetters(jobs.Dead))
 	var queued control.QueuedCounter
 	for i := range s.Pools {
 		if p := &s.Pools[i]; p.Listed(s.Warnings) {

@@ -1,9 +1,15 @@
 package treeview
 
 import (
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 func TestPoolLineCountsTheJobsThatItsSentenceLacks(t *testing.T) {
@@ -16,5 +22,23 @@ func TestPoolLineCountsTheJobsThatItsSentenceLacks(t *testing.T) {
 		if got := waitingJobs(p, new(control.QueuedCounter).Pool(p)); got != want {
 			t.Errorf("%s: got %q, want %q", condition, got, want)
 		}
+	}
+}
+
+func TestStatusDoesNotCountRequestsToTheJobStore(t *testing.T) {
+	pool := func(id string, n int64) *supervisor.Node {
+		return &supervisor.Node{ID: id, Children: []*supervisor.Node{
+			{Kind: treenode.Router, InFlight: &n, Settled: &n, Dead: &n},
+			{Kind: treenode.Pool, Children: []*supervisor.Node{{Kind: treenode.Worker, Running: &n}}},
+		}}
+	}
+	root := &supervisor.Node{Children: []*supervisor.Node{pool(store.Queue+"@1", 2), pool("work@1", 1), pool(store.Queue+"@2", 4)}}
+	s := control.StatusOf(fleet.Identity{}, root)
+	const want = "\n1 job running, 1 delivery in flight, 1 settled, including 1 dead letter "
+	if got := Status(&s, time.Time{}, Options{}); !strings.Contains(got, want) {
+		t.Errorf("got:\n%s\nwant %q", got, want)
+	}
+	if s.Running != 7 || s.InFlight != 7 || s.Settled != 7 || s.Dead != 7 {
+		t.Errorf("got %+v, want the sums over all pools for JSON", s)
 	}
 }
