@@ -196,6 +196,12 @@ func (s runtime) Restore(ctx context.Context, id, queue string) (restored bool, 
 	}
 }
 
+// Restorable reports whether the job has a cancellation that Restore would undo.
+func (s runtime) Restorable(ctx context.Context, id string) (bool, error) {
+	current, err := s.current(ctx, id, "")
+	return slices.ContainsFunc(current, (*row).awaitsCancellation), err
+}
+
 // restore gives a record the state that it had before its cancellation, unless it has changed since it was read.
 func (s *Store) restore(ctx context.Context, r *row) error {
 	const unchanged = " WHERE id = $1 AND version = $2"

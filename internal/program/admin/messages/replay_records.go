@@ -54,23 +54,31 @@ func (r *replay) restore(ctx context.Context, c *Client) error {
 			selected = append(selected, durable.Message{ID: id, Queue: r.queue.Work})
 		}
 	}
-	for some := range slices.Chunk(selected, jobsPerBatch) {
-		ids := r.records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
-		r.result.Restored += len(ids)
-		if isStalled(r.records.err) {
-			return storeError{r.records.err}.explained("some ids have no dead letter, and it is unknown whether their cancellations are undone")
-		}
-		for _, id := range ids {
-			delete(c.missing, id)
-		}
+	restored, err := c.restore(ctx, r.records, selected)
+	r.result.Restored = len(restored)
+	if isStalled(r.records.err) {
+		return storeError{r.records.err}.explained("some ids have no dead letter, and it is unknown whether their cancellations are undone")
+	}
+	for _, id := range restored {
+		delete(c.missing, id)
+	}
+	return err
+}
+
+// restore undoes the cancellations of those jobs that have not reached a worker since, and returns their ids, even
+// together with an error. A failure of the job store is left in records.
+func (c *Client) restore(ctx context.Context, records *records, jobs []durable.Message) (restored []string, err error) {
+	for some := range slices.Chunk(jobs, jobsPerBatch) {
+		ids := records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
+		restored = append(restored, ids...)
 		const stillMarked = "a job that was cancelled with `cancel --all` may still become a dead letter"
 		if err := c.unmark(ctx, ids); errors.Is(err, fleet.ErrNoLeader) {
-			return exit.Failed(exit.CodeError, fmt.Errorf(stillMarked+": %w", err), "if it does, run the command again")
+			return restored, exit.Failed(exit.CodeError, fmt.Errorf(stillMarked+": %w", err), "if it does, run the command again")
 		} else if err != nil { // usual without a fleet, or without permissions on it
 			c.warn(fmt.Sprintf(stillMarked+", and needs another replay then: %v", err))
 		}
 	}
-	return nil
+	return restored, nil
 }
 
 // unmark removes ids from the fleet's list of cancelled jobs.

@@ -94,6 +94,7 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 		records := p.Store.Runtime(durable.Access{})
 		o.ListJobs = p.listJobs
 		o.WaitingKind = records.WaitingKind
+		o.Restorable = records.Restorable
 		o.SplitWaiting = records.SplitWaiting
 		o.CancelAll = records.CancelAll
 		o.OwnLetters = records.OwnLetters

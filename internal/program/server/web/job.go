@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // jobView is the data of the view of one job: its record, and the places where its id was found.
@@ -24,6 +25,8 @@ type jobView struct {
 	Invalid   string // why no job can have this id
 	Failure   string // why the record could not be read
 	Timeline  timeline
+
+	Restorable bool // the job is cancelled and has not reached a worker since
 
 	Running   []control.Task // on this instance
 	Search    *jobSearch     // the latest search of the queues; its At is zero if there was none
@@ -54,6 +57,9 @@ func (p *Page) job(f *frame, r *http.Request) any {
 		}
 		if v.State == store.Waiting {
 			v.kind, _ = p.o.WaitingKind(ctx, id) // without it, the view says "Waiting"
+		}
+		if v.State == store.Cancelled && p.o.Restorable != nil && p.mayRestore(v.Queue) {
+			v.Restorable, _ = p.o.Restorable(ctx, id) // without it, the button appears at the next refresh
 		}
 		v.Timeline = timelineOf(r, v)
 		f.extraRest = time.Duration(len(v.Steps)) * restPerStep
@@ -88,7 +94,7 @@ func (v *jobView) Version() string {
 func (v *jobView) deadLetter() *deadMatch {
 	for _, m := range slices.Backward(v.Search.Dead) {
 		fits := !m.ofOtherJob && m.Queue == v.Queue && (v.Error == nil || m.Reason == v.Error.Reason)
-		if !v.Recorded() || v.MayBeDead() && fits {
+		if !v.Recorded() || v.MayBeDead() && !v.Restorable && fits {
 			return &m
 		}
 	}
@@ -172,4 +178,35 @@ func (p *Page) cancelJob(_ http.ResponseWriter, r *http.Request) (string, error)
 		return "", fmt.Errorf("the job was not cancelled: it has already ended in the state %s", record.State)
 	}
 	return "The job was told to stop.", nil
+}
+
+// mayRestore reports whether the web UI offers to undo the cancellations in a queue. It cannot do that for Celery or
+// Dramatiq. A job that had no record when it was cancelled has no queue, and may belong to any pool.
+func (p *Page) mayRestore(queue string) bool {
+	frameworks := p.revokingQueues()
+	hasPool := false
+	for _, pool := range p.o.Source.Work().Pools {
+		hasPool = hasPool || pool.Queue == queue
+		if target := codec.DramatiqForward(pool.Queue); target != "" {
+			frameworks[target] = true
+		}
+	}
+	if queue == "" {
+		return len(frameworks) == 0
+	}
+	return hasPool && !frameworks[queue]
+}
+
+func (p *Page) restoreJob(_ http.ResponseWriter, r *http.Request) (string, error) {
+	id := r.PostFormValue("job")
+	if err := store.CheckID(id); err != nil {
+		return "", err
+	}
+	switch restored, err := p.o.Messages.Restore(detached(r), r.PostFormValue("queue"), []string{id}); {
+	case err != nil:
+		return "", err
+	case len(restored) == 0:
+		return "", errors.New("nothing was changed: the job is no longer cancelled, or has become a dead letter that you can replay")
+	}
+	return "The cancellation is undone.", nil
 }

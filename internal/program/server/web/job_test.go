@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -117,6 +118,32 @@ func TestJobPageActsOnlyOnItsOwnDeadLetter(t *testing.T) {
 		v.Record = store.Record{ID: deadID, State: store.Failed, Queue: v.Search.Dead[0].Queue}
 		if got := v.deadLetter() != nil; got != c.buttons {
 			t.Errorf("%+v: got buttons: %t", c, got)
+		}
+	}
+}
+
+func TestOnlySomeCancellationsCanBeUndone(t *testing.T) {
+	celery := control.PoolWork{Queue: "default", Revokes: true}
+	dramatiq := control.PoolWork{Queue: "mail.DQ"}
+	for name, c := range map[string]struct {
+		queue string
+		other control.PoolWork
+		want  bool
+	}{
+		"own pool":                  {"mail", celery, true},
+		"pool of another instance":  {"elsewhere", celery, false},
+		"Celery":                    {"default", celery, false},
+		"Dramatiq":                  {"mail", dramatiq, false},
+		"no queue":                  {"", control.PoolWork{Queue: "other"}, true},
+		"no queue, beside Celery":   {"", celery, false},
+		"no queue, beside Dramatiq": {"", dramatiq, false},
+	} {
+		s := newShop()
+		s.work.Pools = append(s.work.Pools, c.other)
+		s.jobs.records = []store.Record{{ID: "later", State: store.Cancelled, Queue: c.queue}}
+		s.Options.Restorable = func(context.Context, string) (bool, error) { return true, nil }
+		if got := strings.Contains(text(s.page(t), "job?id=later"), "Undo cancellation"); got != c.want {
+			t.Errorf("%s: got the button: %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -167,16 +169,21 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 		}
 		reasons[j.queue][j.id] = j.reason
 	}
+	anyway := r.PostForm.Has("anyway")
 	var n, inChords int
+	if err == nil && anyway {
+		n, err = p.restoreJobs(detached(r), reasons)
+	}
+	restored := n
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
 		if of := reasons[q.Work]; len(of) > 0 && q.Work != "" && err == nil {
 			var out messages.ReplayResult
-			out, err = p.o.Messages.Replay(detached(r), messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: r.PostForm.Has("anyway")})
+			out, err = p.o.Messages.Replay(detached(r), messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: anyway})
 			n += out.Replayed
 			inChords += out.InChords
 		}
 	}
-	if n > 0 {
+	if n > restored {
 		p.dead.Store(nil) // it lists messages that are gone
 	}
 	others := "The others have no dead letter in a pool of this instance, or ended with an expected error."
@@ -184,7 +191,31 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 		others += " The later jobs of a chain need none: they run after the replayed job."
 	}
 	done, err := bulkOutcome("Replayed", n, confirmed, others, err)
+	if restored > 0 && err == nil {
+		done += " " + display.Quantity(restored, "job") + display.Plural(restored,
+			" was not a dead letter yet, and runs when it is due.", " were not dead letters yet, and run when they are due.")
+	}
 	return withChordWarning(done, inChords), err
+}
+
+// restoreJobs undoes the cancellations of the jobs that are not dead letters yet, and removes those jobs from
+// reasons. It must precede the replay, which would otherwise take an earlier job's dead letter with the same id.
+func (p *Page) restoreJobs(ctx context.Context, reasons map[string]map[string]string) (n int, err error) {
+	for queue, of := range reasons {
+		ids := slices.DeleteFunc(slices.Collect(maps.Keys(of)), func(id string) bool { return of[id] != job.Cancelled })
+		if len(ids) == 0 || !p.mayRestore(queue) {
+			continue
+		}
+		restored, err := p.o.Messages.Restore(ctx, queue, ids)
+		n += len(restored)
+		if err != nil {
+			return n, err
+		}
+		for _, id := range restored {
+			delete(of, id)
+		}
+	}
+	return n, nil
 }
 
 // bulkOutcome reports that n of the confirmed jobs were changed. others explains the rest.

@@ -49,6 +49,7 @@ type Messages interface {
 	ReadDead(ctx context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
 	FindDead(ctx context.Context, queue, id string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
 	Replay(ctx context.Context, which messages.Selection) (messages.ReplayResult, error)
+	Restore(ctx context.Context, queue string, ids []string) (restored []string, err error)
 	Drop(ctx context.Context, which messages.Selection) (int, error)
 	Export(ctx context.Context, which messages.Selection, to io.Writer) (int, error)
 	ReadDelayed(ctx context.Context, see func(*broker.Delivery, messages.DelayedJob)) (messages.Coverage, error)
@@ -73,9 +74,10 @@ type Options struct {
 	ListJobs     func(ctx context.Context, f store.Filter, only durable.WaitingKind) (store.Page, []durable.WaitingKind, error)
 	SplitWaiting func(ctx context.Context, f store.Filter) (map[string]durable.WaitingRecords, error)
 	WaitingKind  func(ctx context.Context, id string) (durable.WaitingKind, error)
-	// CancelAll and OwnLetters are the job store's methods too, and are required for actions on jobs.
+	// CancelAll, OwnLetters and Restorable are the job store's methods too, and are required for actions on jobs.
 	CancelAll  func(ctx context.Context, ids []string) (int, error)
 	OwnLetters func(ctx context.Context, letters []durable.Message) ([]bool, error)
+	Restorable func(ctx context.Context, id string) (bool, error)
 	// Tasks is nil without a job store.
 	Tasks TaskRecords
 
@@ -133,6 +135,7 @@ func New(o Options) *Page {
 	p.show("fleet", "fleet", p.fleet)
 	p.act("job/search", guest, p.exclusive(p.searchQueues))
 	p.act("job/cancel", operator, p.cancelJob)
+	p.act("job/restore", operator, p.restoreJob)
 	p.act("job/replay", operator, p.exclusive(p.replayJob))
 	p.act("job/delete", operator, p.exclusive(p.deleteJob))
 	p.act("job/start", operator, p.exclusive(p.startJob))

@@ -1,0 +1,81 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+var restoreForm = regexp.MustCompile(`(?s)action="job/restore".*?name="job" value="([^"]*)".*?name="queue" value="([^"]*)"`)
+
+// TestPageUndoesCancellations lets cancelled jobs run, both before and after they have become dead letters.
+func TestPageUndoesCancellations(t *testing.T) {
+	testenv.Slow(t)
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		a := instance.Start(t, instance.Setup{
+			URL: r.URL, Top: fmt.Sprintf("store: {url: %q}", "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")),
+			Pools: "shop: {store: true, tasks: {echo: {builtin: echo}}}",
+		})
+		v := visit{t: t, app: a, queues: r}
+		echo := magne.Job[int]{Name: "echo", Queue: "shop", RecordQueued: true}
+		m, err := magne.Start(t.Context(), magne.Options{URL: r.URL}, echo)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.Stop(t.Context())
+		send := func(id string, arg int, options ...magne.Option) {
+			if _, err := echo.Send(t.Context(), m, arg, append(options, magne.ID(id))...); err != nil {
+				t.Fatal(err)
+			}
+			v.await(id, store.Waiting)
+		}
+
+		a.Look(0, "pause", "shop")
+		send("dead", 1)
+		send("reused", 1, magne.Replace())
+		v.request(http.MethodPost, "jobs/cancel", "filter=&count=2", "Cancelled 2 jobs.")
+		a.Look(0, "resume", "shop")
+		a.Settled("shop", 2)
+		if page := v.request(http.MethodGet, "job?id=dead", "", "Cancelled."); strings.Contains(page, "Undo cancellation") {
+			t.Error("got the button for a job that is a dead letter")
+		}
+		v.request(http.MethodPost, "job/restore", "job=dead&queue=shop", "Nothing was changed")
+
+		a.Look(0, "pause", "shop") // no job becomes a dead letter, however slow the test is
+		due := time.Now().Add(4 * time.Second).Truncate(time.Second)
+		send("later", 2, magne.At(due))
+		send("reused", 2, magne.At(due), magne.Replace())
+		send("single", 2, magne.At(due))
+		a.Look(0, "publish", "--id", "unrecorded", "--at", due.Format(time.RFC3339), "echo", "2")
+		v.request(http.MethodPost, "jobs/cancel", "filter=&count=3", "Cancelled 3 jobs.")
+		v.request(http.MethodPost, "job/cancel", "job=unrecorded", "The job is cancelled.")
+		for _, id := range []string{"single", "unrecorded"} {
+			form := restoreForm.FindStringSubmatch(v.request(http.MethodGet, "job?id="+id, "", "Undo cancellation"))
+			v.request(http.MethodPost, "job/restore", "job="+form[1]+"&queue="+form[2], "The cancellation is undone.")
+		}
+		v.request(http.MethodGet, "jobs?state=cancelled", "", "Replay 3 cancelled jobs")
+		v.request(http.MethodPost, "jobs/replay", "filter=state%3Dcancelled&count=3&anyway=", "Replayed 3 jobs. 2 jobs were not dead letters yet")
+		r.Holds(instance.Dead("shop"), 1) // that of the first job with the id reused
+
+		a.Look(0, "resume", "shop")
+		for _, id := range []string{"later", "reused", "single", "unrecorded"} {
+			v.await(id, store.Done)
+			if got, err := magne.Status(t.Context(), m, id); err != nil || got.Started.Before(due) || got.Attempt != 1 || string(got.Result) == "1" {
+				t.Errorf("%s: got %+v, %v, want one attempt with the argument 2 from %v on", id, got, err, due)
+			}
+		}
+		v.await("dead", store.Done)
+		a.Settled("shop", 2+5)
+		r.Holds("shop", 0)
+		r.Holds(instance.Dead("shop"), 1)
+	})
+}
