@@ -89,7 +89,7 @@ func TestPageRetries(t *testing.T) {
 	v.Sees("Retrying.", "Traceback (most recent call last)", "in reserve")
 
 	v.openView("jobs?state=retrying")
-	v.Sees("Scheduled\n0", "Retrying\n4", "Cancel 4 retrying jobs")
+	v.Sees("Retrying\n4", "Cancel 4 retrying jobs")
 	testenv.Eventually(t, "the filter suggests the task", func() (bool, any) {
 		names := v.Eval(`[...document.querySelector("[name=task]").list.options].map((option) => option.value)`)
 		return names == "reserve", names

@@ -86,7 +86,7 @@ func (v visit) jobsThatHaveNotStarted() {
 	v.openView("job?id=unrecorded")
 	v.Sees("Delayed, as of", "publish --queue shop echo")
 	v.Click("Jobs")
-	v.Sees("Queued\n2", "Scheduled\n2", "1 more queued job in shop", "1 more job in the Delayed view", "not started yet", "delayed, due in")
+	v.Sees("Queued\n2", "Scheduled\n1", "1 more queued job in shop", "See all delayed jobs", "not started yet", "delayed, due in")
 	if got, err := magne.Counts(v.t.Context(), m, "shop"); err != nil || got.Queued != 2 || got.Waiting != 2 {
 		v.t.Errorf("counts: got %+v, %v, want 2 queued and 2 waiting", got, err)
 	}

@@ -237,7 +237,6 @@ func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string,
 		return "", errors.New("these jobs have changed since they were shown, so nothing was done: read them again")
 	}
 	n, err := do(b.tasks)
-	p.lengths.unlisted.Store(nil)
 	if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
 		p.delayed.Store(nil) // the old snapshot lists jobs that are gone
 	}

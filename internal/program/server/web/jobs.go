@@ -37,6 +37,8 @@ type jobsView struct {
 	Failure  string
 	// Links to other pages, or "".
 	First, Next string
+
+	LinksToDelayed bool // the list may lack delayed jobs that have no record
 }
 
 func (p *Page) jobs(f *frame, r *http.Request) any {
@@ -44,7 +46,6 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	q := r.URL.Query()
 	filter, err := filterOf(q, f)
 	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, Filtered: err != nil || filter != store.Filter{After: filter.After}}
-	delayed := p.prepareDelayed(r.Context(), f, filter)
 	var records recordCounts
 	if !v.HasStore {
 		records.waiting = map[string]durable.WaitingRecords{}
@@ -56,14 +57,12 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	}
 	v.Bulk = bulkOf(r.URL.Query(), filter, records)
 	p.excludeRevoked(r.Context(), &v.Bulk, filter)
-	v.Unlisted = p.countUnlisted(f, filter, records, delayed)
+	v.Unlisted = countUnlisted(f, filter, records)
 	v.Tabs = v.tabLinks(r.URL.Query(), records)
 	if !tabOf(q).includes(durable.WaitingQueued) {
 		v.Unlisted.Queued = nil
 	}
-	if !tabOf(q).includes(durable.WaitingScheduled) {
-		v.Unlisted.Delayed = 0
-	}
+	v.LinksToDelayed = tabOf(q).kind == durable.WaitingScheduled || tabOf(q).includes(durable.WaitingScheduled) && f.Delayed > 0
 	return v
 }
 

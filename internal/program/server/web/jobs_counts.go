@@ -2,15 +2,13 @@ package web
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// This file counts the jobs of the Jobs view. A queued or delayed job may or may not have a record, and counts once.
+// This file counts the jobs of the Jobs view. A queued job may or may not have a record, and counts once.
 
 // recordCounts are the numbers of records that match the filters. A map is nil if counting has failed.
 type recordCounts struct {
@@ -46,12 +44,10 @@ func (c recordCounts) of(t tab) (n int64, known bool) {
 // isCapped reports whether the state may have more records than were counted.
 func (c recordCounts) isCapped(state store.State) bool { return c.states[state] >= store.MaxCount }
 
-// unlisted counts the jobs that the broker has beyond those with a waiting record.
+// unlisted counts the queued jobs that the broker has beyond those with a waiting record.
 type unlisted struct {
 	Queued  []unlistedQueue
-	Delayed int64
-
-	queuedUnknown, delayedUnknown bool // the broker has not reported all lengths
+	partial bool // the broker has not reported all lengths
 }
 
 type unlistedQueue struct {
@@ -61,17 +57,13 @@ type unlistedQueue struct {
 
 // of returns the number of unlisted jobs under a tab, and whether there may be more.
 func (u *unlisted) of(t tab) (n int64, partial bool) {
-	switch t.kind {
-	case durable.WaitingQueued:
-		for _, q := range u.Queued {
-			n += q.Jobs
-		}
-		return n, u.queuedUnknown
-	case durable.WaitingScheduled:
-		return u.Delayed, u.delayedUnknown
-	default:
+	if t.kind != durable.WaitingQueued {
 		return 0, false
 	}
+	for _, q := range u.Queued {
+		n += q.Jobs
+	}
+	return n, u.partial
 }
 
 // filtersOnlyByQueue reports whether the filter can be applied to the broker's counts.
@@ -79,38 +71,19 @@ func filtersOnlyByQueue(f store.Filter) bool {
 	return f == store.Filter{State: f.State, Queue: f.Queue, After: f.After}
 }
 
-// includesDelayed reports whether the filter can be applied to the delay queues, which all queues share.
-func includesDelayed(f store.Filter) bool { return filtersOnlyByQueue(f) && f.Queue == "" }
-
-// countUnlisted subtracts the records from the broker's counts. delayed is the result of Page.prepareDelayed.
-func (p *Page) countUnlisted(f *frame, filter store.Filter, records recordCounts, delayed *unlistedDelayed) (u unlisted) {
+// countUnlisted subtracts the records from the broker's counts.
+func countUnlisted(f *frame, filter store.Filter, records recordCounts) (u unlisted) {
 	if !filtersOnlyByQueue(filter) || records.waiting == nil {
 		return u
 	}
-	u.countQueued(f, filter.Queue, records)
-	if !includesDelayed(filter) || records.isCapped(store.Waiting) { // uncounted retries would appear as scheduled
-		return u
-	}
-	u.delayedUnknown = f.queues == nil
-	if f.Delayed == 0 {
-		return u
-	}
-	if delayed == nil {
-		delayed = &unlistedDelayed{jobs: max(f.Delayed-records.delayed(f.Pools), 0), at: time.Now()}
-		p.lengths.unlisted.Store(delayed)
-	}
-	u.Delayed = delayed.jobs
-	return u
-}
-
-func (u *unlisted) countQueued(f *frame, only string, records recordCounts) {
+	only := filter.Queue
 	var counter control.QueuedCounter
 	for i := range f.Pools {
 		counter.Pool(&f.Pools[i])
 	}
-	u.queuedUnknown = counter.Total().Partial
+	u.partial = counter.Total().Partial
 	if only != "" {
-		u.queuedUnknown = counter.In(only).Partial
+		u.partial = counter.In(only).Partial
 	}
 	seen := map[string]bool{}
 	for i := range f.Pools {
@@ -121,33 +94,5 @@ func (u *unlisted) countQueued(f *frame, only string, records recordCounts) {
 		}
 		seen[pool.Queue] = true
 	}
-}
-
-// delayed returns how many of the records belong to jobs that counts.Delayed includes.
-func (c recordCounts) delayed(pools []control.PoolWork) (n int64) {
-	for queue, kinds := range c.waiting {
-		n += kinds[durable.WaitingRetrying] + kinds[durable.WaitingScheduled]
-		if slices.ContainsFunc(pools, func(p control.PoolWork) bool { return p.Queue == queue }) {
-			n += kinds[durable.WaitingThrottled]
-		}
-	}
-	return n
-}
-
-// unlistedDelayed is the number of delayed jobs without a waiting record. Both parts of this difference must be
-// read at the same time. Otherwise, retries that have just started would count as scheduled jobs.
-type unlistedDelayed struct {
-	jobs int64
-	at   time.Time
-}
-
-// prepareDelayed returns the previous number if it is recent. Otherwise it renews the lengths in f, and returns nil.
-func (p *Page) prepareDelayed(ctx context.Context, f *frame, filter store.Filter) *unlistedDelayed {
-	if previous := p.lengths.unlisted.Load(); previous != nil && time.Since(previous.at) < p.o.Lengths.Fresh {
-		return previous
-	}
-	if includesDelayed(filter) && f.Delayed > 0 && len(p.scanning) == 0 {
-		f.counts = p.lengths.renew(ctx, f.Pools, f.counts)
-	}
-	return nil
+	return u
 }

@@ -92,6 +92,9 @@ func (v *jobsView) tabLinks(q url.Values, records recordCounts) []tabLink {
 		if known && records.isCapped(t.state) {
 			link.Count += "+"
 		}
+		if t.kind == durable.WaitingScheduled && link.Count == "0" { // there may be delayed jobs without a record
+			link.Count = ""
+		}
 		if n > 0 {
 			link.Tone = t.tone()
 		}

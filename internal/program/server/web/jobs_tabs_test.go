@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -18,17 +16,17 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	s.jobs.waiting["elsewhere"] = durable.WaitingRecords{durable.WaitingQueued: 3, durable.WaitingThrottled: 5}
 	s.jobs.counts[store.Waiting] = 124
 	p := s.page(t)
-	const queued, delayed = "in thumbnails", "jobs in the Delayed view"
+	const queued, delayed = "in thumbnails", "See all delayed jobs"
 	for query, c := range map[string]struct{ has, lacks []string }{
-		"":                 {has: []string{"All Queued 1,637 Scheduled 27 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Queue "}},
+		"":                 {has: []string{"All Queued 1,637 Scheduled 10 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Queue "}},
 		"state=queued":     {[]string{"Cancel 103 queued jobs", "1,148 queued jobs in thumbnails", "386 queued jobs in invoices"}, []string{delayed}},
-		"state=scheduled":  {[]string{"Cancel 10 scheduled jobs", "17 " + delayed}, []string{queued}},
+		"state=scheduled":  {[]string{"Cancel 10 scheduled jobs", delayed}, []string{queued}},
 		"state=retrying":   {[]string{"Cancel 2 retrying jobs", "receipt-4711"}, []string{queued, delayed, "export-17"}},
-		"state=waiting":    {has: []string{"Cancel 124 unfinished jobs", queued, "17 more " + delayed}},
+		"state=waiting":    {has: []string{"Cancel 124 unfinished jobs", queued, delayed}},
 		"state=dropped":    {[]string{"Dropped 0"}, []string{"Expired"}},
-		"queue=thumbnails": {[]string{"Queued 1,248 Scheduled 10 ", queued}, []string{"in invoices", delayed}},
+		"queue=thumbnails": {[]string{"Queued 1,248 Scheduled 10 ", queued}, []string{"in invoices"}},
 		"queue=elsewhere":  {has: []string{"Queued 3+? "}},
-		"task=t":           {[]string{"Queued 103 Scheduled 10 "}, []string{queued, delayed}},
+		"task=t":           {[]string{"Queued 103 Scheduled 10 ", delayed}, []string{queued}},
 	} {
 		got := text(p, "jobs?"+query)
 		instance.Contains(t, got, c.has...)
@@ -40,7 +38,7 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	s.jobs.waiting = nil
 	instance.Contains(t, text(p, "jobs"), "Queued ? Scheduled ? Running 0 Retrying ?", "Throttled ?")
 	s.Options.Source.Jobs = nil
-	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled 29 1,248 queued jobs in thumbnails")
+	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled 1,248 queued jobs in thumbnails", delayed)
 }
 
 func TestCancelTakesOnlyTheJobsOfItsTab(t *testing.T) {
@@ -56,17 +54,9 @@ func TestCancelTakesOnlyTheJobsOfItsTab(t *testing.T) {
 	}
 }
 
-func TestRetriesThatHaveStartedDoNotCountAsScheduled(t *testing.T) {
-	for _, firstView := range []string{"jobs", "delayed"} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newShop()
-			s.Options.Lengths.Fresh = 15 * time.Second
-			p := s.page(t)
-			instance.Contains(t, text(p, firstView), "Delayed 29")
-			<-time.After(5 * time.Second)
-			s.retries = nil
-			s.jobs.counts[store.Waiting] = 0
-			instance.Contains(t, text(p, "jobs"), "Scheduled 27 Running 0 Retrying 0")
-		})
-	}
+func TestScheduledCountsOnlyRecords(t *testing.T) {
+	s := newShop() // its delay queues have 29 messages, and only 2 retries have a waiting record
+	s.jobs.counts[store.Cancelled] = 27
+	got := text(s.page(t), "jobs?state=scheduled")
+	instance.Contains(t, got, "Scheduled Running 0 Retrying 2", "Cancelled 27", "See all delayed jobs", "without a record are not counted")
 }

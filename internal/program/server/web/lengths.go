@@ -18,7 +18,6 @@ import (
 type counts struct {
 	Dead, Delayed int64
 	queues        map[string]health.Queue // nil if the broker has not reported them
-	at            time.Time               // when the broker was asked
 	coming        bool                    // a request is in progress, so the browser should refresh soon
 }
 
@@ -27,8 +26,6 @@ type lengths struct {
 	prober *health.Prober
 	dead   atomic.Pointer[[]string] // the dead-letter queues of the pools in the latest request
 	last   atomic.Pointer[counts]
-
-	unlisted atomic.Pointer[unlistedDelayed]
 }
 
 func newLengths(o health.ProberOptions) *lengths {
@@ -59,7 +56,7 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	if time.Since(answer.At) > time.Minute { // stale, because no view was open for a while
 		return counts{coming: true}
 	}
-	c := counts{queues: answer.Queues, at: answer.At}
+	c := counts{queues: answer.Queues}
 	for _, name := range dead {
 		c.Dead += int64(c.queues[name].Ready)
 	}
@@ -75,23 +72,6 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	c.Delayed += stored.Total()
 	l.last.Store(&c)
 	return c
-}
-
-// renew asks the broker again if the counts are more than a second old. It blocks for up to a second, and
-// returns the old counts if there is no answer by then.
-func (l *lengths) renew(ctx context.Context, pools []control.PoolWork, old counts) counts {
-	if time.Since(old.at) < time.Second {
-		return old
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	l.prober.Outdate()
-	for ctx.Err() == nil {
-		if l.prober.Ask(ctx).At.After(old.at) {
-			return l.of(ctx, pools, false)
-		}
-	}
-	return old
 }
 
 // shortestFirst returns the delay queues in the order in which they are declared.
