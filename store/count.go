@@ -77,7 +77,7 @@ func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State
 // 'suspended', 'retrying', 'scheduled' or 'queued'.
 //
 // A durable job that has been resumed is queued, although its record has not changed. A record without a queue and
-// a task has no due time, because only a signal has arrived.
+// a task has no due time, because only a signal has arrived. A snooze has an error, but is scheduled.
 func (s *Store) waitingKind() string {
 	inBacklog := "false"
 	if s.has(jobschema.Backlogs) {
@@ -89,9 +89,9 @@ func (s *Store) waitingKind() string {
 	}
 	return fmt.Sprintf(`CASE WHEN %s THEN 'throttled'
   WHEN j.until - j.updated >= %d THEN CASE WHEN %s THEN 'queued' ELSE 'suspended' END
-  WHEN j.until > {now} AND j.error IS NOT NULL THEN 'retrying'
+  WHEN j.until > {now} AND j.error IS NOT NULL AND NOT %s THEN 'retrying'
   WHEN j.until > {now} AND COALESCE(j.queue, j.task) IS NOT NULL THEN 'scheduled'
-  ELSE 'queued' END`, inBacklog, suspendedFor.Milliseconds(), resumed)
+  ELSE 'queued' END`, inBacklog, suspendedFor.Milliseconds(), resumed, isSnooze)
 }
 
 // WaitingKind returns the kind of the record that [Store.Get] returns. It is empty unless that is a stored record in

@@ -16,7 +16,7 @@ type WaitingKind string
 const (
 	WaitingThrottled WaitingKind = "throttled" // in the backlog of a limit
 	WaitingSuspended WaitingKind = "suspended" // a durable job that sleeps or waits
-	WaitingRetrying  WaitingKind = "retrying"  // has an error, and is due later
+	WaitingRetrying  WaitingKind = "retrying"  // has an error that is no snooze, and is due later
 	WaitingScheduled WaitingKind = "scheduled" // is due later
 	WaitingQueued    WaitingKind = "queued"
 )

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -106,6 +107,27 @@ func TestPageRetries(t *testing.T) {
 		v.await(id, store.Done)
 	}
 	ui.Stop()
+}
+
+func TestPageDoesNotCancelSnoozedJobsAsRetries(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{
+		Pools: fmt.Sprintf("shop: {store: true, mode: process, workers: 1, retry: {initial: 10h, max: 10h}, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q}}}",
+			testenv.Program(t, "python3"), testenv.File(t, "test/e2e/testdata/page_worker.py"), testenv.File(t, "sdk/python")),
+	})
+	v := visit{t: t, app: a}
+	v.sendAndAwait("snoozed", store.Waiting, "poll")
+	v.sendAndAwait("retried", store.Waiting, "recover")
+	v.sendAndAwait("recovered", store.Waiting, "recover")
+	a.Settled("shop", 3)
+	a.Look(0, "delayed", "reschedule", "recovered", "--in", "0s")
+	v.prints("not ready", "job", "list", "--id", "recovered", "-o", "json")
+
+	v.request(http.MethodGet, "jobs?state=scheduled", "", "Cancel 2 scheduled jobs")
+	v.request(http.MethodGet, "job?id=recovered", "", "Why it runs later")
+	v.request(http.MethodPost, "jobs/cancel", "filter=state%3Dretrying&count=3", "Cancelled 1 of 3 jobs.")
+	v.await("retried", store.Cancelled)
 }
 
 // openUI starts `magne-actors ui`, and opens the address that it prints.

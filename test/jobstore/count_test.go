@@ -65,7 +65,10 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	}
 	replacement(t, s, "queued")
 	started("running")
-	failure := &store.Failure{Message: "failed"}
+	failure := &store.Failure{Message: `failed with "snoozes":1`}
+	snoozed := started("snoozed")
+	r.NoteSnoozes(snoozed, 1)
+	finish(s, snoozed, store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not yet"}})
 	finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
 	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
 	finish(s, started("retry-due"), store.Outcome{State: store.Waiting, Error: failure})
@@ -78,11 +81,12 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	kindOf := map[string]durable.WaitingKind{
 		"queued": durable.WaitingQueued, "resumed": durable.WaitingQueued, "retry-due": durable.WaitingQueued, "later": durable.WaitingScheduled,
 		"retry": durable.WaitingRetrying, "sleeping": durable.WaitingSuspended, "limited": durable.WaitingThrottled, "running": "", "unknown": "",
+		"snoozed": durable.WaitingScheduled,
 	}
 	for id, kind := range kindOf {
 		want(t, "the kind of "+id, must(r.WaitingKind(t.Context(), id))(t), kind)
 	}
-	for f, total := range map[store.Filter]int64{{}: 7, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
+	for f, total := range map[store.Filter]int64{{}: 8, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
 		counts := durable.WaitingRecords{}
 		for _, kinds := range must(r.SplitWaiting(t.Context(), f))(t) {
 			for kind, n := range kinds {

@@ -29,6 +29,14 @@ def poll():
 
 
 @worker.task
+def recover():
+    """Fails once, and then snoozes."""
+    if current().attempt == 1:
+        raise ValueError("no connection")
+    raise Retry("not ready", after=3600)
+
+
+@worker.task
 def report():
     return "sent"
 

@@ -61,6 +61,9 @@ func (r jobRecord) NotStarted() bool {
 	return r.State == store.Waiting && r.Task != "" && r.Started.IsZero() && r.Error == nil
 }
 
+// Snoozed reports whether the job waits because its task has asked to run later. Its error then says why.
+func (r jobRecord) Snoozed() bool { return r.kind == durable.WaitingScheduled && r.Error != nil }
+
 // LimitText names the limit for which the job waits in the job store, or returns "".
 func (r jobRecord) LimitText() string {
 	for _, w := range r.WaitsFor {
