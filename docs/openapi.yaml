@@ -429,6 +429,7 @@ components:
         retried: {type: integer, description: Attempts after which their task was not finished.}
         waiting: {type: integer, description: At its end.}
         messages: {type: integer, description: "Of waiting: in the broker's queue."}
+        stored: {type: integer, description: Jobs that waited for a limit in the job store at its end.}
         errors: {type: integer, description: "Attempts that failed, whether retried or not."}
         crashes: {type: integer, description: Of workers.}
     Change:

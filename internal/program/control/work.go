@@ -110,6 +110,7 @@ type Minute struct {
 	Retried  int64     `json:"retried"`            // attempts after which their task was not finished
 	Waiting  int64     `json:"waiting"`            // backlog at the end of the minute
 	Messages int64     `json:"messages,omitempty"` // how many of Waiting were in the broker's queue
+	Stored   int64     `json:"stored,omitempty"`   // jobs that waited for a limit in the job store at its end
 
 	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
 	Crashes int64 `json:"crashes,omitempty"` // worker crashes

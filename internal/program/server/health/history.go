@@ -105,6 +105,9 @@ func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Tim
 	minute.Crashes += max(0, m.crashes-h.last.crashes)
 	minute.Waiting = waiting
 	minute.Messages = messages
+	if s.Records != nil {
+		minute.Stored = control.Backlog(s.Records.Backlog).Total()
+	}
 	h.noteDelays(m, s)
 	h.consumed = h.consumed || s.Consuming
 	if m.finished > h.last.finished {

@@ -147,6 +147,7 @@ func addMinute(sum *control.Minute, m control.Minute) {
 	sum.Crashes += m.Crashes
 	sum.Waiting = max(sum.Waiting, m.Waiting)
 	sum.Messages = max(sum.Messages, m.Messages)
+	sum.Stored = max(sum.Stored, m.Stored)
 }
 
 // failing returns "All", "Most" or "Half" if that share of the recent tasks became dead letters, and

@@ -339,6 +339,13 @@ func TestReplicasAreOnePool(t *testing.T) {
 	}
 }
 
+func TestTheHistoryHasTheJobsThatALimitHoldsBack(t *testing.T) {
+	hour := live(2, storedJobs("task:resize", 0, 60)).Work.Pools[0].Hour
+	if got := hour[1].Stored; got != 1100 {
+		t.Errorf("got %d stored jobs in the second minute, want 1100", got)
+	}
+}
+
 func TestIdleTimeDoesNotLowerTheEstimatedRate(t *testing.T) {
 	var judge health.Judge
 	var r health.Report

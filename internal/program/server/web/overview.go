@@ -61,8 +61,17 @@ func (r poolRow) Trend() string {
 	if wait := emptyIn(r.PoolWork); wait > 0 {
 		return "empty in about " + display.Span(wait)
 	}
-	if before, after := lastMinute(r.PoolWork); 0 < before && before < after && after <= r.Backlog() {
+	if before, after := lastMinute(r.PoolWork); 0 < before.Messages && before.Messages < after.Messages && after.Messages <= r.Backlog() {
 		return "growing"
+	}
+	return ""
+}
+
+// LimitEstimate says how long the jobs that wait for a limit in the job store will take, or is "" if that is unknown.
+func (r poolRow) LimitEstimate() string {
+	before, after := lastMinute(r.PoolWork)
+	if wait := timeLeft(r.PoolWork, before.Stored, after.Stored, r.PoolWork.Backlog.Total()); wait > 0 {
+		return "about " + display.Span(wait) + " left"
 	}
 	return ""
 }

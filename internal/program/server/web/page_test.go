@@ -235,3 +235,15 @@ func TestFormsThatAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsThatWaitForALimitHaveAnEstimate(t *testing.T) {
+	s := newShop()
+	w := &s.work.Pools[0]
+	w.Backlog = control.Backlog{"task:resize": 2661}
+	lacks(t, text(s.page(t), ""), "waiting for a limit,")
+	w.Hour[len(w.Hour)-3].Stored = 2740
+	w.Hour[len(w.Hour)-2].Stored = 2680
+	p := s.page(t)
+	instance.Contains(t, text(p, ""), "2,661 waiting for a limit, about 44 minutes left")
+	instance.Contains(t, text(p, "pool?name="+w.Pool), "2,661 about 44 minutes left")
+}

@@ -104,11 +104,12 @@ func atQueue(w *control.PoolWork) string {
 	}
 	n := int64(*w.Messages)
 	text := display.Quantity(n, "job") + display.Plural(n, " waits", " wait") + " in the queue that all instances share."
-	switch before, after := lastMinute(w); {
-	case after > before:
-		text += " It grew by " + display.Number(after-before) + " in the last minute."
-	case after < before:
-		text += " It shrank by " + display.Number(before-after) + " in the last minute."
+	before, after := lastMinute(w)
+	switch change := after.Messages - before.Messages; {
+	case change > 0:
+		text += " It grew by " + display.Number(change) + " in the last minute."
+	case change < 0:
+		text += " It shrank by " + display.Number(-change) + " in the last minute."
 	}
 	if wait := emptyIn(w); wait > 0 {
 		text += " Empty in about " + display.Span(wait) + "."
@@ -116,25 +117,33 @@ func atQueue(w *control.PoolWork) string {
 	return text
 }
 
-// lastMinute returns the lengths of the queue before and after the last complete minute, or zeros.
-func lastMinute(w *control.PoolWork) (before, after int64) {
+// lastMinute returns the last complete minute and the one before it, or zeros.
+func lastMinute(w *control.PoolWork) (before, after control.Minute) {
 	last := len(w.Hour) - 2
 	if last < 1 || w.Hour[last].Start.Sub(w.Hour[last-1].Start) != time.Minute {
-		return 0, 0
+		return before, after
 	}
-	return w.Hour[last-1].Messages, w.Hour[last].Messages
+	return w.Hour[last-1], w.Hour[last]
 }
 
-// emptyIn estimates when the queue will be empty, or returns 0. The change of its length includes new jobs and
-// the work of other instances.
+// emptyIn estimates when the queue will be empty, or returns 0.
 func emptyIn(w *control.PoolWork) time.Duration {
+	if w.Messages == nil {
+		return 0
+	}
 	before, after := lastMinute(w)
+	return timeLeft(w, before.Messages, after.Messages, int64(*w.Messages))
+}
+
+// timeLeft estimates when a number of waiting jobs will reach 0, from its values before and after the last complete
+// minute, or returns 0. Its change includes new jobs and the work of other instances.
+func timeLeft(w *control.PoolWork, before, after, now int64) time.Duration {
 	halted := w.Condition == control.Paused || w.Condition == control.Stuck || w.Condition == control.Stopped
-	if halted || w.Messages == nil || after >= before || int64(*w.Messages) >= before {
+	if halted || after >= before || now >= before {
 		return 0
 	}
 	const year = 365 * 24 * 60 // minutes; keeps a Duration from overflowing
-	return time.Duration(min(float64(*w.Messages)/float64(before-after), year) * float64(time.Minute))
+	return time.Duration(min(float64(now)/float64(before-after), year) * float64(time.Minute))
 }
 
 func atTasks(w *control.PoolWork, now time.Time) string {
