@@ -45,8 +45,10 @@ func TestOnlyJobsThatWaitForIOGetAdviceAboutConcurrency(t *testing.T) {
 		_, page := p.Get("/ui/pool?name=work")
 		return strings.Contains(page, setting)
 	})
-	_, overview := p.Get("/ui/")
-	for _, got := range []string{overview, p.command(0, "status"), p.command(0, "why", "work")} {
+	if _, overview := p.Get("/ui/"); strings.Count(overview, "See the advice") != 1 {
+		t.Errorf("got %s\nwant a link to the advice for one pool", overview)
+	}
+	for _, got := range []string{p.command(0, "status"), p.command(0, "why", "work")} {
 		if strings.Count(got, setting) != 1 || strings.Contains(got, "Warning (") {
 			t.Errorf("got %s\nwant advice for one pool, and no warning", got)
 		}

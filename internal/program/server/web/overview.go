@@ -76,6 +76,12 @@ func (r poolRow) LimitEstimate() string {
 	return ""
 }
 
+// ShortAdvice returns the first sentence of the advice. The pool's view has all of it.
+func (r poolRow) ShortAdvice() string {
+	first, _, _ := strings.Cut(r.Advice, ". ")
+	return sentence(first)
+}
+
 // healthy reports whether neither the pool's condition nor a warning needs attention.
 func (r poolRow) healthy() bool { return r.Tone == "good" || r.Tone == "idle" }
 

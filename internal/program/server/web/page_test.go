@@ -247,3 +247,11 @@ func TestJobsThatWaitForALimitHaveAnEstimate(t *testing.T) {
 	instance.Contains(t, text(p, ""), "2,661 waiting for a limit, about 44 minutes left")
 	instance.Contains(t, text(p, "pool?name="+w.Pool), "2,661 about 44 minutes left")
 }
+
+func TestTheFirstPageHasOnlyTheFirstSentenceOfAdvice(t *testing.T) {
+	s := newShop()
+	s.work.Pools[0].Advice = "The workers use little CPU. Set `pools.a.slots` to 10. Then reload."
+	p := s.page(t)
+	instance.Contains(t, text(p, ""), "The workers use little CPU. See the advice")
+	instance.Contains(t, text(p, "pool?name="+s.work.Pools[0].Pool), "Set pools.a.slots to 10. Then reload.")
+}
