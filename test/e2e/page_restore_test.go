@@ -45,10 +45,15 @@ func TestPageUndoesCancellations(t *testing.T) {
 		v.request(http.MethodPost, "jobs/cancel", "filter=&count=2", "Cancelled 2 jobs.")
 		a.Look(0, "resume", "shop")
 		a.Settled("shop", 2)
-		if page := v.request(http.MethodGet, "job?id=dead", "", "Cancelled."); strings.Contains(page, "Undo cancellation") {
-			t.Error("got the button for a job that is a dead letter")
+		send("deleted", 1, magne.In(time.Hour))
+		v.request(http.MethodPost, "job/cancel", "job=deleted", "The job is cancelled.")
+		a.Look(0, "delayed", "cancel", "deleted")
+		for _, id := range []string{"dead", "deleted"} {
+			if page := v.request(http.MethodGet, "job?id="+id, "", "Cancelled."); strings.Contains(page, "Undo cancellation") {
+				t.Errorf("%s: got the button, although the job's message is gone", id)
+			}
+			v.request(http.MethodPost, "job/restore", "queue=shop&job="+id, "Nothing was changed")
 		}
-		v.request(http.MethodPost, "job/restore", "job=dead&queue=shop", "Nothing was changed")
 
 		a.Look(0, "pause", "shop") // no job becomes a dead letter, however slow the test is
 		due := time.Now().Add(4 * time.Second).Truncate(time.Second)
@@ -62,8 +67,9 @@ func TestPageUndoesCancellations(t *testing.T) {
 			form := restoreForm.FindStringSubmatch(v.request(http.MethodGet, "job?id="+id, "", "Undo cancellation"))
 			v.request(http.MethodPost, "job/restore", "job="+form[1]+"&queue="+form[2], "The cancellation is undone.")
 		}
-		v.request(http.MethodGet, "jobs?state=cancelled", "", "Replay 3 cancelled jobs")
-		v.request(http.MethodPost, "jobs/replay", "filter=state%3Dcancelled&count=3&anyway=", "Replayed 3 jobs. 2 jobs were not dead letters yet")
+		v.request(http.MethodGet, "jobs?state=cancelled", "", "Replay 4 cancelled jobs")
+		outcome := v.request(http.MethodPost, "jobs/replay", "filter=state%3Dcancelled&count=4&anyway=", "Replayed 3 of 4 jobs.")
+		instance.Contains(t, outcome, "2 jobs were not dead letters yet")
 		r.Holds(instance.Dead("shop"), 1) // that of the first job with the id reused
 
 		a.Look(0, "resume", "shop")
