@@ -9,7 +9,8 @@ import (
 // created it, so it knows the history. Its outcome writes the whole list, which is safe to repeat and
 // needs no statement of its own.
 
-// maxFailures is how many failed attempts a record keeps. Older ones are dropped.
+// maxFailures is how many of the latest failed attempts a record keeps. It keeps the first one too, which tells
+// whether the job began to fail after its task's last success.
 const maxFailures = 10
 
 // kindPanic is task.KindPanic.
@@ -51,7 +52,11 @@ func (r *row) historyFor(j *Job) *history {
 }
 
 func appendFailure(all []FailedAttempt, f FailedAttempt) []FailedAttempt {
-	return append(slices.Clone(all[max(0, len(all)+1-maxFailures):]), f)
+	all = append(slices.Clone(all), f)
+	if len(all) <= maxFailures {
+		return all
+	}
+	return slices.Delete(all, 1, len(all)-maxFailures)
 }
 
 // column returns the new value of the column failures, or "" if that does not change.

@@ -47,7 +47,7 @@ type Record struct {
 	// Error says why the job or its last attempt failed. In the state Done, it says why there is no
 	// result.
 	Error *Failure `json:"error,omitempty"`
-	// Failures holds the latest 10 attempts that have failed, oldest first. Lists leave it out.
+	// Failures holds the first attempt that has failed and the latest 10, oldest first. Lists leave it out.
 	Failures []FailedAttempt `json:"failures,omitempty"`
 
 	Started         time.Time `json:"started,omitzero"` // when the latest attempt started

@@ -53,7 +53,7 @@ func testHistoryOfAttempts(t *testing.T, db *sql.DB) {
 	for j.Attempt = 1; j.Attempt <= 12; j.Attempt++ {
 		failAttempt(t, s, j, store.Failed)
 	}
-	want(t, "the latest ten", failures(t, s, "often"), "3:E@ 4:E@ 5:E@ 6:E@ 7:E@ 8:E@ 9:E@ 10:E@ 11:E@ 12:E@")
+	want(t, "the first and the latest ten", failures(t, s, "often"), "1:E@ 3:E@ 4:E@ 5:E@ 6:E@ 7:E@ 8:E@ 9:E@ 10:E@ 11:E@ 12:E@")
 	want(t, "a message is shortened", len(must(s.Get(t.Context(), "often"))(t).Failures[0].Message) < 1100, true)
 	finish(s, claim(t, s, store.Job{ID: "often", Task: "other", Digest: 2}, store.Run), store.Outcome{State: store.Done})
 	want(t, "after another job has taken the id", failures(t, s, "often"), "")
