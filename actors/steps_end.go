@@ -31,7 +31,7 @@ type suspension struct {
 	rows    []durable.Row  // recorded first
 	failure *store.Failure // of a step that is tried again; may be nil
 
-	stepAttempt int // the attempt of that step that has failed
+	retry *steps.Judgement // of that step
 }
 
 // endSteps ends the steps of a run whose handler has returned err. ok is true if the run is suspended,
@@ -91,7 +91,7 @@ func (t *taskContext) reportRetry(s *steps.Run, u *suspension) {
 		return
 	}
 	u.failure = (*store.Failure)(failureOf(&disposition{action: retryIt, attempt: retry.Attempt, kind: retry.Kind, reason: retry.Reason, err: retry.Err}))
-	u.stepAttempt = retry.Attempt
+	u.retry = retry
 	err := retry.Err
 	if retry.Snooze {
 		err = task.WithKind(err, kindSnooze)
@@ -155,6 +155,11 @@ type notSuspended run
 func (cr *claimRecorder) writeSuspension(x *run) {
 	r := x.completion.record
 	u := x.disposition.suspension
+	if u.retry != nil {
+		records := cr.store.Runtime(durable.Access{})
+		records.NoteSnooze(r.claim, u.retry.Snooze)
+		records.NoteProgress(r.claim, x.context.steps.Load().Progressed())
+	}
 	cr.store.steps.SuspendWith(r.claim, u.Suspension, u.rows, u.failure, func(written bool) {
 		r.leased.Store(false)
 		if written {

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/actors/internal/steps"
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
-// This file counts the attempts of each task, and finds the tasks that keep failing.
+// This file counts the attempts of each task.
 
 const (
 	// maxCountedTasks limits the tasks of a pool that have their own counters, and so the series of the metrics.
@@ -22,13 +22,6 @@ const (
 	maxTrackedTasks = 1000
 	// otherTasks is the name under which the tasks without their own counters are added up.
 	otherTasks = "(other)"
-
-	// maxFailedJobs in a row make any task count as failing; see durable.FailuresNeeded.
-	maxFailedJobs = 50
-	// failingGrace gives retries and running jobs the time to succeed.
-	failingGrace = 30 * time.Second
-	// failingLasts is how long a task stays failing after its last failure, or after its last retry was due.
-	failingLasts = 10 * time.Minute
 )
 
 // TaskStats counts the attempts of one task since its pool started.
@@ -53,7 +46,8 @@ type FailingTask struct {
 	FailedInARow int64     // attempts
 	First, Last  time.Time // when the first and the last of them ended
 	LastError    string
-	HasSucceeded bool // if false, the failures may have begun before the pool started
+	HasSucceeded bool  // if false, the failures may have begun before the pool started
+	DeadLetters  int64 // the attempts after which the job became a dead letter
 }
 
 type attemptOutcome uint8
@@ -73,27 +67,60 @@ type endedAttempt struct {
 	ended   time.Time
 	took    time.Duration
 
+	// These are set only for a failure or a snooze.
+	job   uint32 // a hash of the job's id
+	hasID bool
+
 	// The rest is set only for a failure.
-	eventTask  string // the task of an event that has not started; it selects the counters, but the task is not failing
-	err        string
-	retryAfter time.Duration
-	job        uint32 // a hash of the job's id
-	hasID      bool
-	isRepeat   bool // the job has failed before
+	eventTask    string // the task of an event that has not started; it selects the counters, but the task is not failing
+	err          string
+	retryAfter   time.Duration
+	isRepeat     bool // the job has failed before
+	isDeadLetter bool
+	progressed   bool // a durable job has recorded a step, and waits for the retry of another
 }
+
+func (a *endedAttempt) began() time.Time { return a.ended.Add(-a.took) }
 
 // identify sets the fields that tell the job of x from other jobs.
 func (a *endedAttempt) identify(x *run) {
 	id := x.givenID()
 	a.hasID = id != ""
 	a.job = crc32.ChecksumIEEE([]byte(id))
-	a.isRepeat = x.hasFailedBefore()
+}
+
+// snooze marks a as a snooze of the job of x.
+func (a *endedAttempt) snooze(x *run) {
+	a.outcome = attemptSnoozed
+	a.identify(x)
+}
+
+// fail marks a as a failure of the job of x.
+func (a *endedAttempt) fail(x *run, err error) {
+	a.outcome = attemptFailed
+	a.err = errorText(err)
+	a.isDeadLetter = x.disposition.action == deadLetterIt
+	if a.task != "" {
+		a.identify(x)
+		a.isRepeat = x.hasFailedBefore()
+	}
+}
+
+// retryStep marks a as a run that has recorded a step, and has then been suspended for the backoff of another.
+func (a *endedAttempt) retryStep(x *run, retry *steps.Judgement) {
+	if retry.Snooze {
+		a.snooze(x)
+		return
+	}
+	a.fail(x, retry.Err)
+	a.retryAfter = retry.After
+	a.progressed = true
 }
 
 // hasFailedBefore reports whether an earlier attempt of the job has failed, on any instance.
 func (x *run) hasFailedBefore() bool {
-	if s := x.disposition.suspension; s != nil {
-		return s.stepAttempt > 2 // the first failure of a step is not counted if its run has recorded another step
+	if s := x.context.steps.Load(); s != nil && s.FailedAgain() { // a suspension has reset the headers
+		return true
 	}
 	headers := x.message.Headers
 	hasCrashed := headers[job.HeaderLost] != nil || headers[job.HeaderLostAmong] != nil // that may use no attempt
@@ -124,58 +151,6 @@ func (s *TaskStats) add(a *endedAttempt) {
 	sum.Seconds += max(a.took, 0).Seconds()
 }
 
-// taskHistory is what a pool remembers about one task.
-type taskHistory struct {
-	counters   *TaskStats    // nil if the task is counted under otherTasks
-	failures   *taskFailures // nil if no attempt has failed since the last success
-	successes  int64
-	recoveries int64 // successes that followed the failure of a new job
-}
-
-// taskFailures describes the failed attempts of a task since its last success.
-type taskFailures struct {
-	FailingTask
-	jobs        []uint32  // the different jobs, until there are enough
-	from, until time.Time // when the task counts as failing; from is zero while there are too few jobs
-}
-
-func (h *taskHistory) addSuccess() {
-	h.successes++
-	if h.failures != nil && len(h.failures.jobs) > 0 {
-		h.recoveries++
-	}
-	h.failures = nil
-}
-
-func (h *taskHistory) addFailure(a *endedAttempt) {
-	if h.failures == nil {
-		h.failures = &taskFailures{FailingTask: FailingTask{Name: strings.Clone(a.task), First: a.ended, HasSucceeded: h.successes > 0}}
-	}
-	f := h.failures
-	f.FailedInARow++
-	f.Last = a.ended
-	f.LastError = a.err
-	f.until = later(f.until, a.ended.Add(a.retryAfter).Add(failingLasts))
-	if a.task == "" || !f.from.IsZero() || !f.isNewJob(a) {
-		return
-	}
-	f.jobs = append(f.jobs, a.job)
-	if len(f.jobs) >= durable.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs) {
-		f.from = a.ended.Add(failingGrace)
-	}
-}
-
-// isNewJob reports whether a failed attempt adds a job to f.
-func (f *taskFailures) isNewJob(a *endedAttempt) bool {
-	switch {
-	case a.isRepeat: // the few bad jobs of a batch are still retried when the others are done
-		return false
-	case !a.hasID: // different events can have the same body
-		return true
-	}
-	return !slices.Contains(f.jobs, a.job)
-}
-
 // taskHistories holds the history of each task of a pool. The router writes it, and any goroutine may read it.
 type taskHistories struct {
 	// Mutex: it is held only to update or copy the figures, which does not block.
@@ -202,11 +177,13 @@ func (t *taskHistories) note(a *endedAttempt, isDeclared func(name string) bool)
 	}
 	switch a.outcome {
 	case attemptSucceeded, attemptHealthy: // a healthy durable job may take days to finish
-		h.addSuccess()
+		h.addSuccess(a)
 	case attemptFailed:
 		h.addFailure(a)
 		t.lastFailed = h
-	case attemptOther, attemptSnoozed:
+	case attemptSnoozed:
+		h.addSnooze(a)
+	case attemptOther:
 	}
 }
 
@@ -237,8 +214,8 @@ func (t *taskHistories) fill(s *PoolStats, now time.Time) {
 		s.Tasks = append(s.Tasks, others)
 	}
 	for _, h := range t.byName {
-		if f := h.failures; f != nil && !f.from.IsZero() && !now.Before(f.from) && now.Before(f.until) {
-			s.FailingTasks = append(s.FailingTasks, f.FailingTask)
+		if h.failures.isFailing(now) {
+			s.FailingTasks = append(s.FailingTasks, h.failures.FailingTask)
 		}
 	}
 	slices.SortFunc(s.FailingTasks, func(a, b FailingTask) int {
@@ -247,6 +224,43 @@ func (t *taskHistories) fill(s *PoolStats, now time.Time) {
 	if h := t.lastFailed; h != nil && h.failures != nil {
 		s.Outcomes.TaskFailingSince = h.failures.First
 	}
+}
+
+// withUnusedTasks adds zero counters for the declared tasks that have not run, because Prometheus sees no increase
+// in a new series. It adds none if they could not all keep their counters.
+func withUnusedTasks(counted []TaskStats, declared []string) []TaskStats {
+	names := map[string]bool{}
+	for _, name := range declared {
+		names[name] = true
+	}
+	for _, t := range counted {
+		names[t.Name] = false
+	}
+	delete(names, "")
+	delete(names, otherTasks)
+	if len(names) > maxCountedTasks {
+		return counted
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if names[name] {
+			counted = append(counted, TaskStats{Name: name})
+		}
+	}
+	return counted
+}
+
+// declaredTasks returns the names for which declares is true. It may repeat them, and include "".
+func (p *pool) declaredTasks() []string {
+	names := []string{p.Events.Task}
+	names = slices.AppendSeq(names, maps.Keys(p.Retry.Tasks))
+	names = slices.AppendSeq(names, maps.Keys(p.Unique))
+	if p.Mux != nil {
+		return append(names, p.Mux.Names()...)
+	}
+	if tasks := p.processes.tasks.Load(); tasks != nil {
+		return append(names, *tasks...)
+	}
+	return names
 }
 
 // declares reports whether the pool's workers or its configuration name a task.

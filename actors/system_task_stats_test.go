@@ -101,13 +101,13 @@ func TestFailingDurableTask(t *testing.T) {
 			_, err := task.WaitFor[any](ctx, "approval", time.Hour)
 			return err
 		}
-		ctx = task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 100, Initial: 5 * time.Second, Max: 5 * time.Second})
+		ctx = task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 100, Initial: time.Second, Max: 5 * time.Second})
 		_, err := task.Step(ctx, "ship", func(context.Context) (int, error) { return 0, errors.New("no stock") })
 		return err
 	}}, func(r *stepsRig) {
 		for _, id := range []string{"waits 1", "a", "b", "c"} {
 			r.send(id, "order")
-			wait(time.Second)
+			wait(5 * time.Second)
 		}
 		wait(time.Minute)
 		r.want("failing tasks", len(r.stats().FailingTasks), 1)
@@ -166,6 +166,107 @@ func TestTaskThatFailsAtRandom(t *testing.T) {
 	if !slices.ContainsFunc(slices.Repeat([]attemptOutcome{attemptFailed}, 18), isFailingAfter) {
 		t.Error("the task is not failing after 18 failures in a row")
 	}
+}
+
+func TestWhichFailedJobsCount(t *testing.T) {
+	start := time.Now()
+	at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
+	// three is an attempt of each of three jobs, from one second to another.
+	three := func(a endedAttempt, began, ended int) (all []endedAttempt) {
+		for job := range uint32(3) {
+			a.job = job
+			a.hasID = true
+			a.ended = at(ended)
+			a.took = at(ended).Sub(at(began))
+			all = append(all, a)
+		}
+		return all
+	}
+	success := []endedAttempt{{outcome: attemptSucceeded, ended: at(5)}}
+	failed := three(endedAttempt{outcome: attemptFailed}, 6, 10)
+	snoozed := three(endedAttempt{outcome: attemptSnoozed}, 11, 11)
+	failedAgain := three(endedAttempt{outcome: attemptFailed, isRepeat: true}, 12, 12)
+	for name, c := range map[string]struct {
+		attempts []endedAttempt
+		want     bool
+	}{
+		"they began after the success":  {slices.Concat(success, failed), true},
+		"they began before the success": {slices.Concat(success, three(endedAttempt{outcome: attemptFailed}, 4, 10), failedAgain), false},
+		"they have snoozed since":       {slices.Concat(failed, snoozed), false},
+		"they have failed after that":   {slices.Concat(failed, snoozed, failedAgain), true},
+		"a later step has failed":       {slices.Concat(failed, three(endedAttempt{outcome: attemptFailed, progressed: true}, 11, 11)), false},
+		"the second step has failed":    {three(endedAttempt{outcome: attemptFailed, progressed: true}, 1, 1), true},
+	} {
+		var all taskHistories
+		for _, a := range c.attempts {
+			a.task = "a"
+			all.note(&a, anyTask)
+		}
+		if got := all.at(at(60)).FailingTasks != nil; got != c.want {
+			t.Errorf("%s: got failing %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestAFailingTaskCountsItsDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Retry: Retry{MaxAttempts: 2}, Mux: handlers(map[string]task.HandlerFunc{
+			"a": func(context.Context, *task.Message) error { return errFlaky },
+		})})
+		r.put(3, "a")
+		wait(time.Minute)
+		if got := r.stats().FailingTasks; len(got) != 1 || got[0].FailedInARow != 6 || got[0].DeadLetters != 3 {
+			t.Errorf("got %+v, want 6 failed attempts and 3 dead letters", got)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestDeclaredTasksStartAtZero(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Mux: handlers(map[string]task.HandlerFunc{"rare": sleeper(0), "used": sleeper(0)})})
+		r.put(1, "used")
+		wait(time.Second)
+		want := []TaskStats{{Name: "used", Succeeded: Attempts{Count: 1}}, {Name: "rare"}}
+		if got := r.stats().Tasks; !slices.Equal(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		r.expect(r.finish())
+	})
+	var many []string
+	for i := range maxCountedTasks + 1 {
+		many = append(many, fmt.Sprint(i))
+	}
+	if got := withUnusedTasks(nil, many); got != nil {
+		t.Errorf("got %d tasks, want none if they exceed the limit", len(got))
+	}
+}
+
+func TestTheRecordHasTheFailedAttemptOfAStep(t *testing.T) {
+	withDurable(t, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
+		ctx = task.WithRetry(ctx, task.RetryPolicy{Initial: time.Hour, Max: time.Hour})
+		_, err := task.Step(ctx, "ship", func(context.Context) (int, error) {
+			if m.ID == "snoozes" {
+				return 0, task.Retry(errors.New("not yet"), time.Hour)
+			}
+			return 0, errors.New("no stock")
+		})
+		return err
+	}}, func(r *stepsRig) {
+		for id, want := range map[string][]string{"fails": {`attempt 1 of the step "ship": no stock`}, "snoozes": nil} {
+			r.send(id, "order")
+			wait(time.Minute)
+			record, err := r.records.Get(r.t.Context(), id)
+			r.check(err)
+			var got []string
+			for _, f := range record.Failures {
+				got = append(got, f.Message)
+			}
+			if !slices.Equal(got, want) {
+				r.t.Errorf("%s: got the failures %q, want %q", id, got, want)
+			}
+		}
+	})
 }
 
 func TestTaskStatsAreLimited(t *testing.T) {

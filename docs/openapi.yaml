@@ -387,7 +387,7 @@ components:
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
         scheduled: {type: integer, description: Jobs of Celery or Dramatiq that are due within 5 minutes and wait in this instance.}
-        sleeping: {type: integer, description: "Jobs with steps that sleep, on all instances."}
+        sleeping: {type: integer, description: "Jobs with steps that sleep or retry a step, on all instances."}
         awaiting: {type: integer, description: Jobs with steps that wait for a signal or for the jobs that they gather.}
         backlog: {type: object, additionalProperties: {type: integer}, description: "Jobs of all instances that wait in the job store, by the name of their limit."}
         other_delayed: {type: integer, description: Messages in the delay queues that may be jobs that were deferred before a restart.}
@@ -469,7 +469,7 @@ components:
         replacement_waits: {type: boolean, description: A job that was sent to replace this one starts when this one has ended.}
         failures:
           type: array
-          description: The latest 10 failed attempts, oldest first. Lists leave them out.
+          description: The first failed attempt and the latest 10, oldest first. Lists leave them out.
           items:
             type: object
             required: [attempt, started, kind, message]

@@ -74,6 +74,7 @@ type Attempt struct {
 	Permanent bool            `json:"permanent,omitempty"`
 	Snooze    bool            `json:"snooze,omitempty"` // it has asked to run again after the request's timeout
 	Retry     json.RawMessage `json:"retry,omitempty"`  // the step's own task.RetryPolicy
+	Traceback string          `json:"traceback,omitempty"`
 }
 
 // Failure is the last error of a step that is not retried any more.

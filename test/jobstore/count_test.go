@@ -65,9 +65,9 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	}
 	replacement(t, s, "queued")
 	started("running")
-	failure := &store.Failure{Message: `failed with "snoozes":1`}
+	failure := &store.Failure{Message: `failed with "snoozed":true`}
 	snoozed := started("snoozed")
-	r.NoteSnoozes(snoozed, 1)
+	r.NoteSnooze(snoozed, true)
 	finish(s, snoozed, store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not yet"}})
 	finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
 	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})

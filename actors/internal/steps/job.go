@@ -48,6 +48,7 @@ type Policy struct {
 
 // Judgement is the decision about one failed attempt of a step.
 type Judgement struct {
+	Step    string
 	Attempt int
 	Retry   bool          // the step is tried again
 	Snooze  bool          // the attempt does not count

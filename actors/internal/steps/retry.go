@@ -93,7 +93,7 @@ func (s *Run) attemptFailed(r request) (json.RawMessage, error) {
 }
 
 func errorOfAttempt(a *durable.Attempt, r request) error {
-	err := &process.TaskError{Kind: cmp.Or(a.Kind, "error"), Message: r.Message, Bases: a.Bases}
+	err := &process.TaskError{Kind: cmp.Or(a.Kind, "error"), Message: r.Message, Bases: a.Bases, Traceback: a.Traceback}
 	switch {
 	case a.Permanent:
 		return task.Discard(err)
@@ -113,6 +113,10 @@ func (s *Run) judgeAttempt(r request, a *durable.Attempt, policy Policy) (v Judg
 	retries, _ := s.attempts(durable.KindRetry, r.Name)
 	snoozes, _ := s.attempts(durable.KindSnooze, r.Name)
 	v = policy.Judge(retries+1, snoozes, errorOfAttempt(a, r))
+	v.Step = r.Name
+	if !v.Snooze {
+		s.noteFailedAttempt(v.Attempt)
+	}
 	if !v.Retry {
 		s.reasons[v.Kind] = v.Reason
 		s.lastFailure = s.numberOf(r)
@@ -134,6 +138,17 @@ func (s *Run) judgeAttempt(r request, a *durable.Attempt, policy Policy) (v Judg
 	w.suspends = w.suspends || backoff.UnsentJobs
 	return v, rows, nil
 }
+
+func (s *Run) noteFailedAttempt(attempt int) {
+	if attempt == 1 {
+		s.failedFirst.Store(true)
+	} else {
+		s.failedLater.Store(true)
+	}
+}
+
+// FailedAgain reports whether steps have failed in this run, and all of them had failed in an earlier one.
+func (s *Run) FailedAgain() bool { return s.failedLater.Load() && !s.failedFirst.Load() }
 
 // idle returns the milliseconds until the next retry in this run, or nothing if the job should be suspended.
 func (s *Run) idle() json.RawMessage {

@@ -51,7 +51,7 @@ type PoolWork struct {
 
 	Scheduled int64 `json:"scheduled,omitempty"` // jobs of Celery or Dramatiq that are due soon and wait in this instance
 
-	Sleeping int64 `json:"sleeping,omitempty"` // jobs with steps that sleep, on all instances
+	Sleeping int64 `json:"sleeping,omitempty"` // jobs with steps that sleep or retry a step, on all instances
 	Awaiting int64 `json:"awaiting,omitempty"` // those that wait for a signal or for the jobs that they gather
 
 	Consumers   *int `json:"consumers,omitempty"`    // consumers of the queue on all instances; nil if unknown

@@ -24,8 +24,8 @@ func (f *facts) failingTasks() (all []supervisor.Warning) {
 		return w.Retrying+w.OwnRetries == 0 && f.now.Sub(t.Last) >= failingMinutes*time.Minute // its retries were cancelled or purged
 	})
 	for _, t := range tasks[:min(len(tasks), maxTaskWarnings)] {
-		cause := fmt.Sprintf("All %s of the task %q on this instance have failed since %s.",
-			display.Quantity(t.FailedInARow, "attempt"), t.Name, display.Clock(t.First, f.now))
+		cause := fmt.Sprintf("The task %q has had %s and no success on this instance since %s.",
+			t.Name, display.Quantity(t.FailedInARow, "failed attempt"), display.Clock(t.First, f.now))
 		if !t.HasSucceeded {
 			cause += " The instance counts only since it started the pool, so the failures may have begun earlier."
 		}
@@ -34,7 +34,7 @@ func (f *facts) failingTasks() (all []supervisor.Warning) {
 		}
 		all = append(all, supervisor.Warning{
 			Kind: "task_keeps_failing", Name: w.Pool, Task: t.Name,
-			Cause: cause + detail("Last error", t.LastError), Remedy: f.failureRemedy("--task " + display.ShellWord(t.Name)),
+			Cause: cause + detail("Last error", t.LastError), Remedy: f.failureRemedy(t.DeadLetters > 0, "--task "+display.ShellWord(t.Name)),
 		})
 	}
 	return all

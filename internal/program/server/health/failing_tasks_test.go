@@ -19,7 +19,7 @@ func TestWarningsAboutFailingTasks(t *testing.T) {
 		want           int
 		lastSays       string
 	}{
-		"after a success":      {"p", 1, 1, 0, 1, `All 7 attempts of the task "t0" on this instance have failed since 12:00. Last error: refused`},
+		"after a success":      {"p", 1, 1, 0, 1, `The task "t0" has had 7 failed attempts and no success on this instance since 12:00. Last error: refused`},
 		"after a restart":      {"p", 2, 1, 0, 2, "may have begun earlier"},
 		"many tasks":           {"p", 30, 1, 0, 10, "the first 10 of 30"},
 		"retries are waiting":  {"p", 1, 10, 3, 1, ""},
@@ -42,6 +42,22 @@ func TestWarningsAboutFailingTasks(t *testing.T) {
 		}
 		if condition := r.Work.Pools[0].Condition; !r.Ready || condition != control.Works {
 			t.Errorf("%s: got ready %v and the condition %s, want a pool that works", name, r.Ready, condition)
+		}
+	}
+}
+
+func TestAReplayIsAdvisedOnlyForATaskWithDeadLetters(t *testing.T) {
+	r := live(1, func(d *day) {
+		d.finish(100, time.Second)
+		d.FailingTasks = []actors.FailingTask{{Name: "retried", First: noon, Last: noon}, {Name: "dead", First: noon, Last: noon, DeadLetters: 1}}
+	})
+	got := control.Distinct(r.Work.Warnings)
+	if len(got) != 2 {
+		t.Fatalf("got %+v, want two warnings", got)
+	}
+	for _, w := range got {
+		if advised := strings.Contains(w.Remedy, "dlq replay"); advised != (w.Task == "dead") {
+			t.Errorf("%s: got the remedy %q", w.Task, w.Remedy)
 		}
 	}
 }

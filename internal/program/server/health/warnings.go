@@ -178,17 +178,17 @@ func (f *facts) failing() (cause, remedy string) {
 	if cause = f.failureText; cause == "" {
 		return "", ""
 	}
-	return cause + retries(w, f.now) + detail("Last error", w.LastError), f.failureRemedy("--all")
+	return cause + retries(w, f.now) + detail("Last error", w.LastError), f.failureRemedy(recent(w.Hour).Failed > 0, "--all")
 }
 
 // failureRemedy advises a replay of the dead letters that the flags in selection select.
-func (f *facts) failureRemedy(selection string) string {
+func (f *facts) failureRemedy(hasDeadLetters bool, selection string) string {
 	w := f.work
 	remedy := "Fix the cause of the error."
 	if w.Retrying > 0 {
 		remedy += fmt.Sprintf(" The retries run by themselves; `magne-actors delayed list --queue %s` shows them.", w.Queue)
 	}
-	if recent(w.Hour).Failed > 0 {
+	if hasDeadLetters {
 		remedy += fmt.Sprintf(" `magne-actors dlq groups %[1]s` shows the dead letters, and `magne-actors dlq replay %[1]s %[2]s` runs the failed jobs again.", w.Queue, selection)
 	}
 	return remedy

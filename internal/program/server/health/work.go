@@ -213,7 +213,7 @@ func suspended(w *control.PoolWork) string {
 	if w.Sleeping+w.Awaiting == 0 {
 		return ""
 	}
-	return " Jobs with steps: " + display.Number(w.Sleeping) + " sleeping, " + display.Number(w.Awaiting) + " waiting for a signal or other jobs."
+	return " Jobs with steps: " + display.Number(w.Sleeping) + " sleeping or retrying a step, " + display.Number(w.Awaiting) + " waiting for a signal or other jobs."
 }
 
 // replacements returns a sentence about the waiting replacements, with a leading space, or "".
