@@ -17,6 +17,7 @@ from .executor import _unpack
 from .history import _History, _Operation, _checksum, _occurrence
 from .options import _milliseconds, _sent_id
 from .policies import _bases, _class_name
+from .replies import _traceback
 from .scheduler import _Scheduler
 from .steps import _Steps, _block, _check_function, _check_outside_step
 from .stopped import _StoppedOperations
@@ -168,6 +169,7 @@ class _DurableSteps(_Steps):
                 "permanent": isinstance(e, Discard),
                 "snooze": isinstance(e, Retry),
                 "retry": retry,
+                "traceback": _traceback(e)[-_TEXT:].encode(errors="replace").decode(),
             }
             after = _milliseconds(e.after) / 1000 if isinstance(e, Retry) else 0
             self.join_queue(operation, failed=True)

@@ -98,7 +98,7 @@ func (r jobRecord) Duration() string {
 
 // Traceback returns the traceback of the job's latest attempt, if that has failed and the record has it.
 func (r jobRecord) Traceback() string {
-	if n := len(r.Failures); n > 0 && r.Error != nil && r.Failures[n-1].Attempt == r.Attempt {
+	if n := len(r.Failures); n > 0 && r.Error != nil && r.Failures[n-1].Attempt == r.Attempt && r.Failures[n-1].Kind == r.Error.Kind {
 		return r.Failures[n-1].Traceback
 	}
 	return ""
