@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,14 +57,17 @@ func ofTask(state State) string {
 	return fmt.Sprintf("FROM magne_job j WHERE state || ':' || task = '%s:' || $1", state)
 }
 
-// CountHour counts the records of each task in one state, for the hour that begins at from. One query has all
+// ShortestKeep returns the time for which the records of all ended jobs are kept.
+func (s runtime) ShortestKeep() time.Duration { return min(s.options.Keep, s.options.KeepFailed) }
+
+// CountBetween counts the records of each task in one state, from a time up to another. One query has all
 // tasks and not all hours, because PostgreSQL reads the table too, and keeps the pages of one hour in its cache.
-func (s runtime) CountHour(ctx context.Context, tasks []string, state State, from time.Time) (map[string]int64, error) {
+func (s runtime) CountBetween(ctx context.Context, tasks []string, state State, from, to time.Time) (map[string]int64, error) {
 	counts := map[string]int64{}
-	if len(tasks) == 0 {
+	if len(tasks) == 0 || !from.Before(to) {
 		return counts, nil
 	}
-	args := []any{from.UnixMilli(), from.Add(time.Hour).UnixMilli()}
+	args := []any{from.UnixMilli(), to.UnixMilli()}
 	var values []string
 	for _, task := range tasks {
 		args = append(args, task)
@@ -90,8 +94,8 @@ func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time
 	if err == nil {
 		err = s.addLastFailure(ctx, &t, task, since)
 	}
-	if err == nil && t.LastFailure.After(t.LastSuccess) {
-		err = s.addFailureSeries(ctx, &t, task, successes[max(len(successes)-failureSample, 0):])
+	if err == nil && t.LastFailure.After(t.LastHealthy()) {
+		err = s.addFailureSeries(ctx, &t, task, successes)
 	}
 	if err != nil {
 		return t, fmt.Errorf("store: read the jobs of task %q: %w", task, err)
@@ -99,34 +103,42 @@ func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time
 	return t, nil
 }
 
-// addSuccesses also returns when the successes that it has read have ended, in order.
+// addSuccesses also returns when the successes that it has read have ended, in order. It orders the durations by
+// their start, because the short jobs of a batch end first.
 func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (ends []time.Time, err error) {
 	query := fmt.Sprintf(`SELECT updated, started FROM (
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= $2 ORDER BY updated LIMIT %[2]d) AS oldest UNION
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= 0 ORDER BY updated DESC LIMIT %[2]d) AS newest
-) AS successes ORDER BY updated`, ofTask(Done), durationSample)
+) AS successes ORDER BY started, id`, ofTask(Done), durationSample)
 	var took []time.Duration
 	err = s.read(ctx, statement{query, []any{task, since.UnixMilli()}, func(r *sql.Rows) error {
-		var started time.Time
-		err := r.Scan(fromMillis(&t.LastSuccess), fromMillis(&started))
-		ends = append(ends, t.LastSuccess)
+		var started, ended time.Time
+		err := r.Scan(fromMillis(&ended), fromMillis(&started))
+		ends = append(ends, ended)
 		if !started.IsZero() {
-			took = append(took, max(t.LastSuccess.Sub(started), 0))
+			took = append(took, max(ended.Sub(started), 0))
 		}
 		return err
 	}})
+	slices.SortFunc(ends, time.Time.Compare)
+	if len(ends) > 0 {
+		t.LastSuccess = ends[len(ends)-1]
+	}
 	t.Earlier = took[:len(took)/2]
 	t.Recent = took[len(took)/2:]
 	return ends, err
 }
 
-// addLastFailure also counts the retries, because both need to read the waiting records.
+// addLastFailure also counts the retries and finds the last wait, because all need to read the waiting records.
 func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) error {
-	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN kind = 'retrying' THEN 1 END), COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0)
-FROM (SELECT updated, %s AS has_failed, CASE WHEN error IS NOT NULL THEN %s END AS kind %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
-		s.waitsAfterFailure(), s.waitingKind(), ofTask(Waiting), MaxCount)
+	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN kind = 'retrying' THEN 1 END), COUNT(CASE WHEN kind = 'suspended' AND has_failed THEN 1 END),
+  COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_healthy THEN updated END)
+FROM (SELECT updated, %s AS has_failed, %s AS is_healthy, CASE WHEN error IS NOT NULL THEN %s END AS kind %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
+		s.waitsAfterFailure(), hasReachedWait(), s.waitingKind(), ofTask(Waiting), MaxCount)
 	var waiting, lastRetry int64
-	err := s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error { return r.Scan(&waiting, &t.Retrying, &lastRetry) }})
+	err := s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error {
+		return r.Scan(&waiting, &t.Retrying, &t.StepRetries, &lastRetry, fromMillis(&t.LastWait))
+	}})
 	if err != nil {
 		return err
 	}
@@ -153,7 +165,13 @@ func (s *Store) failuresColumn() string {
 	return "NULL"
 }
 
-// waitsAfterFailure is true for the retry of a job or a step. A snooze has an error too, but no failed attempt.
+// waitsAfterFailure is true for the retry of a job or a step. The snoozes of release 0.8.0, Celery and Dramatiq are
+// not marked, but add no failed attempt.
 func (s *Store) waitsAfterFailure() string {
-	return fmt.Sprintf("(error IS NOT NULL AND (%s IS NOT NULL OR until - updated >= %d))", s.failuresColumn(), suspendedFor.Milliseconds())
+	return fmt.Sprintf("(error IS NOT NULL AND (%s IS NOT NULL OR until - updated >= %d) AND NOT %s)", s.failuresColumn(), suspendedFor.Milliseconds(), isSnooze)
+}
+
+// hasReachedWait is true for a durable job that sleeps, or waits for a signal or other jobs.
+func hasReachedWait() string {
+	return fmt.Sprintf("(error IS NULL AND until - updated >= %d)", suspendedFor.Milliseconds())
 }

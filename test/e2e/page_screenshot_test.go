@@ -77,7 +77,7 @@ func TestPageScreenshot(t *testing.T) {
 		a.Look(0, "publish", "resize_image")
 		a.Look(0, "publish", "--wait", "render_invoice")
 	}
-	v.Sees("Failing since", "Slower than earlier")
+	v.Sees("Failing since")
 	height, _ := strconv.Atoi(v.Eval("document.querySelector('footer').offsetTop"))
 	v.Screen(1300, height, "light")
 	v.Screenshot(*screenshot)

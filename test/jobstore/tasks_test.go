@@ -40,7 +40,7 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 
 	want(t, "names", fmt.Sprint(must(r.TaskNames(t.Context(), from))(t)), "["+task+" unfinished]")
 	count := func(state store.State, minute int) string {
-		counts := must(r.CountHour(t.Context(), []string{"old", task}, state, at(minute)))(t)
+		counts := must(r.CountBetween(t.Context(), []string{"old", task}, state, at(minute), at(minute+60)))(t)
 		return fmt.Sprint(counts["old"], counts[task])
 	}
 	want(t, "done before the period", count(store.Done, -60), "1 0")
@@ -49,7 +49,7 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	want(t, "failed", count(store.Failed, 0), "0 1")
 	got := must(r.SummarizeTask(t.Context(), task, from))(t)
 	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(durable.TaskSummary{
-		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{2 * time.Minute, 9 * time.Minute},
+		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{9 * time.Minute, 2 * time.Minute},
 		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FailedNeeded: 13, FirstFailure: at(70).UTC(),
 	}))
 
@@ -70,4 +70,19 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	snooze := store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not ready"}}
 	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
 	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(durable.TaskSummary{Retrying: 1}))
+
+	suspend := func(id string, failure *store.Failure) {
+		written := make(chan bool, 1)
+		wait := store.Wait{StepKey: store.StepKey{Kind: store.StepSleep, Name: "trial"}, Timeout: time.Hour}
+		c := claim(t, s, store.Job{ID: id, Queue: "work", Task: "order"}, store.Run)
+		r.SuspendWith(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte("{}")}, nil, failure, func(ok bool) { written <- ok })
+		want(t, "suspended", <-written, true)
+	}
+	record("order", store.Failed, 170, 1)
+	suspend("sleeps", nil)
+	must(db.Exec("UPDATE magne_job SET updated = updated - 1000 WHERE id = 'sleeps'"))(t)
+	suspend("retries a step", &store.Failure{Message: "no stock"})
+	got = must(r.SummarizeTask(t.Context(), "order", from))(t)
+	want(t, "jobs that retry a step", got.StepRetries, 1)
+	want(t, "a sleep counts as a success", got.LastWait.After(at(170)) && got.FailedJobs == 0, true)
 }

@@ -12,14 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
-const (
-	// A task is failing when enough jobs have failed since its last success, the first at least this long ago.
-	failingAfter = time.Minute
-	// A task is slower when both the mean and the median of at least slowerJobs jobs have grown this much.
-	slowerJobs   = 5
-	slowerFactor = 3
-	slowerBy     = 100 * time.Millisecond
-)
+// A task is failing when enough jobs have failed since its last success, the first at least this long ago.
+const failingAfter = time.Minute
 
 // taskRow is one row of the table of tasks.
 type taskRow struct {
@@ -27,7 +21,6 @@ type taskRow struct {
 	Name         string
 	FailingSince time.Time // zero unless the task is failing
 	Takes, Took  string    // the means of Recent and Earlier, or ""
-	Slower       bool
 
 	Done, Failed         int64
 	DoneBars, FailedBars string // SVG paths
@@ -46,46 +39,34 @@ func taskRowOf(name string, s durable.TaskSummary, now time.Time) taskRow {
 	if s.FailedJobs > 0 && s.FailedJobs >= s.FailedNeeded && now.Sub(s.FirstFailure) >= failingAfter {
 		row.FailingSince = s.FirstFailure
 	}
-	if len(s.Earlier) >= slowerJobs {
-		row.Slower = isSlower(mean(s.Recent), mean(s.Earlier)) && isSlower(median(s.Recent), median(s.Earlier))
-	}
 	return row
 }
-
-func isSlower(recent, earlier time.Duration) bool {
-	return recent >= slowerFactor*earlier && recent >= earlier+slowerBy
-}
-
-func mean(all []time.Duration) (sum time.Duration) {
-	for _, d := range all {
-		sum += d
-	}
-	return sum / time.Duration(len(all))
-}
-
-func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
 func meanText(all []time.Duration) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return display.Precise(mean(all))
+	var sum time.Duration
+	for _, d := range all {
+		sum += d
+	}
+	return display.Precise(sum / time.Duration(len(all)))
 }
 
 // Failing reports whether several jobs have failed since the task's last success.
 func (r taskRow) Failing() bool { return !r.FailingSince.IsZero() }
 
-// MayHaveFailedEarlier reports whether FailingSince is uncertain. Records keep only their newest failures.
-func (r taskRow) MayHaveFailedEarlier() bool { return r.FailingSince.Sub(r.LastSuccess) > time.Minute }
+// MayHaveFailedEarlier reports whether FailingSince is uncertain, because it comes from a sample of the records.
+func (r taskRow) MayHaveFailedEarlier() bool {
+	return r.FailingSince.Sub(r.LastHealthy()) > time.Minute
+}
 
 // Tone returns the CSS class of the row's icon.
 func (r taskRow) Tone() string {
 	switch {
 	case r.Failing():
 		return "bad"
-	case r.Slower:
-		return "warn"
-	case r.LastSuccess.After(r.LastFailure):
+	case r.LastHealthy().After(r.LastFailure):
 		return "good"
 	}
 	return "idle"
@@ -96,12 +77,10 @@ func (r taskRow) place() int {
 	switch {
 	case r.Failing():
 		return 0
-	case r.Slower:
-		return 1
 	case !r.LastFailure.IsZero():
-		return 2
+		return 1
 	}
-	return 3
+	return 2
 }
 
 func compareTasks(a, b taskRow) int { return cmp.Or(a.place()-b.place(), cmp.Compare(a.Name, b.Name)) }
@@ -145,7 +124,7 @@ func (v *overview) addTasks(r *taskReport) {
 	v.Tasks = r
 	var failing []string
 	for _, row := range r.Rows {
-		if row.Failing() && (row.Retrying > 0 || r.At.Sub(row.LastFailure) < time.Hour) {
+		if row.Failing() && (row.Retrying+row.StepRetries > 0 || r.At.Sub(row.LastFailure) < time.Hour) {
 			failing = append(failing, clip.Text(row.Name, 60))
 		}
 	}

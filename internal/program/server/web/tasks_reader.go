@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -30,7 +31,8 @@ const (
 type TaskRecords interface {
 	TaskNames(ctx context.Context, since time.Time) ([]string, error)
 	SummarizeTask(ctx context.Context, task string, since time.Time) (durable.TaskSummary, error)
-	CountHour(ctx context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error)
+	CountBetween(ctx context.Context, tasks []string, state store.State, from, to time.Time) (map[string]int64, error)
+	ShortestKeep() time.Duration
 }
 
 // taskReader reads the table of tasks in the background while somebody has the first page open. All visitors
@@ -47,7 +49,9 @@ type taskReader struct {
 type taskReport struct {
 	Rows     []taskRow
 	Omitted  int64
-	From, At time.Time
+	From, At time.Time // From is the start of the chart's first hour
+	Since    time.Time // the start of the counts; it is later than From if the store keeps records for less time
+	Period   time.Duration
 	Err      error
 	Counted  bool // the rows have their hours
 
@@ -65,6 +69,30 @@ func newTaskReader(records TaskRecords, now func() time.Time) *taskReader {
 	t := &taskReader{records: records, now: now, wanted: make(chan struct{}, 1)}
 	t.last.Store(&taskReport{replaced: make(chan struct{})})
 	return t
+}
+
+// newTaskReport uses one period for done and failed jobs, so that their numbers can be compared.
+func newTaskReport(now time.Time, keep time.Duration) taskReport {
+	r := taskReport{At: now, Period: min(keep, historyHours*time.Hour)}
+	r.From = now.Truncate(time.Hour).Add(-(historyHours - 1) * time.Hour)
+	r.Since = now.Add(-r.Period).Truncate(time.Second)
+	if r.Since.Before(r.From) {
+		r.Since = r.From
+	}
+	return r
+}
+
+// PeriodText returns the period of the counts in words.
+func (r *taskReport) PeriodText() string {
+	switch {
+	case r.Period == 0: // nothing has been read yet
+		return ""
+	case r.Period%time.Hour == 0:
+		return display.Quantity(int64(r.Period/time.Hour), "hour")
+	case r.Period%time.Minute == 0:
+		return display.Quantity(int64(r.Period/time.Minute), "minute")
+	}
+	return r.Period.String()
 }
 
 func (r *taskReport) isOutdated() bool { return time.Since(r.due) > tasksGrace }
@@ -115,8 +143,7 @@ func (t *taskReader) publish(r taskReport, pause time.Duration) {
 
 func (t *taskReader) read(ctx context.Context) {
 	began := time.Now()
-	r := taskReport{At: t.now()}
-	r.From = r.At.Truncate(time.Hour).Add(-(historyHours - 1) * time.Hour)
+	r := newTaskReport(t.now(), t.records.ShortestKeep())
 	var pastCost time.Duration
 	err := t.addRows(ctx, &r)
 	if err == nil {
@@ -135,13 +162,13 @@ func (t *taskReader) read(ctx context.Context) {
 }
 
 func (t *taskReader) addRows(ctx context.Context, r *taskReport) error {
-	names, err := t.records.TaskNames(ctx, r.From)
+	names, err := t.records.TaskNames(ctx, r.Since)
 	if err != nil {
 		return err
 	}
 	var rows []taskRow
 	for _, name := range names[:min(len(names), maxTasksRead)] {
-		summary, err := t.records.SummarizeTask(ctx, name, r.From)
+		summary, err := t.records.SummarizeTask(ctx, name, r.Since)
 		if err != nil {
 			return err
 		}
@@ -161,7 +188,7 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 		t.past = pastHours{from: r.From, done: map[string][]int64{}}
 	}
 	missing := slices.DeleteFunc(r.names(), func(name string) bool { return t.past.done[name] != nil })
-	done, err := t.countHours(ctx, missing, store.Done, r.From, historyHours-1)
+	done, err := t.countHours(ctx, missing, store.Done, r.Since, r.From, historyHours-1)
 	if err != nil {
 		return 0, err
 	}
@@ -175,11 +202,11 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 
 // addHours counts the failed jobs of all hours again, because a replay changes those of the past.
 func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
-	thisHour, err := t.countHours(ctx, r.names(), store.Done, r.At.Truncate(time.Hour), 1)
+	thisHour, err := t.countHours(ctx, r.names(), store.Done, r.Since, r.At.Truncate(time.Hour), 1)
 	if err != nil {
 		return err
 	}
-	failed, err := t.countHours(ctx, r.names(), store.Failed, r.From, historyHours)
+	failed, err := t.countHours(ctx, r.names(), store.Failed, r.Since, r.From, historyHours)
 	if err != nil {
 		return err
 	}
@@ -189,10 +216,16 @@ func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
 	return nil
 }
 
-func (t *taskReader) countHours(ctx context.Context, tasks []string, state store.State, from time.Time, hours int) (map[string][]int64, error) {
+// countHours counts the records of each hour that begins at from or later, without those before since.
+func (t *taskReader) countHours(ctx context.Context, tasks []string, state store.State, since, from time.Time, hours int) (map[string][]int64, error) {
 	all := map[string][]int64{}
 	for hour := range hours {
-		counts, err := t.records.CountHour(ctx, tasks, state, from.Add(time.Duration(hour)*time.Hour))
+		start := from.Add(time.Duration(hour) * time.Hour)
+		end := start.Add(time.Hour)
+		if start.Before(since) {
+			start = since
+		}
+		counts, err := t.records.CountBetween(ctx, tasks, state, start, end)
 		if err != nil {
 			return nil, err
 		}

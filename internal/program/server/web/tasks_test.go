@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 type shopTasks struct {
 	summaries        map[string]durable.TaskSummary
 	err              error
+	keep             time.Duration
 	delay, pastDelay time.Duration
 	reads, pastReads atomic.Int64
 }
@@ -34,7 +36,7 @@ func newShopTasks() *shopTasks {
 	quick := jobsOf(50, 200*time.Millisecond)
 	return &shopTasks{summaries: map[string]durable.TaskSummary{
 		"archive": {LastSuccess: afternoon, Recent: quick, Earlier: quick},
-		"render":  {LastSuccess: afternoon, Recent: jobsOf(50, 4*time.Second), Earlier: quick},
+		"render":  {StepRetries: 2, LastSuccess: afternoon, Recent: jobsOf(50, 4*time.Second), Earlier: quick},
 		"sync_crm": {
 			Retrying: 562, LastSuccess: afternoon.Add(-21 * time.Minute), Recent: quick, Earlier: quick,
 			LastFailure: afternoon, LastError: "KeyError: 'vat_id'", FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-20 * time.Minute),
@@ -52,8 +54,13 @@ func (s *shopTasks) SummarizeTask(_ context.Context, task string, _ time.Time) (
 	return s.summaries[task], nil
 }
 
-func (s *shopTasks) CountHour(_ context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error) {
+func (s *shopTasks) ShortestKeep() time.Duration { return cmp.Or(s.keep, 48*time.Hour) }
+
+func (s *shopTasks) CountBetween(_ context.Context, tasks []string, state store.State, from, to time.Time) (map[string]int64, error) {
 	counts := map[string]int64{}
+	if !from.Before(to) {
+		return counts, nil
+	}
 	hoursAgo := afternoon.Sub(from) / time.Hour
 	for _, task := range tasks {
 		if state == store.Done {
@@ -79,7 +86,7 @@ func withTasks(t *testing.T, tasks *shopTasks, test func(*testing.T, *Page)) {
 	})
 }
 
-func TestTableOfTasksHasFailingAndSlowerTasksFirst(t *testing.T) {
+func TestTableOfTasksHasFailingTasksFirst(t *testing.T) {
 	withTasks(t, newShopTasks(), func(t *testing.T, p *Page) {
 		got := text(p, "")
 		last := 0
@@ -87,8 +94,8 @@ func TestTableOfTasksHasFailingAndSlowerTasksFirst(t *testing.T) {
 			"One task is failing: sync_crm",
 			"sync_crm Failing since 14:12. Last error at 14:32: KeyError: 'vat_id' 240 562 3 14:11 200 ms 200 ms",
 			"14:00 to 15:00: 10 done, 3 failed",
-			"render Slower than earlier. 240 0 0 14:32 4.0 s 200 ms",
 			"archive 240 0 0 14:32 200 ms 200 ms",
+			"render Retrying a step: 2 jobs 240 0 0 14:32 4.0 s 200 ms",
 		} {
 			at := strings.Index(got, want)
 			if at < last {
@@ -100,23 +107,30 @@ func TestTableOfTasksHasFailingAndSlowerTasksFirst(t *testing.T) {
 }
 
 func TestOnlyEvidenceMarksATask(t *testing.T) {
-	second := jobsOf(50, time.Second)
 	for name, c := range map[string]struct {
-		summary         durable.TaskSummary
-		failing, slower bool
+		summary durable.TaskSummary
+		failing bool
 	}{
 		"three jobs":         {summary: durable.TaskSummary{FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Minute)}, failing: true},
 		"two bad jobs":       {summary: durable.TaskSummary{FailedJobs: 2, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Hour)}},
 		"it fails sometimes": {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 17, FirstFailure: afternoon.Add(-time.Hour)}},
 		"a short series":     {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Second)}},
-		"three times slower": {summary: durable.TaskSummary{Earlier: second, Recent: jobsOf(50, 3*time.Second)}, slower: true},
-		"one long job":       {summary: durable.TaskSummary{Earlier: second, Recent: append(jobsOf(49, time.Second), time.Hour)}},
-		"few jobs":           {summary: durable.TaskSummary{Earlier: second[:2], Recent: jobsOf(2, time.Minute)}},
-		"a few milliseconds": {summary: durable.TaskSummary{Earlier: jobsOf(50, time.Millisecond), Recent: jobsOf(50, 20*time.Millisecond)}},
 	} {
-		if row := taskRowOf("t", c.summary, afternoon); row.Failing() != c.failing || row.Slower != c.slower {
-			t.Errorf("%s: got failing %t and slower %t, want %t and %t", name, row.Failing(), row.Slower, c.failing, c.slower)
+		if got := taskRowOf("t", c.summary, afternoon).Failing(); got != c.failing {
+			t.Errorf("%s: got failing %t, want %t", name, got, c.failing)
 		}
+	}
+}
+
+func TestDoneAndFailedJobsAreCountedForTheSamePeriod(t *testing.T) {
+	for keep, want := range map[time.Duration][]string{
+		48 * time.Hour:   {"Done 24 hours", "Failed 24 hours", "archive 240 0 0"},
+		3 * time.Hour:    {"Done 3 hours", "Failed 3 hours", "archive 40 0 0"},
+		10 * time.Minute: {"Done 10 minutes", "Failed 10 minutes", "archive 10 0 0"},
+	} {
+		tasks := newShopTasks()
+		tasks.keep = keep
+		withTasks(t, tasks, func(t *testing.T, p *Page) { instance.Contains(t, text(p, ""), want...) })
 	}
 }
 
