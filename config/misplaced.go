@@ -26,6 +26,9 @@ func (r *reader) unknown(n *node, p path, e entry) {
 	at := append(slices.Clip(p), step{name: name})
 	homes := r.homes(p, name)
 	switch near := n.child(n.meant(name)); {
+	case near != nil && near.name == "workers" && e.value.Tag == "!!str" && !r.given(p.String()+".process"): // it names a program
+		r.markMeant(p.String() + ".process")
+		r.errorAt(at, e.key, "unknown key: to run a program, write mode: process and %s", processExample)
 	case near != nil:
 		r.markMeant(p.add(near, near.name).String())
 		if line := lineFor(near, e.value); line != "" {
@@ -138,8 +141,11 @@ func expected(n *node, y *yaml.Node) string {
 }
 
 // lineFor returns a line that gives the value y to the first key of the section n, such as
-// "retry: {max_attempts: 3}". It returns "" if that key cannot be what y was meant for.
+// "retry: {max_attempts: 3}". A throttle needs two lines. It returns "" if that key cannot be what y was meant for.
 func lineFor(n *node, y *yaml.Node) string {
+	if n.path == "pools.<pool>.throttle" {
+		return "throttle: api, and at the top level throttles: {api: {rate: 10/s}}"
+	}
 	if n.kind != section || n.path == "" || strings.HasPrefix(n.name, "<") || n.shorthand != "" {
 		return ""
 	}

@@ -148,6 +148,8 @@ func parseDuration(k *key, s scalar) (any, error) {
 	switch meant := units.SuggestDuration(s.text); {
 	case ok && s.is("!!str"):
 		return bounded(k, s, d, func(t string) (time.Duration, error) { d, _ := units.ParseDuration(t); return d, nil })
+	case digitsOnly(s.text) && strings.HasSuffix(k.path, ".retry.max"):
+		return nil, fmt.Errorf("%s has no unit: write max: %[2]ss for the longest backoff, or max_attempts: %[2]s for the number of attempts", s.show(), s.text)
 	case digitsOnly(s.text):
 		return nil, fmt.Errorf("%s has no unit: write %ss for seconds, or use ms, m or h", s.show(), s.text)
 	case meant != "" && !s.hidden:
