@@ -36,6 +36,10 @@ func (r *reader) unknown(n *node, p path, e entry) {
 			return
 		}
 		r.errorAt(at, e.key, "unknown key: did you mean %s?", near.name)
+	case len(p) == 0 && e.value.Anchor != "":
+		r.errorAt(at, e.key, "unknown key: to define an anchor here, name the key x-%s", name)
+	case name == "url" && strings.HasPrefix(e.value.Value, "amqp"):
+		r.errorAt(at, e.key, "unknown key here: move it below broker")
 	case len(p) == 0 && containsPool(e.value):
 		r.markInvalid("pools")
 		r.errorAt(at, e.key, "unknown key: each pool belongs below pools, as in pools: {NAME: {mode: process, ...}}")
@@ -158,11 +162,17 @@ func lineFor(n *node, y *yaml.Node) string {
 		return fmt.Sprintf("%s: {%s: %s}", n.name, first.name, first.example())
 	case y.Kind != yaml.ScalarNode:
 		return ""
+	case first.kind != secret && y.Tag != "!!int": // text may be a secret in the wrong place
+		return ""
 	case first.kind == secret:
 		return fmt.Sprintf("%s: {%s: ...}", n.name, first.name)
 	}
 	if _, err := first.parse(value); err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s: {%s: %s}", n.name, first.name, value.show())
+	line := fmt.Sprintf("%s: {%s: %s}", n.name, first.name, value.show())
+	if first.name == "max_attempts" {
+		line += ", which includes the first attempt"
+	}
+	return line
 }
