@@ -31,7 +31,6 @@ type taskHistory struct {
 // taskFailures describes the failed attempts of a task since its last success.
 type taskFailures struct {
 	FailingTask
-	hasNewJob   bool
 	jobs        []failedJob // up to maxFailedJobs
 	from, until time.Time   // when the task counts as failing; from is zero while too few jobs are failing
 }
@@ -39,13 +38,14 @@ type taskFailures struct {
 // failedJob is a job that has had its first failure since the task's last success.
 type failedJob struct {
 	id           uint32
+	isEarly      bool // a successful attempt began after its first one
 	hasRecovered bool // its latest attempt has snoozed, or has got past the step that had failed
 }
 
 func (h *taskHistory) addSuccess(a *endedAttempt) {
 	h.successes++
 	h.lastSuccess = later(h.lastSuccess, a.began())
-	if h.failures != nil && h.failures.hasNewJob {
+	if h.failures != nil && len(h.failures.jobs) > 0 {
 		h.recoveries++
 	}
 	h.failures = nil
@@ -70,10 +70,7 @@ func (h *taskHistory) addFailure(a *endedAttempt) {
 	case a.task == "", a.isRepeat: // the few bad jobs of a batch are still retried when the others are done
 		return
 	default:
-		f.hasNewJob = true
-		if a.began().After(h.lastSuccess) { // the jobs of a batch that time out end after the others
-			f.addJob(a.job)
-		}
+		f.addJob(failedJob{id: a.job, isEarly: !a.began().After(h.lastSuccess)})
 	}
 	h.judge(a.ended)
 }
@@ -81,18 +78,31 @@ func (h *taskHistory) addFailure(a *endedAttempt) {
 // judge updates the time from which the task counts as failing.
 func (h *taskHistory) judge(now time.Time) {
 	f := h.failures
-	failing := 0
-	for _, j := range f.jobs {
-		if !j.hasRecovered {
-			failing++
-		}
-	}
 	switch {
-	case failing < durable.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs):
+	case f.failingJobs(h.successes) < durable.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs):
 		f.from = time.Time{}
 	case f.from.IsZero():
 		f.from = now.Add(failingGrace)
 	}
+}
+
+// failingJobs leaves out the early jobs, because the few jobs of a batch that time out end after the others. They
+// count only if more jobs are failing than have ever succeeded.
+func (f *taskFailures) failingJobs(successes int64) int {
+	all, early := 0, 0
+	for _, j := range f.jobs {
+		if j.hasRecovered {
+			continue
+		}
+		all++
+		if j.isEarly {
+			early++
+		}
+	}
+	if int64(all) > successes {
+		return all
+	}
+	return all - early
 }
 
 func (f *taskFailures) count(a *endedAttempt) {
@@ -116,12 +126,12 @@ func (f *taskFailures) jobOf(a *endedAttempt) *failedJob {
 	return nil
 }
 
-func (f *taskFailures) addJob(id uint32) {
+func (f *taskFailures) addJob(job failedJob) {
 	if len(f.jobs) == maxFailedJobs {
-		f.jobs = slices.DeleteFunc(f.jobs, func(j failedJob) bool { return j.hasRecovered })
+		f.jobs = slices.DeleteFunc(f.jobs, func(j failedJob) bool { return j.hasRecovered || j.isEarly && !job.isEarly })
 	}
 	if len(f.jobs) < maxFailedJobs {
-		f.jobs = append(f.jobs, failedJob{id: id})
+		f.jobs = append(f.jobs, job)
 	}
 }
 

@@ -182,7 +182,8 @@ func TestWhichFailedJobsCount(t *testing.T) {
 		}
 		return all
 	}
-	success := []endedAttempt{{outcome: attemptSucceeded, ended: at(5)}}
+	success := three(endedAttempt{outcome: attemptSucceeded}, 5, 5)
+	early := three(endedAttempt{outcome: attemptFailed}, 4, 10)
 	failed := three(endedAttempt{outcome: attemptFailed}, 6, 10)
 	snoozed := three(endedAttempt{outcome: attemptSnoozed}, 11, 11)
 	failedAgain := three(endedAttempt{outcome: attemptFailed, isRepeat: true}, 12, 12)
@@ -191,7 +192,8 @@ func TestWhichFailedJobsCount(t *testing.T) {
 		want     bool
 	}{
 		"they began after the success":  {slices.Concat(success, failed), true},
-		"they began before the success": {slices.Concat(success, three(endedAttempt{outcome: attemptFailed}, 4, 10), failedAgain), false},
+		"they began before the success": {slices.Concat(success, early, failedAgain), false},
+		"they outnumber the successes":  {slices.Concat(success[:2], early), true},
 		"they have snoozed since":       {slices.Concat(failed, snoozed), false},
 		"they have failed after that":   {slices.Concat(failed, snoozed, failedAgain), true},
 		"a later step has failed":       {slices.Concat(failed, three(endedAttempt{outcome: attemptFailed, progressed: true}, 11, 11)), false},
