@@ -60,14 +60,17 @@ func ofTask(state State) string {
 // ShortestKeep returns the time for which the records of all ended jobs are kept.
 func (s runtime) ShortestKeep() time.Duration { return min(s.options.Keep, s.options.KeepFailed) }
 
-// CountBetween counts the records of each task in one state, from a time up to another. One query has all
-// tasks and not all hours, because PostgreSQL reads the table too, and keeps the pages of one hour in its cache.
-func (s runtime) CountBetween(ctx context.Context, tasks []string, state State, from, to time.Time) (map[string]int64, error) {
+// CountHour counts the records of each task in one state, for the hour that begins at from. It leaves out those
+// older than ShortestKeep, so that the numbers of all states can be compared. One query has all tasks and not all
+// hours, because PostgreSQL reads the table too, and keeps the pages of one hour in its cache.
+func (s runtime) CountHour(ctx context.Context, tasks []string, state State, from time.Time) (map[string]int64, error) {
 	counts := map[string]int64{}
-	if len(tasks) == 0 || !from.Before(to) {
+	start := max(from.UnixMilli(), time.Now().Add(-s.ShortestKeep()).UnixMilli())
+	end := from.Add(time.Hour).UnixMilli()
+	if len(tasks) == 0 || start >= end {
 		return counts, nil
 	}
-	args := []any{from.UnixMilli(), to.UnixMilli()}
+	args := []any{start, end}
 	var values []string
 	for _, task := range tasks {
 		args = append(args, task)
@@ -91,11 +94,15 @@ func (s runtime) CountBetween(ctx context.Context, tasks []string, state State, 
 // SummarizeTask reads the successes and failures of a task, for the period that begins at since.
 func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t durable.TaskSummary, err error) {
 	successes, err := s.addSuccesses(ctx, &t, task, since)
+	var failedKey string
 	if err == nil {
-		err = s.addLastFailure(ctx, &t, task, since)
+		failedKey, err = s.addLastFailure(ctx, &t, task, since)
+	}
+	if err == nil && t.LastFailure.After(t.LastSuccess) && !t.LastWait.IsZero() {
+		successes, err = s.addHealthyWaits(ctx, &t, task, failedKey, successes)
 	}
 	if err == nil && t.LastFailure.After(t.LastHealthy()) {
-		err = s.addFailureSeries(ctx, &t, task, successes)
+		err = s.addFailureSeries(ctx, &t, task, successes[max(len(successes)-failureSample, 0):])
 	}
 	if err != nil {
 		return t, fmt.Errorf("store: read the jobs of task %q: %w", task, err)
@@ -130,31 +137,33 @@ func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task s
 }
 
 // addLastFailure also counts the retries and finds the last wait, because all need to read the waiting records.
-func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) error {
+// It returns the key of the job that has failed last.
+func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (key string, err error) {
 	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN kind = 'retrying' THEN 1 END), COUNT(CASE WHEN kind = 'suspended' AND has_failed THEN 1 END),
   COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_healthy THEN updated END)
 FROM (SELECT updated, %s AS has_failed, %s AS is_healthy, CASE WHEN error IS NOT NULL THEN %s END AS kind %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
 		s.waitsAfterFailure(), hasReachedWait(), s.waitingKind(), ofTask(Waiting), MaxCount)
 	var waiting, lastRetry int64
-	err := s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error {
+	err = s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error {
 		return r.Scan(&waiting, &t.Retrying, &t.StepRetries, &lastRetry, fromMillis(&t.LastWait))
 	}})
 	if err != nil {
-		return err
+		return "", err
 	}
 	t.Capped = waiting >= MaxCount
-	newest := fmt.Sprintf(`SELECT * FROM (SELECT updated, error %s AND updated >= $2 ORDER BY updated DESC LIMIT 1) AS failed UNION ALL
-SELECT * FROM (SELECT updated, error %s AND updated >= 0 AND updated <= $3 AND %s ORDER BY updated DESC LIMIT 1) AS retried
+	newest := fmt.Sprintf(`SELECT * FROM (SELECT updated, error, id %s AND updated >= $2 ORDER BY updated DESC LIMIT 1) AS failed UNION ALL
+SELECT * FROM (SELECT updated, error, id %s AND updated >= 0 AND updated <= $3 AND %s ORDER BY updated DESC LIMIT 1) AS retried
 ORDER BY 1 DESC LIMIT 1`, ofTask(Failed), ofTask(Waiting), s.waitsAfterFailure())
-	return s.read(ctx, statement{newest, []any{task, since.UnixMilli(), lastRetry}, func(r *sql.Rows) error {
+	err = s.read(ctx, statement{newest, []any{task, since.UnixMilli(), lastRetry}, func(r *sql.Rows) error {
 		var f Failure
-		err := r.Scan(fromMillis(&t.LastFailure), fromJSON(&f))
+		err := r.Scan(fromMillis(&t.LastFailure), fromJSON(&f), &key)
 		t.LastError = f.Message
 		if f.Kind != "" && !strings.HasPrefix(f.Message, f.Kind) {
 			t.LastError = f.Kind + ": " + f.Message
 		}
 		return err
 	}})
+	return key, err
 }
 
 // failuresColumn returns the column with the failed attempts, if the schema has it.
@@ -169,9 +178,4 @@ func (s *Store) failuresColumn() string {
 // not marked, but add no failed attempt.
 func (s *Store) waitsAfterFailure() string {
 	return fmt.Sprintf("(error IS NOT NULL AND (%s IS NOT NULL OR until - updated >= %d) AND NOT %s)", s.failuresColumn(), suspendedFor.Milliseconds(), isSnooze)
-}
-
-// hasReachedWait is true for a durable job that sleeps, or waits for a signal or other jobs.
-func hasReachedWait() string {
-	return fmt.Sprintf("(error IS NULL AND until - updated >= %d)", suspendedFor.Milliseconds())
 }

@@ -31,26 +31,8 @@ func newFailureSeries(successes []time.Time, keptSince time.Time) *failureSeries
 	return f
 }
 
-// withWaits adds the times at which durable jobs have reached a wait, and returns the newest of all in order.
-func (s *Store) withWaits(ctx context.Context, t *durable.TaskSummary, task string, successes []time.Time) (_ []time.Time, err error) {
-	if !t.LastWait.IsZero() {
-		query := fmt.Sprintf(`SELECT updated FROM (SELECT updated, %s AS is_healthy %s AND updated >= 0 AND updated <= $2 ORDER BY updated DESC LIMIT %d) AS jobs
-WHERE is_healthy ORDER BY updated DESC LIMIT %d`, hasReachedWait(), ofTask(Waiting), 10*failureSample, failureSample)
-		err = s.read(ctx, statement{query, []any{task, t.LastWait.UnixMilli()}, func(r *sql.Rows) error {
-			successes = append(successes, time.Time{})
-			return r.Scan(fromMillis(&successes[len(successes)-1]))
-		}})
-		slices.SortFunc(successes, time.Time.Compare)
-	}
-	return successes[max(len(successes)-failureSample, 0):], err
-}
-
 // addFailureSeries reads the oldest and the newest failures after the last success, and the newest before it.
 func (s *Store) addFailureSeries(ctx context.Context, t *durable.TaskSummary, task string, successes []time.Time) error {
-	successes, err := s.withWaits(ctx, t, task, successes)
-	if err != nil {
-		return err
-	}
 	f := newFailureSeries(successes, time.Now().Add(-s.options.Keep))
 	from := f.since
 	if len(successes) > 0 {
@@ -66,7 +48,7 @@ SELECT state, updated, error, %[1]s FROM magne_job WHERE id IN (
   SELECT id FROM (SELECT id %[2]s AND updated > $3 AND updated <= $2 ORDER BY updated DESC LIMIT %[4]d) AS failed_before UNION ALL
   SELECT id FROM (SELECT id %[3]s AND updated > $3 AND updated <= $2 AND %[6]s ORDER BY updated DESC LIMIT %[4]d) AS retried_before)`,
 		s.failuresColumn(), ofTask(Failed), ofTask(Waiting), failureSample, MaxCount, s.waitsAfterFailure())
-	err = s.read(ctx, statement{query, []any{task, max(f.since.UnixMilli(), 0), max(from.UnixMilli(), 0)}, func(rows *sql.Rows) error {
+	err := s.read(ctx, statement{query, []any{task, max(f.since.UnixMilli(), 0), max(from.UnixMilli(), 0)}, func(rows *sql.Rows) error {
 		var r Record
 		var failure storedFailure
 		err := rows.Scan(&r.State, fromMillis(&r.Updated), fromJSON(&failure), fromJSON(&r.Failures))
@@ -90,7 +72,9 @@ func (f *failureSeries) add(r *Record) {
 	}
 	failed := r.Updated
 	isFirstFailure := r.State == Failed
-	if len(r.Failures) > 0 {
+	if len(f.successes) == 0 && len(r.Failures) > maxFailures && !r.Failures[0].Started.After(f.since) {
+		failed = r.Failures[1].Started // the job has kept failing for longer than a success is kept
+	} else if len(r.Failures) > 0 {
 		failed = r.Failures[0].Started
 		isFirstFailure = len(r.Failures) < maxFailures || r.Failures[0].Attempt == 1 // release 0.8.0 drops the first one
 	}

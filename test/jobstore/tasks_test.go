@@ -40,13 +40,16 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 
 	want(t, "names", fmt.Sprint(must(r.TaskNames(t.Context(), from))(t)), "["+task+" unfinished]")
 	count := func(state store.State, minute int) string {
-		counts := must(r.CountBetween(t.Context(), []string{"old", task}, state, at(minute), at(minute+60)))(t)
+		counts := must(r.CountHour(t.Context(), []string{"old", task}, state, at(minute)))(t)
 		return fmt.Sprint(counts["old"], counts[task])
 	}
 	want(t, "done before the period", count(store.Done, -60), "1 0")
 	want(t, "done in the first hour", count(store.Done, 0), "0 2")
 	want(t, "done in the second hour", count(store.Done, 60), "0 1")
 	want(t, "failed", count(store.Failed, 0), "0 1")
+	brief := must(store.Open(t.Context(), db, store.Options{Keep: 170 * time.Minute}))(t).Runtime(durable.Access{})
+	want(t, "done within a short keep", must(brief.CountHour(t.Context(), []string{task}, store.Done, from))(t)[task], 1)
+	want(t, "failed within that time", must(brief.CountHour(t.Context(), []string{task}, store.Failed, from))(t)[task], 0)
 	got := must(r.SummarizeTask(t.Context(), task, from))(t)
 	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(durable.TaskSummary{
 		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{9 * time.Minute, 2 * time.Minute},
@@ -71,17 +74,17 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
 	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(durable.TaskSummary{Retrying: 1}))
 
-	suspend := func(id string, failure *store.Failure) {
+	suspend := func(id string, kind store.StepKind, failure *store.Failure) {
 		written := make(chan bool, 1)
-		wait := store.Wait{StepKey: store.StepKey{Kind: store.StepSleep, Name: "trial"}, Timeout: time.Hour}
+		wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: "trial"}, Timeout: time.Hour}
 		c := claim(t, s, store.Job{ID: id, Queue: "work", Task: "order"}, store.Run)
 		r.SuspendWith(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte("{}")}, nil, failure, func(ok bool) { written <- ok })
 		want(t, "suspended", <-written, true)
 	}
 	record("order", store.Failed, 170, 1)
-	suspend("sleeps", nil)
+	suspend("sleeps", store.StepSleep, nil)
 	must(db.Exec("UPDATE magne_job SET updated = updated - 1000 WHERE id = 'sleeps'"))(t)
-	suspend("retries a step", &store.Failure{Message: "no stock"})
+	suspend("retries a step", durable.KindRetry, &store.Failure{Message: "no stock"})
 	got = must(r.SummarizeTask(t.Context(), "order", from))(t)
 	want(t, "jobs that retry a step", got.StepRetries, 1)
 	want(t, "a sleep counts as a success", got.LastWait.After(at(170)) && got.FailedJobs == 0, true)

@@ -31,7 +31,7 @@ const (
 type TaskRecords interface {
 	TaskNames(ctx context.Context, since time.Time) ([]string, error)
 	SummarizeTask(ctx context.Context, task string, since time.Time) (durable.TaskSummary, error)
-	CountBetween(ctx context.Context, tasks []string, state store.State, from, to time.Time) (map[string]int64, error)
+	CountHour(ctx context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error)
 	ShortestKeep() time.Duration
 }
 
@@ -71,7 +71,6 @@ func newTaskReader(records TaskRecords, now func() time.Time) *taskReader {
 	return t
 }
 
-// newTaskReport uses one period for done and failed jobs, so that their numbers can be compared.
 func newTaskReport(now time.Time, keep time.Duration) taskReport {
 	r := taskReport{At: now, Period: min(keep, historyHours*time.Hour)}
 	r.From = now.Truncate(time.Hour).Add(-(historyHours - 1) * time.Hour)
@@ -162,13 +161,13 @@ func (t *taskReader) read(ctx context.Context) {
 }
 
 func (t *taskReader) addRows(ctx context.Context, r *taskReport) error {
-	names, err := t.records.TaskNames(ctx, r.Since)
+	names, err := t.records.TaskNames(ctx, r.From)
 	if err != nil {
 		return err
 	}
 	var rows []taskRow
 	for _, name := range names[:min(len(names), maxTasksRead)] {
-		summary, err := t.records.SummarizeTask(ctx, name, r.Since)
+		summary, err := t.records.SummarizeTask(ctx, name, r.From)
 		if err != nil {
 			return err
 		}
@@ -188,7 +187,7 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 		t.past = pastHours{from: r.From, done: map[string][]int64{}}
 	}
 	missing := slices.DeleteFunc(r.names(), func(name string) bool { return t.past.done[name] != nil })
-	done, err := t.countHours(ctx, missing, store.Done, r.Since, r.From, historyHours-1)
+	done, err := t.countHours(ctx, missing, store.Done, r.From, historyHours-1)
 	if err != nil {
 		return 0, err
 	}
@@ -202,11 +201,11 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 
 // addHours counts the failed jobs of all hours again, because a replay changes those of the past.
 func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
-	thisHour, err := t.countHours(ctx, r.names(), store.Done, r.Since, r.At.Truncate(time.Hour), 1)
+	thisHour, err := t.countHours(ctx, r.names(), store.Done, r.At.Truncate(time.Hour), 1)
 	if err != nil {
 		return err
 	}
-	failed, err := t.countHours(ctx, r.names(), store.Failed, r.Since, r.From, historyHours)
+	failed, err := t.countHours(ctx, r.names(), store.Failed, r.From, historyHours)
 	if err != nil {
 		return err
 	}
@@ -216,16 +215,10 @@ func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
 	return nil
 }
 
-// countHours counts the records of each hour that begins at from or later, without those before since.
-func (t *taskReader) countHours(ctx context.Context, tasks []string, state store.State, since, from time.Time, hours int) (map[string][]int64, error) {
+func (t *taskReader) countHours(ctx context.Context, tasks []string, state store.State, from time.Time, hours int) (map[string][]int64, error) {
 	all := map[string][]int64{}
 	for hour := range hours {
-		start := from.Add(time.Duration(hour) * time.Hour)
-		end := start.Add(time.Hour)
-		if start.Before(since) {
-			start = since
-		}
-		counts, err := t.records.CountBetween(ctx, tasks, state, start, end)
+		counts, err := t.records.CountHour(ctx, tasks, state, from.Add(time.Duration(hour)*time.Hour))
 		if err != nil {
 			return nil, err
 		}

@@ -56,11 +56,8 @@ func (s *shopTasks) SummarizeTask(_ context.Context, task string, _ time.Time) (
 
 func (s *shopTasks) ShortestKeep() time.Duration { return cmp.Or(s.keep, 48*time.Hour) }
 
-func (s *shopTasks) CountBetween(_ context.Context, tasks []string, state store.State, from, to time.Time) (map[string]int64, error) {
+func (s *shopTasks) CountHour(_ context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error) {
 	counts := map[string]int64{}
-	if !from.Before(to) {
-		return counts, nil
-	}
 	hoursAgo := afternoon.Sub(from) / time.Hour
 	for _, task := range tasks {
 		if state == store.Done {
@@ -122,11 +119,11 @@ func TestOnlyEvidenceMarksATask(t *testing.T) {
 	}
 }
 
-func TestDoneAndFailedJobsAreCountedForTheSamePeriod(t *testing.T) {
+func TestTableOfTasksNamesItsPeriod(t *testing.T) {
 	for keep, want := range map[time.Duration][]string{
-		48 * time.Hour:   {"Done 24 hours", "Failed 24 hours", "archive 240 0 0"},
-		3 * time.Hour:    {"Done 3 hours", "Failed 3 hours", "archive 40 0 0"},
-		10 * time.Minute: {"Done 10 minutes", "Failed 10 minutes", "archive 10 0 0"},
+		48 * time.Hour:   {"Done 24 hours", "Failed 24 hours"},
+		3 * time.Hour:    {"Done 3 hours", "Failed 3 hours"},
+		10 * time.Minute: {"Done 10 minutes", "Failed 10 minutes"},
 	} {
 		tasks := newShopTasks()
 		tasks.keep = keep

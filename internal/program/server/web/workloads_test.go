@@ -123,6 +123,17 @@ func healthyWorkloads() map[string]workload {
 			}
 			return task.Sleep(ctx, "trial", 14*24*time.Hour)
 		}},
+		"declined cards after a sleep, in a loop": {jobs: 100, every: time.Second, durable: true, run: func(ctx context.Context, job, _ int) error {
+			for round := range 3 {
+				if err := task.Sleep(ctx, "month", []time.Duration{2 * time.Minute, 2 * time.Minute, 30 * 24 * time.Hour}[round]); err != nil {
+					return err
+				}
+				if err := runStep(ctx, "charge", errorIf(job%25 == round, task.Discard(errRefused))); err != nil {
+					return err
+				}
+			}
+			return nil
+		}},
 		"a step that snoozes": {jobs: 10, durable: true, run: func(ctx context.Context, job, _ int) error {
 			return chargeAndShip(ctx, errorIf(pollingFor(job) < 8*time.Minute, task.Retry(errors.New("not ready"), 2*time.Minute)))
 		}},
@@ -176,6 +187,13 @@ func brokenWorkloads() map[string]workload {
 				return errRefused
 			}
 		}()},
+		// The warning takes the sleeps of new jobs for successes.
+		"a step fails for good after a sleep": {jobs: 130, every: 5 * time.Second, durable: true, markedBy: soon, run: func(ctx context.Context, _, _ int) error {
+			if err := task.Sleep(ctx, "trial", 22*time.Second); err != nil {
+				return err
+			}
+			return runStep(ctx, "charge", task.Discard(errRefused))
+		}},
 		"a step always fails": {jobs: 30, every: 3 * time.Second, durable: true, run: stepFailsFrom(0), warnedBy: soon, markedBy: soon, stepRetries: 30},
 		"a step begins to fail, restarted": {
 			jobs: 20, every: 3 * time.Second, durable: true, run: stepFailsFrom(2), restart: 5 * time.Minute, warnedBy: soon, markedBy: soon, stepRetries: 18,
