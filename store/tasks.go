@@ -139,10 +139,12 @@ func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task s
 // addLastFailure also counts the retries and finds the last wait, because all need to read the waiting records.
 // It returns the key of the job that has failed last.
 func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (key string, err error) {
-	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN kind = 'retrying' THEN 1 END), COUNT(CASE WHEN kind = 'suspended' AND has_failed THEN 1 END),
-  COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_healthy THEN updated END)
-FROM (SELECT updated, %s AS has_failed, %s AS is_healthy, CASE WHEN error IS NOT NULL THEN %s END AS kind %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
-		s.waitsAfterFailure(), hasReachedWait(), s.waitingKind(), ofTask(Waiting), MaxCount)
+	// This does without waitingKind, which would look up each job in other tables.
+	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN is_retrying AND NOT is_suspended THEN 1 END), COUNT(CASE WHEN is_suspended AND has_failed THEN 1 END),
+  COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_suspended AND NOT has_error THEN updated END)
+FROM (SELECT updated, error IS NOT NULL AS has_error, until - updated >= %d AS is_suspended, %s AS has_failed,
+  error IS NOT NULL AND until > {now} AND NOT %s AS is_retrying %s AND updated >= 0 ORDER BY updated DESC LIMIT %d) AS jobs`,
+		suspendedFor.Milliseconds(), s.waitsAfterFailure(), isSnooze, ofTask(Waiting), MaxCount)
 	var waiting, lastRetry int64
 	err = s.read(ctx, statement{count, []any{task}, func(r *sql.Rows) error {
 		return r.Scan(&waiting, &t.Retrying, &t.StepRetries, &lastRetry, fromMillis(&t.LastWait))
