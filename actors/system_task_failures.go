@@ -126,12 +126,12 @@ func (f *taskFailures) jobOf(a *endedAttempt) *failedJob {
 	return nil
 }
 
+// addJob replaces a job that may not count if the list is full.
 func (f *taskFailures) addJob(job failedJob) {
-	if len(f.jobs) == maxFailedJobs {
-		f.jobs = slices.DeleteFunc(f.jobs, func(j failedJob) bool { return j.hasRecovered || j.isEarly && !job.isEarly })
-	}
 	if len(f.jobs) < maxFailedJobs {
 		f.jobs = append(f.jobs, job)
+	} else if i := slices.IndexFunc(f.jobs, func(j failedJob) bool { return j.hasRecovered || j.isEarly }); i >= 0 {
+		f.jobs[i] = job
 	}
 }
 

@@ -187,17 +187,20 @@ func TestWhichFailedJobsCount(t *testing.T) {
 	failed := three(endedAttempt{outcome: attemptFailed}, 6, 10)
 	snoozed := three(endedAttempt{outcome: attemptSnoozed}, 11, 11)
 	failedAgain := three(endedAttempt{outcome: attemptFailed, isRepeat: true}, 12, 12)
+	manyEarly := slices.Repeat([]endedAttempt{{outcome: attemptFailed, job: 9, ended: at(10), took: 6 * time.Second}}, maxFailedJobs)
 	for name, c := range map[string]struct {
 		attempts []endedAttempt
 		want     bool
 	}{
-		"they began after the success":  {slices.Concat(success, failed), true},
-		"they began before the success": {slices.Concat(success, early, failedAgain), false},
-		"they outnumber the successes":  {slices.Concat(success[:2], early), true},
-		"they have snoozed since":       {slices.Concat(failed, snoozed), false},
-		"they have failed after that":   {slices.Concat(failed, snoozed, failedAgain), true},
-		"a later step has failed":       {slices.Concat(failed, three(endedAttempt{outcome: attemptFailed, progressed: true}, 11, 11)), false},
-		"the second step has failed":    {three(endedAttempt{outcome: attemptFailed, progressed: true}, 1, 1), true},
+		"they began after the success":       {slices.Concat(success, failed), true},
+		"they began before the success":      {slices.Concat(success, early, failedAgain), false},
+		"they outnumber the successes":       {slices.Concat(success[:2], early), true},
+		"a late job follows many early ones": {slices.Concat(success, manyEarly, failed[:1]), true},
+		"late jobs replace the early ones":   {slices.Concat(slices.Repeat(success, 20), manyEarly, failed), true},
+		"they have snoozed since":            {slices.Concat(failed, snoozed), false},
+		"they have failed after that":        {slices.Concat(failed, snoozed, failedAgain), true},
+		"a later step has failed":            {slices.Concat(failed, three(endedAttempt{outcome: attemptFailed, progressed: true}, 11, 11)), false},
+		"the second step has failed":         {three(endedAttempt{outcome: attemptFailed, progressed: true}, 1, 1), true},
 	} {
 		var all taskHistories
 		for _, a := range c.attempts {

@@ -26,7 +26,7 @@ func (r *reader) unknown(n *node, p path, e entry) {
 	at := append(slices.Clip(p), step{name: name})
 	homes := r.homes(p, name)
 	switch near := n.child(n.meant(name)); {
-	case near != nil && near.name == "workers" && e.value.Tag == "!!str" && !r.given(p.String()+".process"): // it names a program
+	case near != nil && near.name == "workers" && strings.ContainsAny(e.value.Value, ":.") && !r.given(p.String()+".process"): // it names a program
 		r.markMeant(p.String() + ".process")
 		r.errorAt(at, e.key, "unknown key: to run a program, write mode: process and %s", processExample)
 	case near != nil:

@@ -139,7 +139,7 @@ func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task s
 // addLastFailure also counts the retries and finds the last wait, because all need to read the waiting records.
 // It returns the key of the job that has failed last.
 func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (key string, err error) {
-	// This does without waitingKind, which would look up each job in other tables.
+	// The query does not use waitingKind, which would look up each job in other tables.
 	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN is_retrying AND NOT is_suspended THEN 1 END), COUNT(CASE WHEN is_suspended AND has_failed THEN 1 END),
   COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_suspended AND NOT has_error THEN updated END)
 FROM (SELECT updated, error IS NOT NULL AS has_error, until - updated >= %d AS is_suspended, %s AS has_failed,

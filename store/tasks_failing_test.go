@@ -24,16 +24,16 @@ func TestOnlyJobsThatFirstFailedAfterTheLastSuccessCount(t *testing.T) {
 		successes []time.Time
 		want      int
 	}{
-		"a new job":                     {retried(1, 1, maxFailures), succeeded, 1},
-		"a bad job of a batch":          {retried(-1, 1, 5), succeeded, 0},
-		"its first failures are gone":   {retried(1, 5, maxFailures), succeeded, 0},
-		"the task has never succeeded":  {retried(-1, 5, maxFailures), nil, 1},
-		"a success may have expired":    {retried(-61, 1, 5), nil, 0},
-		"it has a first failure too":    {retried(1, 1, maxFailures+1), succeeded, 1},
-		"it fails for longer than that": {retried(-60, 1, maxFailures+1), nil, 1},
-		"it failed without an attempt":  {failed("decode"), succeeded, 1},
-		"an expected error":             {failed("expected"), succeeded, 0},
-		"an earlier step has failed":    {failed("dependency_failed"), succeeded, 0},
+		"a new job":                          {retried(1, 1, maxFailures), succeeded, 1},
+		"a bad job of a batch":               {retried(-1, 1, 5), succeeded, 0},
+		"its first failures are gone":        {retried(1, 5, maxFailures), succeeded, 0},
+		"the task has never succeeded":       {retried(-1, 5, maxFailures), nil, 1},
+		"a success may have expired":         {retried(-61, 1, 5), nil, 0},
+		"a new job with eleven failures":     {retried(1, 1, maxFailures+1), succeeded, 1},
+		"it has failed for longer than Keep": {retried(-60, 1, maxFailures+1), nil, 1},
+		"it failed without an attempt":       {failed("decode"), succeeded, 1},
+		"an expected error":                  {failed("expected"), succeeded, 0},
+		"an earlier step has failed":         {failed("dependency_failed"), succeeded, 0},
 	} {
 		f := newFailureSeries(c.successes, success.Add(-time.Hour))
 		f.add(&c.record)

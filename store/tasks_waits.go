@@ -11,7 +11,7 @@ import (
 )
 
 // This file finds the waits of a durable task that count as successes. A healthy job may take days to finish, and
-// one that waits has not failed so far. But it says nothing about the steps after its wait.
+// one that waits has not failed so far. But reaching a wait says nothing about the steps after it.
 
 // waitSample is how many waiting jobs are read before the last failure, and how many after it.
 const waitSample = 50

@@ -8,7 +8,7 @@ type TaskSummary struct {
 	StepRetries int64 // durable jobs that wait for the retry of a step
 	Capped      bool  // the task has too many waiting records to read, so those numbers may be too low
 	LastSuccess time.Time
-	LastWait    time.Time // when a durable job last reached a wait that is further on than LastFailure
+	LastWait    time.Time // when a job last began a wait; after a failure, only jobs with more waits than the failed one count
 	// The durations of the newest successes, and of the oldest ones of the period. No job is in both.
 	Recent, Earlier []time.Duration
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -187,7 +188,7 @@ func brokenWorkloads() map[string]workload {
 				return errRefused
 			}
 		}()},
-		// The warning takes the sleeps of new jobs for successes.
+		// The warning counts the sleeps of new jobs as successes.
 		"a step fails for good after a sleep": {jobs: 130, every: 5 * time.Second, durable: true, markedBy: soon, run: func(ctx context.Context, _, _ int) error {
 			if err := task.Sleep(ctx, "trial", 22*time.Second); err != nil {
 				return err
@@ -210,12 +211,14 @@ type workloadRig struct {
 	system  *actors.System
 	judge   *health.Judge
 	stop    func()
+	runs    atomic.Int64
 }
 
 func (a *workloadRig) start() {
 	mux := task.NewMux()
 	mux.Handle("works", task.HandlerFunc(func(context.Context, *task.Message) error { return nil }))
 	mux.Handle("t", task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
+		a.runs.Add(1)
 		job, _ := strconv.Atoi(m.ID)
 		return a.w.run(ctx, job, m.Attempt)
 	}))
@@ -295,6 +298,9 @@ func (a *workloadRig) run() {
 		}
 		<-time.After(time.Second)
 	}
+	if got := a.runs.Load(); got < int64(a.w.jobs) {
+		a.t.Errorf("got %d runs, want at least %d", got, a.w.jobs)
+	}
 	row := a.row()
 	if row.StepRetries != a.w.stepRetries {
 		a.t.Errorf("got %d jobs that retry a step, want %d", row.StepRetries, a.w.stepRetries)
@@ -337,4 +343,4 @@ func runWorkloads(t *testing.T, all map[string]workload) {
 
 func TestHealthyTasksGetNoWarningAndNoMark(t *testing.T) { runWorkloads(t, healthyWorkloads()) }
 
-func TestBrokenTasksGetAWarningAndAMark(t *testing.T) { runWorkloads(t, brokenWorkloads()) }
+func TestBrokenTasksAreNamed(t *testing.T) { runWorkloads(t, brokenWorkloads()) }
