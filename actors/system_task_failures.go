@@ -89,7 +89,7 @@ func (h *taskHistory) judge(now time.Time) {
 // failingJobs leaves out the early jobs, because the few jobs of a batch that time out end after the others. They
 // count only if more jobs are failing than have ever succeeded.
 func (f *taskFailures) failingJobs(successes int64) int {
-	all, early := 0, 0
+	var all, early int
 	for _, j := range f.jobs {
 		if j.hasRecovered {
 			continue

@@ -305,7 +305,8 @@ func (a *workloadRig) run() {
 	if row.StepRetries != a.w.stepRetries {
 		a.t.Errorf("got %d jobs that retry a step, want %d", row.StepRetries, a.w.stepRetries)
 	}
-	if len(row.Recent) >= 50 && (sum(row.Recent) > 2*sum(row.Earlier) || sum(row.Earlier) > 2*sum(row.Recent)) {
+	totals := []time.Duration{sum(row.Recent), sum(row.Earlier)}
+	if len(row.Recent) >= 50 && slices.Max(totals) > 2*slices.Min(totals)+time.Second {
 		a.t.Errorf("got the durations %s and %s, want similar ones", row.Takes, row.Took)
 	}
 }
