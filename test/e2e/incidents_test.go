@@ -194,7 +194,7 @@ var impatient = instance.Setup{Env: []string{"MAGNE_CONTROL_STUCK_AFTER=1s"}}
 
 // namesCharge checks the warning and the counter for the failing task of a Celery or Dramatiq application.
 func (s *scene) namesCharge() {
-	s.reported(incident{kind: "task_keeps_failing", says: []string{`All 5 attempts of the task "charge"`, refused}})
+	s.reported(incident{kind: "task_keeps_failing", says: []string{`The task "charge" has had 5 failed attempts`, refused}})
 	_, text := s.Get("/metrics")
 	instance.Contains(s.t, text, `task="charge"} 5`+"\n")
 }
@@ -209,7 +209,7 @@ var incidents = []incident{
 		s.send(3, "divide", "0")
 		s.attempted("divide", "failed", 3)
 		s.send(1, "quick")
-	}, "task_keeps_failing", []string{`All 9 attempts of the task "call_service"`, "may have begun earlier", refused}, func(s *scene) {
+	}, "task_keeps_failing", []string{`The task "call_service" has had 9 failed attempts`, "may have begun earlier", refused}, func(s *scene) {
 		s.Says(`"warning raised","kind":"task_keeps_failing","name":"work","task":"divide"`)
 		instance.Contains(s.t, s.Look(0, "status"), "2 WARNINGS", "ZeroDivisionError")
 		s.Ready(200, `"ready":true`)
