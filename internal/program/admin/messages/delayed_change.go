@@ -122,8 +122,12 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		}
 		defer mv.close()
 		records = c.openRecords(ctx)
+		recordedDue := due
+		if now := time.Now(); due.Before(now) { // the store ignores a time before the job's last start
+			recordedDue = now
+		}
 		records.report(func(all []durable.Message) {
-			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: due})
+			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: recordedDue})
 		})
 	}
 	var expiring, imminent int
