@@ -123,7 +123,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		defer mv.close()
 		records = c.openRecords(ctx)
 		recordedDue := due
-		if now := time.Now(); due.Before(now) { // the store ignores a time before the job's last start
+		if now := time.Now().Add(records.ahead); due.Before(now) { // the store ignores a time before the job's last start
 			recordedDue = now
 		}
 		records.report(func(all []durable.Message) {

@@ -1,10 +1,14 @@
 package messages
 
 import (
+	"encoding/json"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -35,4 +39,41 @@ func TestAnErrorOfTheStoreLeavesOutTheRequestIDAndIsTemporary(t *testing.T) {
 			s.Error("got a permanent error, want a temporary one")
 		}
 	})
+}
+
+func TestRescheduleReportsNoTimeBeforeTheClockOfTheDatabase(t *testing.T) {
+	for name, c := range map[string]struct{ ahead, in, want time.Duration }{
+		"the past":                   {in: -time.Hour},
+		"now, with a clock ahead":    {ahead: time.Minute, want: time.Minute},
+		"later, with a clock ahead":  {ahead: time.Minute, in: time.Hour, want: time.Hour},
+		"later, with a clock behind": {ahead: -time.Minute, in: time.Hour, want: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(s *scene) {
+				s.delay("a", 5*time.Hour)
+				requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(store.Queue), Credit: 10})
+				s.check(err)
+				now := time.Now()
+				reported := make(chan time.Time, 10)
+				go func() {
+					for d := range requests.Deliveries() {
+						var request struct{ Kwargs job.Report }
+						if json.Unmarshal(d.Body, &request) == nil && request.Kwargs.Rescheduled != nil {
+							reported <- request.Kwargs.Due
+						}
+						reply := &broker.Publication{RoutingKey: d.ReplyTo}
+						reply.CorrelationID = d.CorrelationID
+						reply.Body = fmt.Appendf(nil, `{"state": "done", "result": {"now": %q}}`, now.Add(c.ahead).Format(time.RFC3339))
+						_ = broker.PublishAndWait(s.Context(), s.session, reply) // Reschedule fails without the reply
+					}
+				}()
+
+				_, err = s.Reschedule(s.Context(), &DelayedFilter{IDs: []string{"a"}}, now.Add(c.in), false)
+				s.check(err)
+				if got := (<-reported).Sub(now); got != c.want {
+					s.Errorf("got a due time in %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
 }
