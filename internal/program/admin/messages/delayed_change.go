@@ -122,10 +122,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		}
 		defer mv.close()
 		records = c.openRecords(ctx)
-		recordedDue := due
-		if now := time.Now().Add(records.ahead); due.Before(now) { // the store ignores a time before the job's last start
-			recordedDue = now
-		}
+		recordedDue := dueForRecords(due, time.Now(), records.ahead)
 		records.report(func(all []durable.Message) {
 			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: recordedDue})
 		})
@@ -183,6 +180,16 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		err = s.check()
 	}
 	return out, err
+}
+
+// dueForRecords returns the database's present if due has passed by either clock. The store compares it with the
+// job's last start, to tell whether the job has run since.
+func dueForRecords(due, now time.Time, ahead time.Duration) time.Time {
+	present := now.Add(ahead)
+	if due.After(now) && due.After(present) {
+		return due
+	}
+	return present
 }
 
 // withDuplicates returns a copy of c whose search by id does not end at a message that was sent with unless_pending.

@@ -41,10 +41,11 @@ func TestAnErrorOfTheStoreLeavesOutTheRequestIDAndIsTemporary(t *testing.T) {
 	})
 }
 
-func TestRescheduleReportsNoTimeBeforeTheClockOfTheDatabase(t *testing.T) {
+func TestRescheduleReportsThePresentByTheClockOfTheDatabase(t *testing.T) {
 	for name, c := range map[string]struct{ ahead, in, want time.Duration }{
 		"the past":                   {in: -time.Hour},
 		"now, with a clock ahead":    {ahead: time.Minute, want: time.Minute},
+		"now, with a clock behind":   {ahead: -time.Minute, want: -time.Minute},
 		"later, with a clock ahead":  {ahead: time.Minute, in: time.Hour, want: time.Hour},
 		"later, with a clock behind": {ahead: -time.Minute, in: time.Hour, want: time.Hour},
 	} {
