@@ -31,7 +31,7 @@ type TaskStats struct {
 	Succeeded Attempts
 	Failed    Attempts // ended with an error, a timeout or a crash
 	Snoozed   Attempts // the task asked to run later
-	Other     Attempts // cancelled, interrupted, suspended by a durable step, or ended with an expected error
+	Other     Attempts // cancelled, interrupted, suspended for a sleep or a wait, or ended with an expected error
 }
 
 // Attempts is a number of attempts and their total duration.
