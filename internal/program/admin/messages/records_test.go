@@ -46,6 +46,7 @@ func TestRescheduleReportsThePresentByTheClockOfTheDatabase(t *testing.T) {
 		"the past":                   {in: -time.Hour},
 		"now, with a clock ahead":    {ahead: time.Minute, want: time.Minute},
 		"now, with a clock behind":   {ahead: -time.Minute, want: -time.Minute},
+		"soon, with a clock ahead":   {ahead: time.Minute, in: 10 * time.Second, want: time.Minute},
 		"later, with a clock ahead":  {ahead: time.Minute, in: time.Hour, want: time.Hour},
 		"later, with a clock behind": {ahead: -time.Minute, in: time.Hour, want: time.Hour},
 	} {
