@@ -112,7 +112,12 @@ func TestUpgrade(t *testing.T) {
 	for _, r := range []struct {
 		version, commit string
 		sdk             sdkVersion
-	}{{"0.6.0", "deda26ec", sdk060}, {"0.7.0", "4fb3c83a", currentSDK}, {"0.8.0", "79118bfc", currentSDK}} {
+	}{
+		{"0.6.0", "deda26ec", sdk060},
+		{"0.7.0", "4fb3c83a", currentSDK},
+		{"0.8.0", "79118bfc", currentSDK},
+		{"0.9.0", "d05fc91b", currentSDK},
+	} {
 		t.Run(r.version, func(t *testing.T) {
 			dir := instance.Release(t, r.commit)
 			old := build{filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk")}

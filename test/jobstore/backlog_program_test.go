@@ -148,6 +148,12 @@ func TestLimitsWithRelease070(t *testing.T) {
 	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "4fb3c83a"), "magne-actors"))
 }
 
+func TestLimitsWithRelease080(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "79118bfc"), "magne-actors"))
+}
+
 func TestLimitsWithThePreviousRelease(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
