@@ -1,5 +1,5 @@
 package durable
 
-// Access is the argument of store.Store.Runtime. Other modules cannot name this type, so the methods
-// that only the runtime calls are not part of the released API.
+// Access is an argument of the functions that only the runtime calls, such as store.Store.Runtime. Other
+// modules cannot name this type, so those functions are not part of the released API.
 type Access struct{ _ byte }

@@ -78,7 +78,7 @@ func declarations(pkg *types.Package) string {
 	}
 	for _, name := range scope.Names() {
 		o := scope.Lookup(name)
-		if !o.Exported() {
+		if !o.Exported() || isForRuntimeOnly(o.Type()) {
 			continue
 		}
 		switch o := o.(type) {
@@ -179,10 +179,10 @@ func (r *typeWalker) named(n *types.Named) {
 	}
 }
 
-// isForRuntimeOnly reports whether a method takes a durable.Access. Other modules cannot make such a
-// value, so they can neither call the method nor reach its results.
-func isForRuntimeOnly(method types.Type) bool {
-	signature, ok := method.(*types.Signature)
+// isForRuntimeOnly reports whether a function takes a durable.Access. Other modules cannot make such a
+// value, so they can neither call the function nor reach its results.
+func isForRuntimeOnly(function types.Type) bool {
+	signature, ok := function.(*types.Signature)
 	if !ok {
 		return false
 	}

@@ -68,7 +68,7 @@ func Project() Rules {
 			"actors/internal/waitingjobs": {"broker", "internal/clip", "internal/delayqueue", "internal/dlq", "internal/durable", "store", "supervisor"},
 			"actors/internal/steps":       {"internal/clip", "internal/delayqueue", "internal/durable", "internal/job", "internal/spans", "internal/stop", "store", "supervisor/process", "task"},
 			"broker/amqp":                 {"broker", "internal/align", "internal/brokerlimit", "internal/chans", "internal/delayqueue", "internal/queuemode"},
-			"broker/embedded":             {"internal/align", "internal/filelock", "internal/version"},
+			"broker/embedded":             {"internal/align", "internal/durable", "internal/filelock", "internal/version"},
 			"supervisor":                  {"internal/align", "internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/stop", "internal/treenode", "task"},
 		},
 		Importers: map[string][]string{
