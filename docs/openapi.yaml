@@ -274,6 +274,13 @@ paths:
         "200": {description: The configuration., content: {application/json: {schema: {$ref: "#/components/schemas/Configuration"}}}}
         "501": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
+  /v1/storage:
+    get:
+      summary: Where the instance keeps its jobs, for a backup; on the control socket only.
+      responses:
+        "200": {description: The places., content: {application/json: {schema: {$ref: "#/components/schemas/Storage"}}}}
+        "409": {$ref: "#/components/responses/Problem"}
+        "501": {$ref: "#/components/responses/Problem"}
   /livez:
     get:
       summary: Whether the process answers.
@@ -322,6 +329,14 @@ components:
         task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task, after `run PROGRAM`."}
         library: {type: boolean, description: "The instance is a Go program, so the text is generated."}
         tunnel_url: {type: string, description: "The URL with which to log in to the broker through /v1/broker/amqp, if a Go program has its own way to connect."}
+    Storage:
+      type: object
+      required: [store]
+      properties:
+        broker_dir: {type: string, description: "The absolute path of the data directory, if the instance runs an embedded broker that has one."}
+        store: {type: string, enum: [none, sqlite, postgres, unknown], description: "The job store. It is unknown to a separate broker, and if a Go program has opened the database itself."}
+        store_file: {type: string, description: The absolute path of the SQLite file.}
+        spool_dir: {type: string, description: The absolute path of the spool.}
     Problem:
       type: object
       required: [error]

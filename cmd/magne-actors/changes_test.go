@@ -18,7 +18,7 @@ import (
 // It also has those that run until they are stopped. Every other command needs a row in changes.
 var withoutChanges = []string{
 	"run", "celery", "dramatiq", "broker", "ui", "top", "worker example",
-	"init", "man", "broker fsck", "spool drop", // these change only files
+	"init", "man", "backup", "broker fsck", "spool drop", // these change only files
 	"check", "doctor", "diff", "schema", "version", "completion", "worker check", "broker hash-password", "broker status",
 	"status", "why", "tree", "ps", "tasks", "logs", "events", "inspect",
 	"topology", "topology plan", "topology show", "topology permissions", "topology policy", "worker", "throttle",

@@ -71,7 +71,7 @@ func newRoot(e *term.Env) *cobra.Command {
 		instancecmd.NewScaleCmd(e), instancecmd.NewLimitCmd(e), instancecmd.NewPauseCmd(e), instancecmd.NewResumeCmd(e), instancecmd.NewCancelCmd(e), instancecmd.NewWorkerCmd(e),
 		instancecmd.NewThrottleCmd(e))
 	group(root, "Messages", queuecmd.NewPublishCmd(e), instancecmd.NewJobCmd(e), instancecmd.NewScheduleCmd(e), queuecmd.NewDelayedCmd(e), queuecmd.NewDlqCmd(e), queuecmd.NewQueueCmd(e), queuecmd.NewMigrateCmd(e),
-		queuecmd.NewSpoolCmd(e), queuecmd.NewOutboxCmd(e))
+		queuecmd.NewBackupCmd(e), queuecmd.NewSpoolCmd(e), queuecmd.NewOutboxCmd(e))
 	root.AddCommand(setupcmd.NewSchemaCmd(e), newVersionCmd(e), newCompletionCmd(e), newManCmd(e))
 	narrow(root)
 	each(root, completeNames)

@@ -151,6 +151,9 @@ func (s *Spool) wakeCommitter() {
 	}
 }
 
+// Dir returns the directory of the spool.
+func (s *Spool) Dir() string { return s.o.Dir }
+
 // Pending returns how many of this process's messages are waiting to be published or confirmed. It
 // does not count messages that have not been released.
 func (s *Spool) Pending() int {

@@ -101,7 +101,7 @@ func TestOpenAPIHasEveryField(t *testing.T) {
 		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{},
 		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Queue": supervisor.Queue{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
 		"Work": Work{}, "PoolWork": PoolWork{}, "Minute": Minute{},
-		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": probeOK{}, "Configuration": Configuration{},
+		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": probeOK{}, "Configuration": Configuration{}, "Storage": Storage{},
 	} {
 		all, required := fields(reflect.TypeOf(v))
 		schema := doc.Components.Schemas[name]

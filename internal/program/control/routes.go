@@ -32,6 +32,7 @@ func routes(closing <-chan struct{}, src Source) []route {
 		{"GET", "/v1/broker", h.broker},
 		{"GET", "/v1/broker/amqp", h.amqp},
 		{"GET", "/v1/configuration", h.configuration},
+		{"GET", "/v1/storage", h.storage},
 		{"POST", "/v1/stop", h.stop},
 		{"GET", "/livez", h.live},
 		{"GET", "/readyz", h.ready},

@@ -49,6 +49,9 @@ type Source struct {
 	// Configuration returns the instance's configuration. That contains secrets, so ServeTCP does not
 	// offer it.
 	Configuration func() (*Configuration, error)
+	// Storage says where the instance keeps its jobs. It fails if those files are no longer the ones that the
+	// instance has open. ServeTCP does not offer it.
+	Storage func(context.Context) (Storage, error)
 	// Metrics answers GET /metrics.
 	Metrics http.Handler
 	// Page serves the web UI below PagePath without authentication. ServeTCP uses TCP.Page instead.

@@ -32,8 +32,8 @@ type TCP struct {
 }
 
 // ServeTCP serves the control API on a TCP address to clients that send the token. It offers every
-// route of Serve, including profiles, except the configuration, AMQP connections and stop. It returns nil
-// when ctx ends. It returns an error immediately if there is no token or it cannot listen. log may be
+// route of Serve, including profiles, except the configuration, the storage, AMQP connections and stop. It
+// returns nil when ctx ends. It returns an error immediately if there is no token or it cannot listen. log may be
 // nil; the token is never logged.
 func ServeTCP(ctx context.Context, t TCP, src Source, log *slog.Logger) error {
 	if log == nil {
@@ -64,6 +64,7 @@ func (t TCP) serve(ctx context.Context, l net.Listener, src Source, log *slog.Lo
 	src.DialBroker = nil
 	src.Page = nil
 	src.Stop = nil
+	src.Storage = nil
 	log.Info("control address open", "address", l.Addr().String(), "tls", t.TLS != nil)
 	if err := AnswerOn(ctx, l, &http.Server{Handler: t.guard(newHandler(ctx, src))}, log); err != nil {
 		return fmt.Errorf("control: serve %s: %w", t.Address, err)

@@ -26,6 +26,8 @@ import (
 // too.
 const tokenVariable = "MAGNE_CONTROL_TOKEN"
 
+const socketUsage = "control socket of the instance (default: the one that run uses with the same -c)"
+
 // instanceFlags holds the flags that locate a running instance.
 type instanceFlags struct {
 	file, socket, address, tokenFile, caFile string
@@ -38,7 +40,7 @@ type instanceFlags struct {
 func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 	f := &instanceFlags{given: cmd.Flags().Changed}
 	fs := cmd.Flags()
-	fs.StringVar(&f.socket, "socket", "", "control socket of the instance (default: the one that run uses with the same -c)")
+	fs.StringVar(&f.socket, "socket", "", socketUsage)
 	fs.StringVar(&f.address, "address", "", "control.listen of the instance in place of its socket: host:port or https://host:port;\nthe token is in $"+tokenVariable)
 	fs.StringVar(&f.tokenFile, "token-file", "", "`file` with the token for --address")
 	fs.StringVar(&f.caFile, "ca-file", "", "PEM `file` of the authority that has signed the certificate of --address")
@@ -58,6 +60,17 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 			}
 		}
 		return f.local(cmp.Or(cmd.Context(), context.Background()), cmd.ErrOrStderr())
+	}
+}
+
+// AddSocketFlags is AddInstanceFlags for a command that works only on the instance's machine.
+func AddSocketFlags(cmd *cobra.Command) func() (control.Client, error) {
+	f := &instanceFlags{given: cmd.Flags().Changed}
+	cmd.Flags().StringVar(&f.socket, "socket", "", socketUsage)
+	file := AddConfigFlag(cmd)
+	return func() (control.Client, error) {
+		f.file = *file
+		return f.local(cmd.Context(), cmd.ErrOrStderr())
 	}
 }
 

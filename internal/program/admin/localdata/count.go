@@ -23,6 +23,9 @@ const (
 	StoreName = "jobs.db"
 )
 
+// StoreIDName is the file beside the default job store that has the store's id.
+const StoreIDName = "store-id"
+
 // Counts are the numbers of unfinished jobs.
 type Counts struct {
 	Queued    int `json:"queued"`

@@ -23,9 +23,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/logtap"
+	"github.com/magne-actors/magne-actors/internal/program/admin/backup"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -34,7 +36,7 @@ import (
 type Options struct {
 	Broker   *embedded.Broker // nil without an embedded broker
 	Logger   *slog.Logger     // default: that of the System
-	StoreURL string           // for `magne-actors doctor`; empty if it is unknown
+	StoreURL string           // for the commands `doctor` and `backup`; empty if it is unknown
 
 	StuckAfter, ProbeInterval time.Duration // as in config.Control
 }
@@ -77,6 +79,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	}
 	s.monitor.Collector.Meet(system.Tree())
 	s.source.Operator = control.OperatorFunc(s.do)
+	s.source.Storage = backup.Describe(storageOf(&of, o), of.Store)
 	s.source.Stop = sync.OnceFunc(s.terminate)
 	if b := o.Broker; b != nil {
 		s.source.Broker = func() any { return b.Status() }
@@ -85,6 +88,22 @@ func New(system *actors.System, o Options) (*Server, error) {
 		s.source.DialBroker = s.dialTunnel
 	}
 	return s, nil
+}
+
+// storageOf returns where the program keeps its jobs.
+func storageOf(system *actors.Options, o Options) control.Storage {
+	var brokerDir, spoolDir string
+	if o.Broker != nil {
+		brokerDir = o.Broker.Status().Dir
+	}
+	if s, ok := system.Spool.(*spool.Spool); ok {
+		spoolDir = s.Dir()
+	}
+	storage := backup.NewStorage(brokerDir, o.StoreURL, spoolDir)
+	if system.Store != nil && o.StoreURL == "" {
+		storage.Store = control.StoreUnknown
+	}
+	return storage
 }
 
 // terminate sends SIGTERM to this process, whose own code decides how it stops. A second signal usually kills it.

@@ -1,0 +1,138 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/database/dburl"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
+	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/workdir"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// The advice for data that a backup cannot find by itself, or cannot copy.
+const (
+	// AdviceNameFiles is for a process that does not say where its jobs are.
+	AdviceNameFiles = "name the embedded broker's directory and the SQLite job store, as in --dir magne-data --store magne-data/jobs.db"
+
+	adviceServers = "stop all instances, and then back up the broker and the database, each with its own tools"
+)
+
+// Source names the files that a backup copies.
+type Source struct {
+	Broker string // the embedded broker's directory
+	Store  string // the SQLite file; if empty, the one in Broker, if that has one
+	Spool  string // must be empty at the moment of the backup; optional
+
+	// IsCertain means that the instance or the user has said which job store is in use, or that there is none.
+	IsCertain bool
+}
+
+// NewStorage describes the storage of an instance. Each argument may be empty. It resolves the paths, because a
+// link in them may later point elsewhere.
+func NewStorage(brokerDir, storeURL, spoolDir string) control.Storage {
+	s := control.Storage{BrokerDir: resolve(brokerDir), Store: control.StoreNone, SpoolDir: resolve(spoolDir)}
+	if storeURL == "" {
+		return s
+	}
+	switch u, err := dburl.Parse(storeURL); {
+	case err != nil:
+		s.Store = control.StoreUnknown
+	case u.Path == "":
+		s.Store = control.StorePostgres
+	default:
+		s.Store = control.StoreSQLite
+		s.StoreFile = resolve(u.Path)
+	}
+	return s
+}
+
+func resolve(path string) string {
+	if path == "" {
+		return ""
+	}
+	return workdir.Resolve(path)
+}
+
+// StorageOf returns the storage of an instance with this configuration.
+func StorageOf(f *config.File) control.Storage {
+	var brokerDir string
+	if f.Broker.IsEmbedded() {
+		brokerDir = f.Broker.Embedded.Dir
+	}
+	return NewStorage(brokerDir, f.StoreURL().Reveal(), f.Broker.Spool.Dir)
+}
+
+// Describe returns the value for control.Source.Storage. records may be nil.
+func Describe(s control.Storage, records *store.Store) func(context.Context) (control.Storage, error) {
+	return func(ctx context.Context) (control.Storage, error) {
+		if records == nil {
+			return s, nil
+		}
+		if err := records.Runtime(durable.Access{}).CheckFile(ctx); err != nil {
+			return s, fmt.Errorf("the job store cannot be used: %w. %s", err, dbfault.StoreRemedy(err))
+		}
+		return s, nil
+	}
+}
+
+// SourceOf returns the files of a storage, or an error if some of its jobs are elsewhere.
+func SourceOf(s control.Storage) (Source, error) {
+	switch {
+	case s.BrokerDir == "":
+		return Source{}, exit.UsageError(errors.New("no backup was made, because the instance's queues are not in a data directory of its own"),
+			"with RabbitMQ or PostgreSQL, %s;\n  with a separate `magne-actors broker`, %s", adviceServers, AdviceNameFiles)
+	case s.Store == control.StorePostgres:
+		return Source{}, exit.UsageError(errors.New("no backup was made, because the job store is in PostgreSQL, and a copy of the broker's data alone would lack jobs"),
+			"stop the instance, copy %s, and run pg_dump before you start it again", s.BrokerDir)
+	case s.Store == control.StoreUnknown:
+		return Source{Broker: s.BrokerDir, Spool: s.SpoolDir}, nil
+	}
+	return Source{Broker: s.BrokerDir, Store: s.StoreFile, Spool: s.SpoolDir, IsCertain: true}, nil
+}
+
+// locate checks that the files exist, and finds a job store that was not named.
+func (s Source) locate() (Source, error) {
+	s.Broker = resolve(s.Broker)
+	if _, err := os.ReadDir(s.Broker); errors.Is(err, os.ErrPermission) {
+		return s, exit.Failed(exit.CodeError, err, "run the command as the instance's user, or with sudo")
+	}
+	found := localdata.In(s.Broker)
+	if found.Broker == "" {
+		return s, exit.UsageError(fmt.Errorf("%s is not a data directory", s.Broker),
+			"run the command with the instance's working directory and variables, or name the embedded broker's directory with --dir")
+	}
+	if s.Store == "" || resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName) {
+		s.Store = cmp.Or(found.Store, s.Store)
+	}
+	s.Store = resolve(s.Store)
+	if _, err := os.Stat(s.Store); s.Store != "" && err != nil {
+		return s, exit.Failed(exit.CodeError, fmt.Errorf("read the job store: %w", err), "check store.url or --store")
+	}
+	return s, nil
+}
+
+// checkIsComplete returns an error if the broker's jobs may depend on another job store than the one in s. usesStore
+// means that an instance with a job store has used the broker.
+func (s Source) checkIsComplete(usesStore, isRunning bool) error {
+	switch {
+	case !usesStore, s.IsCertain:
+		return nil
+	case s.Store == "":
+		return exit.UsageError(fmt.Errorf("no backup was made, because the jobs in %s depend on a job store that is not in that directory", s.Broker),
+			"name its SQLite file with --store; with PostgreSQL, %s", adviceServers)
+	case isRunning:
+		return exit.UsageError(fmt.Errorf("no backup was made, because the process that uses %s does not say which job store its jobs depend on", s.Broker),
+			"if that is %s, name it: --dir %s --store %[1]s", s.Store, s.Broker)
+	}
+	return nil
+}
