@@ -34,6 +34,7 @@
 // traffic per rate-limited task, with one schedule and with many. stop measures the shutdown time of
 // an instance with Python workers. backlog measures what a backlog of limited jobs costs, and how long
 // other tasks wait behind it. prefetch compares the fixed prefetch of declare: existing with the adaptive one.
+// backup measures what `magne-actors backup` costs a busy instance.
 //
 // # Output
 //

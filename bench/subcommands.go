@@ -20,6 +20,7 @@ func subcommands() []subcommand {
 		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
 		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys", runBacklog},
 		{prefetchArg, "the rate of events with the fixed prefetch of declare: existing, compared with the adaptive one", runPrefetch},
+		{backupArg, "a backup of a busy instance: its duration and memory, and how much longer sends wait", runBackup},
 		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,8 +110,9 @@ func (s Source) locate() (Source, error) {
 		return s, exit.UsageError(fmt.Errorf("%s is not a data directory", s.Broker),
 			"run the command with the instance's working directory and variables, or name the embedded broker's directory with --dir")
 	}
-	if s.Store == "" || resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName) {
-		s.Store = cmp.Or(found.Store, s.Store)
+	isDefault := resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName)
+	if s.Store == "" || isDefault && !s.IsCertain {
+		s.Store = found.Store
 	}
 	s.Store = resolve(s.Store)
 	if _, err := os.Stat(s.Store); s.Store != "" && err != nil {
