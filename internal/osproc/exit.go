@@ -15,7 +15,7 @@ const (
 	Stopped                // it exited after Terminate, before SIGKILL was needed
 	Killed                 // this program sent it SIGKILL
 	OOMCgroup              // the kernel killed it because its cgroup ran out of memory
-	OOMHost                // probably the OOM killer: a SIGKILL of unknown origin, on a machine that ran out of memory
+	OOMHost                // probably the OOM killer: a SIGKILL of unknown origin, while the machine or a container ran out of memory
 )
 
 func (c Cause) String() string {
@@ -62,7 +62,7 @@ func (e Exit) String() string {
 	case e.Cause == OOMCgroup:
 		what = fmt.Sprintf("out of memory (cgroup), rss %d MiB", e.MaxRSS>>20)
 	case e.Cause == OOMHost:
-		what = fmt.Sprintf("killed, probably out of memory (host), rss %d MiB", e.MaxRSS>>20)
+		what = fmt.Sprintf("killed, probably out of memory, rss %d MiB", e.MaxRSS>>20)
 	case e.Cause == Killed:
 		what = "killed by the supervisor"
 	case e.Cause == Stopped && e.Signal != 0:

@@ -53,7 +53,7 @@ func TestExitString(t *testing.T) {
 		"killed by the supervisor after 2h0m0s":                     exit(2*time.Hour, Exit{Cause: Killed, Code: -1, Signal: syscall.SIGKILL}),
 		"stopped by SIGTERM after 5s":                               exit(5*time.Second, Exit{Cause: Stopped, Code: -1, Signal: syscall.SIGTERM}),
 		"out of memory (cgroup), rss 512 MiB after 1s":              exit(time.Second, Exit{Cause: OOMCgroup, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 512 << 20}),
-		"killed, probably out of memory (host), rss 1 MiB after 0s": exit(0, Exit{Cause: OOMHost, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 1 << 20}),
+		"killed, probably out of memory, rss 1 MiB after 0s": exit(0, Exit{Cause: OOMHost, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 1 << 20}),
 	} {
 		if got := e.String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
