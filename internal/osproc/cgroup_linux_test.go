@@ -59,6 +59,13 @@ func TestDelegatedCgroup(t *testing.T) {
 }
 
 func testInCgroup(t *testing.T, dir string) {
+	// The kernel accepts cpu and pids while this program is still in dir, so the move must not depend on an error.
+	if err := enableLimits(dir, "cpu", "pids"); err != nil {
+		t.Error(err)
+	}
+	if own, err := os.ReadFile("/proc/self/cgroup"); err != nil || !strings.Contains(string(own), "/"+mainCgroup+"\n") {
+		t.Errorf("got the cgroups %q, %v, want %s", own, err, mainCgroup)
+	}
 	// Use hugetlb in place of the real controllers, because it is in cgroup v2 even on hosts where
 	// they are still in v1.
 	if err := enableLimits(dir, "hugetlb"); err != nil {

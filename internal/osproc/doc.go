@@ -35,6 +35,10 @@
 // waits for all processes. All methods are safe for concurrent use. The caller must close the In, Out
 // and Stdin files of a Proc.
 //
+// The kernel may refuse to start a process inside its cgroup, for example if a seccomp filter blocks
+// clone3. The process then starts in the ordinary way, and the Host warns once. With Limits or
+// ScopeCgroup, it is moved into its cgroup afterwards, or Start fails. Otherwise it gets ScopeGroup.
+//
 // Without a cgroup, a descendant escapes its scope if it clears its environment, leaves the process
 // group and loses its parent, all before the scope is killed. Only Close finds such a process, and
 // only with Options.ReapStrays.

@@ -33,6 +33,8 @@ type Host struct {
 	closed bool
 	guard  *guard // nil if there is no guard process
 
+	warned sync.Map // the keys are the warnings that warnOnce has logged
+
 	procTracker // platform-specific state for finding descendants
 }
 
@@ -148,6 +150,13 @@ func (h *Host) Close() {
 	<-h.stopped
 	h.guard.quit()
 	h.null.Close()
+}
+
+// warnOnce logs a warning, unless it has been logged before with the same attributes.
+func (h *Host) warnOnce(message string, attrs ...any) {
+	if _, logged := h.warned.LoadOrStore(fmt.Sprint(message, attrs), true); !logged {
+		h.log.Warn(message, attrs...) //nolint:sloglint // the callers pass constants
+	}
 }
 
 // forget unregisters a process that has been reaped, and whose PID may therefore be reused.

@@ -151,6 +151,10 @@ func newProc(h *Host, s *Spec, pl *pipeSet, mark string) *Proc {
 			p.scope = ScopeCgroup
 		}
 	}
+	if p.scope != ScopeCgroup && s.Limits != (CgroupLimits{}) {
+		h.warnOnce("cgroup limits are not enforced, because the process has no cgroup", "program", s.Command[0], "scope", p.scope.String(),
+			"do", "set kill_scope to auto, and delegate a cgroup; with systemd, set Delegate=yes")
+	}
 	return p
 }
 

@@ -108,8 +108,8 @@ type Spec struct {
 	Log Log
 }
 
-// CgroupLimits are the limits for the cgroup of a process. Zero means no limit. A limit whose
-// controller is not available is skipped with a warning.
+// CgroupLimits are the limits for the cgroup of a process. Zero means no limit. They are skipped with a
+// warning if the scope is not a cgroup, or if their controller is not available.
 type CgroupLimits struct {
 	Memory int64   // bytes
 	PIDs   int64   // processes and threads
@@ -151,6 +151,9 @@ func (s *Spec) validate() error {
 	}
 	return nil
 }
+
+// needsCgroup reports whether s asks for something that only a cgroup provides.
+func (s *Spec) needsCgroup() bool { return s.Scope == ScopeCgroup || s.Limits != CgroupLimits{} }
 
 // program returns the path to execute. As in a shell, a path that contains a slash is not looked up
 // in PATH, and is relative to the working directory of the new process.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -293,7 +292,7 @@ func (h *Host) copy(ctx context.Context, t *template, s *Spec) (*Proc, error) {
 	theirs.Close()
 	if err == nil {
 		stop := context.AfterFunc(ctx, func() { _ = handshake.SetReadDeadline(time.Now()) })
-		err = h.receive(p, handshake, s.Limits)
+		err = h.receive(p, handshake, s)
 		stop()
 	}
 	if err != nil {
@@ -325,7 +324,7 @@ func (t *template) requestFork(env []string, files []uintptr) error {
 }
 
 // receive reads the PID that a newly forked process reports, and registers the process.
-func (h *Host) receive(p *Proc, handshake *net.UnixConn, l CgroupLimits) error {
+func (h *Host) receive(p *Proc, handshake *net.UnixConn, s *Spec) error {
 	text := make([]byte, 64)
 	n, err := handshake.Read(text)
 	if err != nil {
@@ -335,7 +334,7 @@ func (h *Host) receive(p *Proc, handshake *net.UnixConn, l CgroupLimits) error {
 	if err != nil {
 		return fmt.Errorf("the template process did not fork a worker: %w", err)
 	}
-	if err = p.attachForked(pid, l); err == nil {
+	if err = p.attachForked(pid, s); err == nil {
 		h.mu.Lock()
 		if h.closed {
 			err = ErrClosed
@@ -353,7 +352,7 @@ func (h *Host) receive(p *Proc, handshake *net.UnixConn, l CgroupLimits) error {
 
 // attachForked opens the handle of a process that was forked from a template and moves it into its
 // cgroup, as exec does for other processes.
-func (p *Proc) attachForked(pid int, l CgroupLimits) (err error) {
+func (p *Proc) attachForked(pid int, s *Spec) (err error) {
 	if p.session, err = unix.Getsid(pid); err != nil {
 		return err
 	}
@@ -363,11 +362,7 @@ func (p *Proc) attachForked(pid int, l CgroupLimits) (err error) {
 	if err := p.attach(pid); err != nil || p.scope != ScopeCgroup {
 		return err
 	}
-	if p.cgroup, err = newCgroup(p.host, filepath.Join(p.host.opts.Cgroup, "magne-"+p.mark), l); err != nil {
-		return err
-	}
-	p.cgroup.closeDir()
-	return os.WriteFile(filepath.Join(p.cgroup.path, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
+	return p.moveForked(s, pid)
 }
 
 // release removes one user from a template, and stops the template with the last one. Its memory is

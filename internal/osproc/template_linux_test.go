@@ -36,8 +36,8 @@ print("up", flush=True)
 time.sleep(600)
 `
 
-// sharer returns a function that starts the program sharing.
-func sharer(t *testing.T, scope osproc.Scope) (begin func(own string) (*osproc.Proc, *log)) {
+// sharingSpec returns a Spec for the program sharing.
+func sharingSpec(t *testing.T) osproc.Spec {
 	t.Helper()
 	sdk, err := filepath.Abs("../../sdk/python")
 	if err != nil {
@@ -47,14 +47,25 @@ func sharer(t *testing.T, scope osproc.Scope) (begin func(own string) (*osproc.P
 	if err != nil {
 		t.Fatal(err)
 	}
+	return osproc.Spec{
+		Command: []string{"python3", "-c", sharing}, Template: true,
+		Env: []string{"PATH=" + os.Getenv("PATH"), "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=" + sdk, "PORT=" + strconv.Itoa(port), mark(t)},
+	}
+}
+
+// sharer returns a function that starts the program sharing.
+func sharer(t *testing.T, scope osproc.Scope) (begin func(own string) (*osproc.Proc, *log)) {
+	t.Helper()
+	shared := sharingSpec(t)
 	h := newHost(t, osproc.Options{ReapStrays: true})
 	return func(own string) (*osproc.Proc, *log) {
 		l := newLog()
-		return start(t, h, osproc.Spec{
-			Command: []string{"python3", "-c", sharing}, Template: true, Main: own == "main", Own: []string{"OWN=" + own}, Scope: scope,
-			Env: []string{"PATH=" + os.Getenv("PATH"), "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=" + sdk, "PORT=" + strconv.Itoa(port), mark(t)},
-			Log: osproc.Log{Func: l.add},
-		}), l
+		s := shared
+		s.Main = own == "main"
+		s.Own = []string{"OWN=" + own}
+		s.Scope = scope
+		s.Log = osproc.Log{Func: l.add}
+		return start(t, h, s), l
 	}
 }
 
