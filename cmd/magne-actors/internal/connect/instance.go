@@ -32,7 +32,8 @@ const socketUsage = "control socket of the instance (default: the one that run u
 type instanceFlags struct {
 	file, socket, address, tokenFile, caFile string
 
-	given func(flag string) bool
+	given   func(flag string) bool
+	service bool // see AllowService
 }
 
 // AddInstanceFlags adds the flags that locate a running instance. The returned function makes a
@@ -48,6 +49,7 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 	file := AddConfigFlag(cmd)
 	return func() (control.Client, error) {
 		f.file = *file
+		f.service = cmd.Annotations[serviceAnnotation] != ""
 		if f.address != "" {
 			if f.caFile != "" && strings.HasPrefix(f.address, "http://") {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: --ca-file is not used, and the token is sent unencrypted: begin --address with https://")
@@ -86,6 +88,8 @@ func (f *instanceFlags) local(ctx context.Context, stderr io.Writer) (control.Cl
 	switch {
 	case file != nil: // ignore errors in the file; the commands check and run report them
 		return FindInstance(ctx, file)
+	case errors.Is(err, fs.ErrNotExist) && !f.given("config") && f.service:
+		return usualOrService(ctx, stderr, serviceSocket)
 	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
 		return usualInstance(ctx, stderr)
 	}
@@ -156,7 +160,7 @@ func NoInstance(err error) error {
 	case errors.Is(err, control.ErrUnreachable) && replied:
 		return exit.Failed(exit.CodeUnreachable, fmt.Errorf("the instance is running, but the request failed: %w", reply), "try again; if it keeps failing, see `magne-actors tree` and the instance's log")
 	case errors.Is(err, control.ErrUnreachable):
-		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
+		return exit.Failed(exit.CodeUnreachable, err, "%s", noAnswerAdvice(err, serviceSocket))
 	case errors.Is(err, control.ErrAddress):
 		return exit.UsageError(err, "--socket names the control socket of an instance, --address its control.listen")
 	case errors.Is(err, control.ErrNotOffered):

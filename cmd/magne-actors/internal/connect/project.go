@@ -44,6 +44,11 @@ func projectOf(dir string) string {
 	return nearestWith(dir, filepath.Join(localdata.DirName, "lock"), filepath.Join(localdata.DirName, localdata.StoreName))
 }
 
+// applicationOf returns dir or its nearest parent that looks like the root of an application, or "".
+func applicationOf(dir string) string {
+	return nearestWith(dir, "tasks.py", "manage.py", "pyproject.toml", "requirements.txt", "package.json", "go.mod")
+}
+
 // nearestWith returns dir or its nearest parent below the home directory that has one of the files, or "".
 func nearestWith(dir string, files ...string) string {
 	home, _ := os.UserHomeDir() // then the search ends at the root
@@ -87,7 +92,7 @@ func checkIfElsewhere(ctx context.Context, stderr io.Writer, c control.Client, d
 	if s == nil || s.Dir == "" || filepath.IsLocal(relative(s.Dir, dir)) {
 		return nil
 	}
-	application := nearestWith(dir, "tasks.py", "manage.py", "pyproject.toml", "requirements.txt", "package.json", "go.mod")
+	application := applicationOf(dir)
 	repository := cmp.Or(nearestWith(dir, ".git"), application)
 	if application != "" && s.WithoutFile() && !filepath.IsLocal(relative(repository, s.Dir)) {
 		return otherProject(fmt.Errorf("%w in %s; only the socket %s answers, and %w, started in %s",

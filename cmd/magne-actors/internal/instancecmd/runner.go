@@ -62,8 +62,9 @@ func newRunner(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l
 	return l
 }
 
-// watched gives the command the flag -w.
+// watched gives the command the flag -w. Such a command changes nothing, so it may also use the service.
 func (l *runner) watched(cmd *cobra.Command) {
+	connect.AllowService(cmd)
 	text := "refresh on every event and every second, until interrupted or the instance ends"
 	if l.appends {
 		text = "keep printing new entries, until interrupted or the instance ends"
