@@ -108,7 +108,8 @@ func (s Source) locate() (Source, error) {
 	found := localdata.In(s.Broker)
 	if found.Broker == "" {
 		return s, exit.UsageError(fmt.Errorf("%s is not a data directory", s.Broker),
-			"run the command with the instance's working directory and variables, or name the embedded broker's directory with --dir")
+			"run the command with the instance's working directory and variables; or name a running instance with --socket,\n"+
+				"  or the embedded broker's directory with --dir")
 	}
 	isDefault := resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName)
 	if s.Store == "" || isDefault && !s.IsCertain {
