@@ -140,22 +140,28 @@ func repeat(ctx context.Context, untilNext func() time.Duration, f func()) {
 	}
 }
 
-// inspect adds a warning for each pool that the store stops.
+// inspect adds the warnings about the store, including one for each pool that it stops.
 func (j *jobStore) inspect(n *supervisor.Node) {
 	defer func() { n.Warnings = mergeWarnings(n.Warnings) }()
 	n.Detail = j.Options().Name
 	n.Warnings = slices.Concat(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load())), j.resumer.Warnings(), j.observer.warnings(time.Now()))
+	damage := j.damageWarnings()
+	n.Warnings = append(n.Warnings, damage...)
 	h := j.hold.Load()
 	if h == nil {
 		n.Warnings = slices.Concat(n.Warnings, j.backlogWarnings(), j.resumer.BacklogWarnings())
 	}
-	if h == nil || h.kind == "" || n.State != treenode.Up {
-		return
+	switch {
+	case n.State != treenode.Up:
+	case h != nil && h.kind != "":
+		n.State = "unavailable"
+		n.LastError = h.cause
+		if o := j.Outage(); o != nil {
+			n.Since = &o.Since
+		}
+		n.Warnings = append(n.Warnings, j.warnings(h)...)
+	case len(damage) > 0:
+		n.State = "damaged"
+		n.LastError = errorText(j.Runtime(durable.Access{}).Damage())
 	}
-	n.State = "unavailable"
-	n.LastError = h.cause
-	if o := j.Outage(); o != nil {
-		n.Since = &o.Since
-	}
-	n.Warnings = append(n.Warnings, j.warnings(h)...)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -58,11 +59,15 @@ func (h *storeHold) reason() string { return cmp.Or(h.cause, heldOpeningStore) }
 // watch keeps the pools and the warnings up to date with the store and the fleet, until ctx ends.
 func (m *storeMonitor) watch(ctx context.Context) {
 	logged := new(storeHold)
+	var loggedDamage []supervisor.Warning
 	meter := new(writeMeter)
 	for ctx.Err() == nil {
 		m.update()
 		m.measure(meter)
 		logged = m.logWarnings(logged)
+		damage := m.damageWarnings()
+		logWarningChanges(m.log, loggedDamage, damage)
+		loggedDamage = damage
 		interval := measureEvery
 		if p := m.pools.requestPool(); p != nil && p.isDraining() {
 			endWaits(p)
@@ -122,6 +127,18 @@ func (m *storeMonitor) warnings(h *storeHold) (all []supervisor.Warning) {
 		}
 	}
 	return all
+}
+
+// damageWarnings returns a warning if SQLite has ever reported damage to this instance.
+func (m *storeMonitor) damageWarnings() []supervisor.Warning {
+	err := m.store.Runtime(durable.Access{}).Damage()
+	if err == nil {
+		return nil
+	}
+	return []supervisor.Warning{{
+		Kind: treenode.WarnStoreLost, Name: "sqlite", Remedy: storeRemedy(err),
+		Cause: fmt.Sprintf("The job store %s is damaged, so records may be lost and suspended jobs may not continue: %s.", storeName(m.store), errorText(err)),
+	}}
 }
 
 // logWarnings logs the warnings that have begun or ended since last, and returns the current hold.

@@ -32,9 +32,9 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 	}
 	rows, err := send(ctx, d.text(st), d.arguments(st)...)
 	if err != nil {
-		return queryError(ctx, err)
+		return queryError(ctx, s.noteDamage(err))
 	}
-	return scanAll(rows, st)
+	return s.noteDamage(scanAll(rows, st))
 }
 
 // queryError prefers the error of ctx, because each driver reports a timeout in its own way.
@@ -99,7 +99,7 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}
-	return cmp.Or(s.checkFile(ctx), err)
+	return cmp.Or(s.checkFile(ctx), s.noteDamage(err))
 }
 
 // writeLocked is like write, but takes no lock. For SQLite the caller must hold Store.writing. For
@@ -117,7 +117,7 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 		}
 		return s.query(ctx, send, st)
 	}
-	err = s.session.write(ctx, s.db, d, durable, st)
+	err = s.noteDamage(s.session.write(ctx, s.db, d, durable, st))
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}

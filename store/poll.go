@@ -29,7 +29,7 @@ func (s *Store) poll(ctx context.Context, st statement) error {
 	limited, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	if rows := s.queryPrepared(limited, st); rows != nil {
-		return scanAll(rows, st)
+		return s.noteDamage(scanAll(rows, st))
 	}
 	return s.read(limited, st)
 }
@@ -39,7 +39,7 @@ func (s *Store) poll(ctx context.Context, st statement) error {
 func (s *Store) pollRow(ctx context.Context, st statement) error {
 	if ctx.Err() == nil {
 		if rows := s.queryPrepared(context.WithoutCancel(ctx), st); rows != nil {
-			return scanAll(rows, st)
+			return s.noteDamage(scanAll(rows, st))
 		}
 	}
 	return s.read(ctx, st)

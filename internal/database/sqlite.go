@@ -53,6 +53,17 @@ func openSQLite(path string, o Options) (*sql.DB, error) {
 	return db, nil
 }
 
+// ExplainOwner adds the cause to an error of the SQLite database at path, if one of its files belongs to another
+// user. SQLite only says that it cannot open the database.
+func ExplainOwner(path string, err error) error {
+	for _, name := range Files(path) {
+		if owner, denied := deniedByOwner(name); denied {
+			return fmt.Errorf("%w: %s %w (uid %d)", err, filepath.Base(name), dbfault.ErrOtherOwner, owner)
+		}
+	}
+	return err
+}
+
 // CheckIntegrity reads a whole SQLite database, and returns an error if it is damaged.
 func CheckIntegrity(ctx context.Context, db *sql.DB) error {
 	var result string

@@ -85,7 +85,7 @@ func (f *ownFile) open(ctx context.Context) error {
 	}
 	held := sql.OpenDB(f.connector)
 	if _, err := held.ExecContext(ctx, "PRAGMA schema_version"); err != nil { // a read creates the -wal and -shm files
-		return errors.Join(err, held.Close())
+		return errors.Join(ExplainOwner(f.path, err), held.Close())
 	}
 	f.held = held
 	for _, name := range Files(f.path) {

@@ -53,3 +53,6 @@ const (
 
 // WarnStream is the kind of the warning on a router whose queue is a stream.
 const WarnStream = "queue_is_stream"
+
+// WarnStoreLost is the kind of the warnings that the job store is damaged, or was deleted or replaced.
+const WarnStoreLost = "store_lost"

@@ -95,10 +95,6 @@ func TestDamagedFile(t *testing.T) {
 	path := filepath.Join(a.Data(), "jobs.db")
 	runJob(a, "before")
 	a.Stop()
-	var page, size int
-	db := open(t, "sqlite:"+path)
-	want(t, "query", db.QueryRowContext(t.Context(), "SELECT rootpage, page_size FROM sqlite_schema, pragma_page_size WHERE name = 'magne_job_task'").Scan(&page, &size), nil)
-	want(t, "close", db.Close(), nil)
 	data := must(os.ReadFile(path))(t)
 
 	want(t, "damage the header", os.WriteFile(path, append(make([]byte, 100), data[100:]...), 0o600), nil)
@@ -106,11 +102,11 @@ func TestDamagedFile(t *testing.T) {
 	want(t, "exit status", a.Wait(), 1)
 	instance.Contains(t, a.Stderr.String(), path, "Restore a backup")
 
-	clear(data[(page-1)*size : page*size])
-	want(t, "damage an index", os.WriteFile(path, data, 0o600), nil)
-	instance.Contains(t, instance.Command(t, nil, "doctor", "-c", a.Config).Stdout, ".clone")
+	want(t, "restore the header", os.WriteFile(path, data, 0o600), nil)
+	clearRootPage(t, path, "magne_job_task")
+	instance.Contains(t, instance.Command(t, nil, "doctor", "-c", a.Config).Stdout, ".clone", "backup-and-restore")
 	a.Again(t, defaultSetup())
-	a.Healthy()
+	a.UntilNode("router:work", "the pool consumes", func(n *supervisor.Node) bool { return n.State == "consuming" })
 	a.Look(0, "publish", "--id", "during", "hello")
 	awaitWarning(a, ".clone")
 	a.Stop()

@@ -55,4 +55,5 @@ func TestFullDisk(t *testing.T) {
 		size := must(os.Stat(path))(t).Size()
 		return s.Outage() == nil && size < 6<<20, size
 	})
+	want(t, "damage", damageOf(s), nil)
 }

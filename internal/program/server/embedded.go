@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
@@ -154,7 +155,8 @@ func explainOpen(err error, dir string) error {
 			"  (`magne-actors publish` and `queue` reach a broker that runs; several instances share one by broker.url)", who)
 	}
 	if _, ok := errors.AsType[*embedded.CorruptError](err); ok {
-		return exit.Failed(exit.CodeError, err, "`magne-actors broker fsck %s` shows what is readable; with --repair it discards the rest", dir)
+		return exit.Failed(exit.CodeError, err, "restore %s, or repair the directory:\n"+
+			"  `magne-actors broker fsck %s` shows what is readable, and with --repair it discards the rest", dbfault.Backup, dir)
 	}
 	if _, ok := errors.AsType[*embedded.VersionError](err); ok {
 		return exit.Failed(exit.CodeError, err, "use the magne-actors that wrote it, or another directory")

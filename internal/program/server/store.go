@@ -88,6 +88,8 @@ func permanent(err error) error {
 		return exit.Failed(exit.CodeError, err, "check the user, password and database in store.url")
 	case dbfault.IsDamaged(err):
 		return exit.Failed(exit.CodeError, err, "the file is damaged, unless store.url names another kind of file.\n  %s", dbfault.StoreRemedy(err))
+	case errors.Is(err, dbfault.ErrOtherOwner):
+		return exit.Failed(exit.CodeError, err, "%s", dbfault.StoreRemedy(err))
 	case isSQLite && file.Code()&0xff == cannotOpen, errors.Is(err, database.ErrCannotCreate):
 		return exit.Failed(exit.CodeError, err, "store.url must name an SQLite file in a directory that exists and that this user may write to")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -17,10 +18,7 @@ import (
 // This file warns if the default job store was deleted or replaced while no instance was running. The
 // store's id is kept in a file beside the embedded broker's data, whose jobs depend on that store.
 
-const (
-	storeIDFile   = "store-id"
-	warnStoreLost = "store_lost"
-)
+const storeIDFile = "store-id"
 
 // isKnownStore reports whether the file has this id. If the file has none, it writes the id there.
 func isKnownStore(file, id string) bool {
@@ -40,10 +38,10 @@ func WarnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
 		return
 	}
 	l := &lostStore{file: file, id: id, log: log, warning: supervisor.Warning{
-		Kind: warnStoreLost, Name: "store",
+		Kind: treenode.WarnStoreLost, Name: "store",
 		Cause: fmt.Sprintf("The job store %s was deleted or replaced. Jobs that were suspended or waited for a limit in it will not continue, "+
 			"its results are gone, and queued jobs run even if they were cancelled.", database),
-		Remedy: fmt.Sprintf("Stop the instance, and put the old file or a backup in its place. To keep the new store instead, delete %s.", file),
+		Remedy: fmt.Sprintf("Stop the instance. Put the old file back, or restore %s. To keep the new store instead, delete %s.", dbfault.Backup, file),
 	}}
 	o.Services = append(o.Services, actors.Service{ID: "control:store-id", Kind: treenode.Control, Run: l.run, Inspect: l.inspect})
 }
