@@ -1,6 +1,9 @@
 package embedded
 
-import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+import (
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+)
 
 // The results and errors of checking or opening a data directory.
 type (
@@ -19,10 +22,10 @@ type (
 // Fsck checks all files in a data directory without changing them. It needs memory in proportion to
 // the number of queued messages. Damaged data is listed in the report. The error is a *LockedError if
 // a process is using the directory, or else the error that prevented reading it.
-func Fsck(dir string) (Report, error) { return store.Fsck(dir) }
+func Fsck(dir string) (Report, error) { return store.Fsck(dir, engine.QueueNames) }
 
 // Repair discards the unreadable parts of a data directory so that Open succeeds, and reports what it
 // discarded. Messages in those parts are lost, and messages whose acks were in them are delivered
-// again. A file without a valid header is kept, with ".damaged" appended to its name. Copy the
-// directory first.
-func Repair(dir string) (Report, error) { return store.Repair(dir) }
+// again. If a queue was declared in such a part, Open drops its messages; see Report.Orphaned. A file
+// without a valid header is kept, with ".damaged" appended to its name. Copy the directory first.
+func Repair(dir string) (Report, error) { return store.Repair(dir, engine.QueueNames) }

@@ -75,6 +75,40 @@ func TestBrokerTree(t *testing.T) {
 	b.Stop()
 }
 
+func TestFsckSaysWhatADamagedJournalLoses(t *testing.T) {
+	t.Parallel()
+	b := instance.StartBroker(t)
+	data := filepath.Join(b.Dir, "d")
+	instance.Command(t, nil, "queue", "declare", "--url", b.URL, "work").Want(t, 0)
+	instance.Command(t, nil, "publish", "--url", b.URL, "--queue", "work", "-n", "200", "hello").Want(t, 0)
+	b.Stop()
+	journal := filepath.Join(data, "journal")
+	intact, err := os.ReadFile(journal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(text string) {
+		if err := os.WriteFile(journal, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	says := []string{"0 messages in queues", "The next start drops 200 intact messages", "`magne-actors backup`", "docs/deploy.md#backup-and-restore"}
+	truncated, _, _ := strings.Cut(string(intact), "q/work")
+	for _, damaged := range []string{truncated, strings.Replace(string(intact), "q/work", "q/worj", 1)} {
+		write(damaged)
+		instance.Contains(t, instance.Command(t, nil, "broker", "fsck", data).Want(t, 1).Stdout, says...)
+		instance.Contains(t, instance.Command(t, nil, "broker", "fsck", data, "-o", "json").Want(t, 1).Stdout, `"ok": false`, `"live": 0`, `"orphaned": 200`)
+		instance.Contains(t, instance.Command(t, nil, "broker", "fsck", data, "--repair", "--yes").Want(t, 0).Stdout, says...)
+	}
+
+	write(string(intact))
+	if got := instance.Command(t, nil, "broker", "fsck", data, "-o", "json").Want(t, 0).Stdout; strings.Contains(got, "orphaned") {
+		t.Errorf("got %s, want no orphaned messages", got)
+	}
+	b.Again(t)
+	instance.Dial(t, b.URL).Holds("work", 200)
+}
+
 // TestBrokerFsck: damage is found, repaired on demand, and what is readable stays.
 func TestBrokerFsck(t *testing.T) {
 	t.Parallel()

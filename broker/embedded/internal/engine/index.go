@@ -41,7 +41,8 @@ func (e *Engine) openStore() error {
 	e.store = s
 	e.journal.store = s
 	if n := x.orphanQueue.ready; n > 0 {
-		e.log.Warn("dropping stored messages that belong to queues that no longer exist", "messages", n)
+		e.log.Warn("dropping stored messages that belong to queues that no longer exist", "messages", n,
+			"do", "unless those queues were deleted, stop the broker now and run `magne-actors broker fsck`")
 	}
 	x.orphanQueue = nil
 	x.orphans = nil

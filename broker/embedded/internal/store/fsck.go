@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"unique"
@@ -18,6 +19,10 @@ type Report struct {
 	Keys     int // number of keys in the journal
 	Messages int // number of message records, including copied and acked ones
 	Live     int // number of messages still queued, counted once per queue
+
+	// Orphaned is the number of intact messages whose queue is missing from the journal, although the journal
+	// has no record of its deletion. Open drops them, so Live does not include them.
+	Orphaned int
 
 	// Torn lists the ends of interrupted writes, which Open truncates. Nothing in them had been
 	// confirmed.
@@ -42,7 +47,13 @@ func (p Problem) String() string {
 // Fsck checks all files in a directory without changing them. It needs memory in proportion to the
 // number of queued messages. Damaged data is listed in the report. The error is a *LockedError if a
 // process is using the directory, or else the error that prevented reading it.
-func Fsck(dir string) (Report, error) { return check(&checker{fs: osFS{}, dir: dir}, lockShared) }
+func Fsck(dir string, queues QueueNames) (Report, error) {
+	return check(&checker{fs: osFS{}, dir: dir, queues: queues}, lockShared)
+}
+
+// QueueNames returns the queues that journal entries declare, by their ids. If it is nil, every queue
+// counts as declared.
+type QueueNames func(journal map[string][]byte) map[uint32]string
 
 // InUse reports whether a process has the directory open.
 func InUse(dir string) bool {
@@ -70,6 +81,9 @@ type checker struct {
 	live   map[Ref]unique.Handle[string] // the routing keys
 	keys   map[string][]byte
 	fix    bool // repair the damage that is found
+
+	queues  QueueNames
+	deleted map[uint32]string // the queues whose deletion the journal records
 }
 
 // check locks the directory and checks every segment, and then the journal.
@@ -88,6 +102,7 @@ func check(c *checker, lock locker) (Report, error) {
 	}
 	c.live = map[Ref]unique.Handle[string]{}
 	c.keys = map[string][]byte{}
+	c.deleted = map[uint32]string{}
 	for i, n := range layout.segments {
 		if err := c.gap(layout.segments, i); err != nil {
 			return Report{}, err
@@ -99,9 +114,36 @@ func check(c *checker, lock locker) (Report, error) {
 	if err := c.journal(layout); err != nil {
 		return Report{}, err
 	}
-	c.report.Live = len(c.live)
+	c.countMessages()
 	c.report.Keys = len(c.keys)
 	return c.report, nil
+}
+
+// countMessages sets Live and Orphaned. The messages of a deleted queue count as neither. They remain if the
+// broker has crashed between writing the deletion and writing their acks.
+func (c *checker) countMessages() {
+	if c.queues == nil {
+		c.report.Live = len(c.live)
+		return
+	}
+	declared := c.queues(c.keys)
+	for ref := range c.live {
+		_, isDeclared := declared[ref.Queue]
+		_, isDeleted := c.deleted[ref.Queue]
+		switch {
+		case isDeclared:
+			c.report.Live++
+		case !isDeleted:
+			c.report.Orphaned++
+		}
+	}
+}
+
+func (c *checker) deleteKey(key string) {
+	if value, exists := c.keys[key]; exists && c.queues != nil {
+		maps.Copy(c.deleted, c.queues(map[string][]byte{key: value}))
+	}
+	delete(c.keys, key)
 }
 
 // gap reports any segments missing between numbers[i-1] and numbers[i]. A repair replaces them with
@@ -143,7 +185,7 @@ func (c *checker) journal(l layout) error {
 			key, value := parsePut(p)
 			c.keys[key] = bytes.Clone(value)
 		case recDelete:
-			delete(c.keys, string(p))
+			c.deleteKey(string(p))
 		}
 		return nil
 	}

@@ -22,8 +22,8 @@ func TestLock(t *testing.T) {
 	if locked, ok := errors.AsType[*LockedError](err); !ok || locked.PID != os.Getpid() || err.Error() != want {
 		t.Errorf("second open: %v, want %s", err, want)
 	}
-	for name, f := range map[string]func(string) (Report, error){"fsck": Fsck, "repair": Repair} {
-		if _, err := f(dir); err == nil || err.Error() != want {
+	for name, f := range map[string]func(string, QueueNames) (Report, error){"fsck": Fsck, "repair": Repair} {
+		if _, err := f(dir, nil); err == nil || err.Error() != want {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestMissingFiles(t *testing.T) {
 			if bad, ok := errors.AsType[*CorruptError](err); !ok || bad.File != name || bad.Reason != "file is missing" {
 				t.Errorf("open: %v", err)
 			}
-			report, err := Repair(dir)
+			report, err := Repair(dir, nil)
 			if err != nil || len(report.Problems) != 1 || report.Problems[0].File != name {
 				t.Errorf("repair: %+v, %v", report, err)
 			}
@@ -92,7 +92,7 @@ func TestBadHeaders(t *testing.T) {
 			if bad, ok := errors.AsType[*CorruptError](err); !ok || bad.Segment != 2 || bad.Reason != name {
 				t.Errorf("open: %v", err)
 			}
-			if report, err := Fsck(dir); err != nil || len(report.Problems) == 0 || !strings.Contains(report.Problems[0].String(), name) {
+			if report, err := Fsck(dir, nil); err != nil || len(report.Problems) == 0 || !strings.Contains(report.Problems[0].String(), name) {
 				t.Errorf("fsck: %+v, %v", report, err)
 			}
 		})
@@ -129,8 +129,8 @@ func TestVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, openErr := Open(Options{Dir: dir}, newIndex())
-		_, fsckErr := Fsck(dir)
-		_, repairErr := Repair(dir)
+		_, fsckErr := Fsck(dir, nil)
+		_, repairErr := Repair(dir, nil)
 		want := fmt.Sprintf("store: %s has format version 2, but this program supports only version 1", name)
 		for _, err := range []error{openErr, fsckErr, repairErr} {
 			if _, ok := errors.AsType[*VersionError](err); !ok || err.Error() != want {
@@ -146,7 +146,7 @@ func TestFsck(t *testing.T) {
 	fill(t, dir)
 	before := fmt.Sprint(load(t, dir))
 	_, x := open(t, Options{Dir: dir + ".unclean", SegmentBytes: MinSegmentBytes})
-	report, err := Fsck(dir)
+	report, err := Fsck(dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestFsck(t *testing.T) {
 	if after := fmt.Sprint(load(t, dir)); after != before {
 		t.Error("fsck has changed something")
 	}
-	if _, err := Fsck(filepath.Join(dir, "none")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := Fsck(filepath.Join(dir, "none"), nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("fsck of nothing: %v", err)
 	}
 }

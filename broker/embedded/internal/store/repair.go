@@ -16,8 +16,8 @@ const damagedSuffix = ".damaged"
 // discarded. Messages in those parts are lost, and messages whose acks were in them are delivered
 // again. A file without a valid header is kept, with ".damaged" appended to its name. Copy the
 // directory first.
-func Repair(dir string) (Report, error) {
-	return check(&checker{fs: osFS{}, dir: dir, fix: true}, lockDir)
+func Repair(dir string, queues QueueNames) (Report, error) {
+	return check(&checker{fs: osFS{}, dir: dir, fix: true, queues: queues}, lockDir)
 }
 
 // markLost turns a damaged part of a file into a single recLost record, which readers skip. It

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -22,8 +23,9 @@ func newBrokerFsckCmd(e *term.Env) *cobra.Command {
 		Long: "fsck reads every record in the data directory of an embedded broker and reports damage, without changing\n" +
 			"anything. A last write that a crash has interrupted is not damage: it was never confirmed, and the next\n" +
 			"start removes it. --repair discards what cannot be read so that the broker can start again; the messages\n" +
-			"in those parts are lost. Back up the directory first.\n\n" +
-			"Exit status: 0 if everything is readable or was repaired, otherwise 1.",
+			"in those parts are lost. Copy the directory first. If the file journal is damaged, truncated or missing,\n" +
+			"fsck also says how many intact messages have lost their queue, because the next start drops those.\n\n" +
+			"Exit status: 0 if nothing is damaged or lost, or after a repair, otherwise 1.",
 		Example: "  magne-actors broker fsck ./magne-data\n  magne-actors broker fsck ./magne-data --repair --yes",
 		Args:    term.Exactly("a directory"),
 	}
@@ -40,12 +42,32 @@ func newBrokerFsckCmd(e *term.Env) *cobra.Command {
 		if err := e.Print(newFsckReport(args[0], &r), fsckText(args[0], &r)); err != nil {
 			return err
 		}
-		if len(r.Problems) > 0 {
-			return exit.Failed(exit.CodeError, fmt.Errorf("%s cannot be read", display.Count(len(r.Problems), "part")), "`magne-actors broker fsck %s --repair` discards it; back up the directory first", args[0])
-		}
-		return nil
+		return fsckError(args[0], &r)
 	}
 	return cmd
+}
+
+// fsckError returns the failure for a report, or nil if nothing is damaged or lost.
+func fsckError(dir string, r *embedded.Report) error {
+	switch {
+	case len(r.Problems) > 0:
+		return exit.Failed(exit.CodeError, fmt.Errorf("%s cannot be read", display.Count(len(r.Problems), "part")),
+			"restore %s,\n  or copy the directory and run `magne-actors broker fsck %s --repair`, which discards what cannot be read", dbfault.Backup, dir)
+	case r.Orphaned > 0:
+		return exit.Failed(exit.CodeError, fmt.Errorf("the journal lacks the queue of %s", display.Count(r.Orphaned, "message")),
+			"restore the journal as described above, or start the broker to continue without those messages")
+	}
+	return nil
+}
+
+// orphanText says which messages the next start drops and how to keep them, or returns "" if it drops none.
+func orphanText(r *embedded.Report) string {
+	if r.Orphaned == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The next start drops %s whose queue is missing from the file journal, also after a repair.\n"+
+		"To prevent that, copy the directory, replace only that file with the one from\n%s, and run fsck again.\n",
+		display.Count(r.Orphaned, "intact message"), dbfault.Backup)
 }
 
 func repairFiles(e *term.Env, dir string, yes bool) error {
@@ -53,7 +75,11 @@ func repairFiles(e *term.Env, dir string, yes bool) error {
 		return exit.UsageError(errors.New("--repair needs a confirmation, and there is no terminal"), "confirm with --yes")
 	}
 	if !yes {
-		fmt.Fprintf(e.Stderr, "Discard what cannot be read in %s? Back it up first. [y/N] ", dir)
+		before, err := embedded.Fsck(dir)
+		if err != nil {
+			return inUse(err)
+		}
+		fmt.Fprintf(e.Stderr, "%sDiscard what cannot be read in %s? Copy the directory first. [y/N] ", fsckText(dir, &before), dir)
 		line, _ := bufio.NewReader(e.Stdin).ReadString('\n') // the end of input means no
 		if word := strings.ToLower(strings.TrimSpace(line)); word != "y" && word != "yes" {
 			return errors.New("not done")
@@ -73,8 +99,9 @@ type fsckReport struct {
 	Files    int           `json:"files"`
 	Bytes    int64         `json:"bytes"`
 	Segments int           `json:"segments"`
-	Records  int           `json:"records"` // messages in the log, including acked ones
-	Live     int           `json:"live"`    // messages in queues
+	Records  int           `json:"records"`            // messages in the log, including acked ones
+	Live     int           `json:"live"`               // messages in queues
+	Orphaned int           `json:"orphaned,omitempty"` // messages that the next start drops, because the journal lacks their queue
 	Torn     []fsckProblem `json:"torn"`
 	Problems []fsckProblem `json:"problems"`
 }
@@ -95,8 +122,8 @@ func newFsckReport(dir string, r *embedded.Report) fsckReport {
 		return out
 	}
 	return fsckReport{
-		Dir: dir, OK: len(r.Problems) == 0, Files: r.Files, Bytes: r.Bytes, Segments: r.Segments, Records: r.Messages, Live: r.Live,
-		Torn: list(r.Torn), Problems: list(r.Problems),
+		Dir: dir, OK: len(r.Problems) == 0 && r.Orphaned == 0, Files: r.Files, Bytes: r.Bytes, Segments: r.Segments, Records: r.Messages, Live: r.Live,
+		Orphaned: r.Orphaned, Torn: list(r.Torn), Problems: list(r.Problems),
 	}
 }
 
@@ -109,7 +136,7 @@ func fsckText(dir string, r *embedded.Report) string {
 	for _, p := range r.Problems {
 		t.Row("problem", p)
 	}
-	return head + t.String()
+	return head + t.String() + orphanText(r)
 }
 
 func newBrokerHashCmd(e *term.Env) *cobra.Command {
