@@ -30,7 +30,14 @@ const (
 type journal struct {
 	store   *store.Store // nil if the engine is in memory only
 	unsaved map[string]*unsavedKey
+
+	reserveUsed int // bytes of keys and values that have been written since the disk became full
 }
+
+// reserveForDeclarations is how much of the store's reserved space declarations may use on a full disk. It is
+// several times what the delay queues need. A refused declaration closes its connection, so a client that
+// declares something after connecting could otherwise not consume the messages that fill the disk.
+const reserveForDeclarations = 1 << 20
 
 // journalWrite tracks the journal writes of one topology change, so that the caller can wait until
 // they are on disk.
@@ -81,7 +88,16 @@ func (jr *journal) put(key string, value []byte, j *journalWrite) {
 		return
 	}
 	j.pending.Add(1)
-	if err := jr.store.PutMeta(key, value, j); err != nil {
+	err := jr.store.PutMeta(key, value, j)
+	used := jr.reserveUsed + len(key) + len(value)
+	switch {
+	case err == nil:
+		jr.reserveUsed = 0
+	case errors.Is(err, store.ErrFull) && used <= reserveForDeclarations:
+		jr.reserveUsed = used
+		err = jr.store.PutMetaInReserve(key, value, j)
+	}
+	if err != nil {
 		j.Stored(err)
 	}
 }

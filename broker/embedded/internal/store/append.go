@@ -142,12 +142,26 @@ func (s *Store) Redelivered(ref Ref, n uint32) {
 // copied. If w is not nil, it is notified when the change is durable. PutMeta can fail for the same
 // reasons as Append; then nothing is stored and w is not called.
 func (s *Store) PutMeta(key string, value []byte, w Waiter) error {
+	return s.putMeta(key, value, w, false)
+}
+
+// PutMetaInReserve is like PutMeta, but uses the reserved space if the disk is full. The caller must
+// limit how much it writes that way. If even that space is used up, w receives ErrFull.
+func (s *Store) PutMetaInReserve(key string, value []byte, w Waiter) error {
+	return s.putMeta(key, value, w, true)
+}
+
+func (s *Store) putMeta(key string, value []byte, w Waiter, useReserve bool) error {
 	if n := len(key) + len(value); n > maxRecord/2 {
 		return fmt.Errorf("%w: %d bytes", ErrTooBig, n)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.writeError(); err != nil {
+	err := s.writeError()
+	if useReserve && errors.Is(err, ErrFull) {
+		err = nil
+	}
+	if err != nil {
 		return err
 	}
 	s.next.journal = append(s.next.journal, metaOp{key: key, value: append([]byte{}, value...), w: w})
