@@ -36,6 +36,10 @@ type Status struct {
 	LogBytes       int64  `json:"log_bytes"`
 	Segments       int    `json:"segments"`
 	Syncs          uint64 `json:"syncs"` // fsyncs since Open
+
+	// OldestSegmentQueues is set while the disk is full. It names the queues that have messages in the oldest
+	// segment, beginning with the one that has the most bytes there. The log shrinks only from that end.
+	OldestSegmentQueues []string `json:"oldest_segment_queues,omitempty"`
 }
 
 // ConnectionStatus is a snapshot of one client connection.
@@ -74,7 +78,7 @@ func (b *Broker) Status() Status {
 		Exchanges: e.Exchanges, Bindings: e.Bindings, Ready: e.Ready, Unacked: e.Unacked,
 		Published: e.Published, Delivered: e.Delivered, Acked: e.Acked,
 		MemoryBytes: e.MemoryBytes, TransientBytes: e.TransientBytes,
-		LogBytes: e.LogBytes, Segments: e.Segments, Syncs: e.Syncs,
+		LogBytes: e.LogBytes, Segments: e.Segments, Syncs: e.Syncs, OldestSegmentQueues: b.engine.OldestSegmentQueues(),
 	}
 	for _, c := range s.Connections {
 		s.Channels += c.Channels

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -34,6 +35,9 @@ type Result struct {
 	Blocked      bool      // PublishError is the reason that the broker gave for blocking publishers
 	FailingSince time.Time // since when publishing has been failing
 
+	// OldestSegmentQueues is as in embedded.Status. The probe cannot see it, so only a caller that runs the broker sets it.
+	OldestSegmentQueues []string
+
 	Levels       int      // how many levels of delay queues exist
 	DelaysTested bool     // the delay queues exist, and messages are sent through them
 	Missing      []string // delay queues and exchanges that do not exist, or are not bound
@@ -59,15 +63,23 @@ func (r *Result) PublishWarning() supervisor.Warning {
 		w.Remedy = "Check the broker's log, its limit on connections, and the user's password."
 	case strings.Contains(r.PublishError, "data directory"): // AMQP has no code for the reason
 		w.Remedy = "Put the data directory back at its path, and publishing continues by itself. If you have renamed or moved it, you can instead restart from its new place. " +
-			"If it was deleted, let the queues drain and then restart."
+			"If it was deleted, let the queues drain and then restart, or restore " + dbfault.Backup + "."
 	case r.Embedded:
-		w.Remedy = "Free disk space, and publishing continues by itself. Finishing or purging queued jobs frees space too; `magne-actors broker status` shows the queues. " +
-			"If job records fill the disk, restart with a lower store.keep."
+		w.Remedy = "Free disk space, and publishing continues by itself. " + r.shrinkLog() + " If job records fill the disk, restart with a lower store.keep."
 	default:
 		w.Remedy = "Free memory or disk space on the node that `rabbitmq-diagnostics alarms` names, or change vm_memory_high_watermark or disk_free_limit. " +
 			"Publishing then continues by itself."
 	}
 	return w
+}
+
+// shrinkLog says which jobs must go before the embedded broker can delete a file.
+func (r *Result) shrinkLog() string {
+	const advice = "Finishing or purging the jobs in the oldest segment of the broker's log frees space too"
+	if len(r.OldestSegmentQueues) == 0 {
+		return advice + "; `magne-actors broker status` names their queues."
+	}
+	return advice + ". They are in " + clip.List(r.OldestSegmentQueues, 5) + "."
 }
 
 // LimitWarning describes that the broker has refused a connection for monitoring with err.

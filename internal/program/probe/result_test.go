@@ -18,3 +18,12 @@ func TestRemedyFitsTheReasonOfTheEmbeddedBroker(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyNamesTheQueuesOfTheOldestSegment(t *testing.T) {
+	for want, queues := range map[string][]string{"They are in mail, reports.": {"mail", "reports"}, "`magne-actors broker status` names their queues": nil} {
+		r := probe.Result{Embedded: true, Blocked: true, PublishError: "low on disk", OldestSegmentQueues: queues}
+		if got := r.PublishWarning().Remedy; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

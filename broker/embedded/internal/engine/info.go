@@ -55,3 +55,18 @@ func (e *Engine) Stats() Stats {
 	}
 	return s
 }
+
+// OldestSegmentQueues returns the names of the queues whose messages keep the log from shrinking while the
+// disk is full; see store.Store.OldestSegmentQueues.
+func (e *Engine) OldestSegmentQueues() (names []string) {
+	if e.store == nil {
+		return nil
+	}
+	for _, id := range e.store.OldestSegmentQueues() {
+		at, exists := e.byStoreID.Load(id)
+		if exists && !slices.Contains(names, at.(queueRef).q.name) { // a queue has one id for each priority
+			names = append(names, at.(queueRef).q.name)
+		}
+	}
+	return names
+}

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"io"
+	"time"
 )
 
 // The maximum number of bytes that compaction copies, and scans, for one group.
@@ -20,6 +21,7 @@ type compactor struct {
 	seg  *segment // the segment being compacted; nil if there is none
 	scan scanner
 	buf  []byte // holds the encoded copies for one group
+	fits bool   // the copies are known to fit into the reserved space
 }
 
 // move is a message that compaction copies to the end of the log.
@@ -32,25 +34,26 @@ type move struct {
 
 // plan chooses a segment older than active to compact, unless one is already in progress. It reports
 // whether there is compaction work to do.
-func (m *compactor) plan(active *segment) bool {
-	if m.seg != nil && !m.seg.deleted {
+func (m *compactor) plan(active *segment, now time.Time) bool {
+	full := m.Full()
+	// If the disk has filled up meanwhile, the rest of the copies may not fit into the reserved space.
+	if m.seg != nil && !m.seg.deleted && (m.fits || !full) {
 		return true
+	}
+	if full {
+		m.measureOldest(now)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	seg := m.segs.toCompact(active.number, m.full)
-	if seg != nil && m.full && seg.liveBytes() > m.opts.ReserveBytes/4 {
-		seg = nil // the copies would use up the reserved space that acks need
+	seg := m.segs.toCompact(active.number)
+	if full {
+		seg = m.segs.toCompactOnFullDisk(active.number, m.opts.ReserveBytes/4) // acks need the rest
 	}
 	if seg == nil {
 		*m = compactor{Store: m.Store}
 		return false
 	}
-	*m = compactor{
-		Store: m.Store,
-		seg:   seg,
-		scan:  scanner{f: seg.file, size: seg.size, salt: seg.salt, off: fileHeader},
-	}
+	*m = compactor{Store: m.Store, seg: seg, scan: seg.scanner(), fits: full}
 	return true
 }
 

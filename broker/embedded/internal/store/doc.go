@@ -61,6 +61,8 @@
 // room for the current group and for later acks. Append and PutMeta then return ErrFull, and
 // Options.OnChange is called. The committer tries to allocate the reserve again every ProbeInterval
 // and after deleting a segment. Once that succeeds, the store accepts messages again.
+// Meanwhile, the oldest segment is compacted only if its live messages fit into a quarter of the
+// reserve.
 //
 // If the directory is deleted or replaced, the store rejects messages in the same way, with
 // ErrMissing, until the directory is back.

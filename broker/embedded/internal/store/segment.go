@@ -30,12 +30,19 @@ type segment struct {
 	refs     int64 // number of refs (a message in one queue) ever written to it
 	live     int64 // number of those refs that have not been acked
 
+	usage *usage // the last measurement of its live messages; nil if there is none
+
 	readers int  // number of reads in progress outside the lock
 	deleted bool // the segment has been deleted; the last reader closes the file
 	stuck   bool // compaction cannot move anything more out of it for now
 }
 
-// liveBytes estimates what compaction would have to copy.
+// scanner returns a scanner for the records that have been written so far.
+func (g *segment) scanner() scanner {
+	return scanner{f: g.file, size: g.size, salt: g.salt, off: fileHeader}
+}
+
+// liveBytes estimates what compaction would have to copy, as if all messages had the same size.
 func (g *segment) liveBytes() int64 {
 	if g.refs == 0 {
 		return 0
@@ -90,22 +97,41 @@ func (s *segments) deletable(active uint32) *segment {
 	return s.list[0]
 }
 
-// toCompact returns the oldest segment if less than half of the data in the closed segments is live,
-// and otherwise nil. Below that ratio, compacting the whole log frees more space than it copies. A
-// single closed segment is compacted only if the disk is full.
-func (s *segments) toCompact(active uint32, full bool) *segment {
+// toCompact returns the oldest segment if there are several closed ones and they are mostly unused, and
+// otherwise nil.
+func (s *segments) toCompact(active uint32) *segment {
+	oldest := s.list[0]
+	if oldest.number+1 >= active || oldest.stuck || !s.mostlyUnused(active) {
+		return nil
+	}
+	return oldest
+}
+
+// toCompactOnFullDisk returns the oldest segment if its live messages take at most room bytes and
+// compacting it frees space, and otherwise nil.
+func (s *segments) toCompactOnFullDisk(active uint32, room int64) *segment {
+	oldest := s.list[0]
+	u := oldest.usage
+	isMeasured := u != nil && u.size == oldest.size
+	if oldest.number >= active || oldest.stuck || !isMeasured || u.bytes > room {
+		return nil
+	}
+	if 2*u.bytes >= oldest.size && !s.mostlyUnused(active) {
+		return nil
+	}
+	return oldest
+}
+
+// mostlyUnused estimates whether less than half of the data in the closed segments is live. Below that
+// ratio, compacting the whole log frees more space than it copies.
+func (s *segments) mostlyUnused(active uint32) bool {
 	var closed, live int64
-	n := 0
 	for _, g := range s.list {
 		if g.number >= active {
 			break
 		}
-		n++
 		closed += g.size
 		live += g.liveBytes()
 	}
-	if n == 0 || n < 2 && !full || live*2 >= closed || s.list[0].stuck {
-		return nil
-	}
-	return s.list[0]
+	return live*2 < closed
 }

@@ -174,18 +174,22 @@ func (c *committer) reclaim(now time.Time) error {
 			return err
 		}
 	}
-	c.more = c.compactor.plan(c.active) || c.more
+	c.more = c.compactor.plan(c.active, now) || c.more
 	return nil
 }
 
-// rollEarly closes the active segment before it reaches its size limit, if the disk is full and most
-// of its messages have been acked. Only closed segments can be deleted or compacted, and on a small
+// rollEarly closes the active segment before it reaches its size limit, if the disk is full and much
+// of the segment may be unused. Only closed segments can be deleted or compacted, and on a small
 // disk this may be the only space to reclaim.
 func (c *committer) rollEarly(now time.Time) error {
 	c.mu.Lock()
 	old := c.active
 	next := &c.next
-	wanted := c.full && 2*old.liveBytes() < old.size && old.size > c.opts.ReserveBytes/8
+	mostlyAcked := 2*old.liveBytes() < old.size && old.size > c.opts.ReserveBytes/8
+	// The acked messages may be few but large. In a segment of this size, the most that compaction copies on a
+	// full disk is less than half, so closing and compacting cannot repeat for ever.
+	largeAndPartlyAcked := old.live < old.refs && old.size > c.opts.ReserveBytes/2
+	wanted := c.full && (mostlyAcked || largeAndPartlyAcked)
 	// A full disk accepts no messages, but next may hold some from before. In that case, try again in
 	// a later step.
 	if !wanted || next.segment != old.number || len(next.buf) > markBytes {

@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
@@ -87,6 +88,9 @@ func statusText(s *embedded.Status) string {
 	t.Row("since the start", fmt.Sprintf("%d published, %d delivered, %d acked", s.Published, s.Delivered, s.Acked))
 	t.Row("memory", fmt.Sprintf("%s of messages, %s of them not on disk", display.BytesText(s.MemoryBytes), display.BytesText(s.TransientBytes)))
 	t.Row("log", fmt.Sprintf("%s in %s, %s", display.BytesText(s.LogBytes), display.Count(s.Segments, "segment"), display.Count(s.Syncs, "fsync")))
+	if len(s.OldestSegmentQueues) > 0 {
+		t.Row("oldest segment", "has messages of "+display.Printable(clip.List(s.OldestSegmentQueues, 10)))
+	}
 	t.Row("clients", fmt.Sprintf("%s, %s, %s", display.Count(len(s.Connections), "connection"), display.Count(s.Channels, "channel"), display.Count(s.Consumers, "consumer")))
 	text := t.String()
 	if len(s.Connections) > 0 {

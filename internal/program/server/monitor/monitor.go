@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -64,8 +65,9 @@ type Monitor struct {
 	Collector *metrics.Collector
 	Metrics   http.Handler // serves the metrics of Collector and of the process
 
-	system   *actors.System // set by Attach
-	judging  sync.Mutex     // keeps samples in order; a counter that went back would look like a replaced pool
+	system   *actors.System  // set by Attach
+	source   *control.Source // set by Attach
+	judging  sync.Mutex      // keeps samples in order; a counter that went back would look like a replaced pool
 	prober   *health.Prober
 	probe    *probe.Probe
 	probeOff bool
@@ -113,6 +115,7 @@ func New(o Options) *Monitor {
 func (m *Monitor) Attach(to Subject, src *control.Source) (stop func()) {
 	m.system = to.System
 	m.drift = to.Drift
+	m.source = src
 	m.advisor.origin = origin{file: to.File, flags: m.Judge.NoFile, library: m.Judge.Library}
 	m.drops.QueueOf = to.QueueOf
 	operator.Connect(src, to.System)
@@ -223,6 +226,10 @@ func (m *Monitor) judged(answer health.Answer) health.Report {
 	in := health.Input{
 		Now: time.Now(), Tree: m.system.Tree(), Pools: m.system.Stats(), Answer: answer, Probe: m.probe.Result(),
 		Overdue: m.system.Overdue, AliveUntil: m.system.AliveUntil,
+	}
+	if in.Probe.Blocked && m.source.Broker != nil {
+		status, _ := m.source.Broker().(embedded.Status)
+		in.Probe.OldestSegmentQueues = status.OldestSegmentQueues
 	}
 	r := m.Judge.Judge(in)
 	others := slices.Concat(m.drops.warnings(), m.drift())
