@@ -133,35 +133,50 @@ func (m *migration) move(ctx context.Context) (err error) {
 		if err := m.moveRecords(ctx); err != nil {
 			return err
 		}
-		for { // delayed jobs change their queues meanwhile
-			before := m.Moved
-			if err := to.Transfer(ctx, from, queuesWithJobs(old), m.choose); err != nil || m.Moved == before {
-				return err
-			}
-		}
+		return m.moveMessages(ctx, old, from, to)
 	})
 }
 
-// queuesWithJobs returns the queues in the order in which jobs pass through them.
-func queuesWithJobs(b *embedded.Broker) []string {
+// moveMessages moves the jobs of the broker old, of which from is a client.
+func (m *migration) moveMessages(ctx context.Context, old *embedded.Broker, from, to *messages.Client) error {
+	progress := term.NewProgress(m.to.Env.Stderr, "moving jobs")
+	defer progress.End()
+	queues, total := queuesWithJobs(old)
+	n := 0
+	choose := func(queue string, d *broker.Delivery) (moved func()) {
+		workQueue, one := localdata.Classify(queue, d.RoutingKey)
+		if workQueue == "" {
+			return nil
+		}
+		return func() {
+			m.Moved = m.Moved.Plus(one)
+			n++
+			total = max(total, n) // the count misses a job that was between two queues
+			progress.Step(n, total, "moved %d of %d messages", n, total)
+		}
+	}
+	for { // delayed jobs change their queues meanwhile
+		before := n
+		if err := to.Transfer(ctx, from, queues, choose); err != nil || n == before {
+			return err
+		}
+	}
+}
+
+// queuesWithJobs returns the queues in the order in which jobs pass through them, and their number of messages.
+func queuesWithJobs(b *embedded.Broker) (queues []string, total int) {
 	var delays, others []string
 	for _, q := range b.Status().Queues {
 		if strings.HasPrefix(q.Name, delayqueue.QueuePrefix) {
 			delays = append(delays, q.Name)
+			total += q.Ready
 		} else if workQueue, _ := localdata.Classify(q.Name, ""); workQueue != "" {
 			others = append(others, q.Name)
+			total += q.Ready
 		}
 	}
 	slices.Reverse(delays)
-	return append(delays, others...)
-}
-
-func (m *migration) choose(queue string, d *broker.Delivery) (moved func()) {
-	workQueue, one := localdata.Classify(queue, d.RoutingKey)
-	if workQueue == "" {
-		return nil
-	}
-	return func() { m.Moved = m.Moved.Plus(one) }
+	return append(delays, others...), total
 }
 
 func (m *migration) moveRecords(ctx context.Context) error {
@@ -181,7 +196,11 @@ func (m *migration) moveRecords(ctx context.Context) error {
 	if oldID == newID {
 		return fmt.Errorf("the instance's job store is a copy of %s, so its jobs would run twice", m.from.Store)
 	}
-	moved, err := localdata.MoveRecords(ctx, from, to, localdata.StoreFile(m.to.File) == "")
+	progress := term.NewProgress(m.to.Env.Stderr, "moving records")
+	defer progress.End()
+	moved, err := localdata.MoveRecords(ctx, from, to, localdata.StoreFile(m.to.File) == "", func(n, of int) {
+		progress.Step(n, of, "handled %d of %d records", n, of)
+	})
 	m.Records = moved.Records
 	m.Moved = moved.Jobs
 	return err

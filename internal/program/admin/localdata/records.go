@@ -23,8 +23,14 @@ type MovedRecords struct {
 // been committed, so the move can be repeated after a failure.
 //
 // If to has a record of another job with the same id, that one stays, and so does the old one in from.
-func MoveRecords(ctx context.Context, from, to *sql.DB, toPostgres bool) (MovedRecords, error) {
-	m := &recordMover{from: from, to: to, toPostgres: toPostgres}
+//
+// progress is called after each batch, with the number of records and waiting messages that have been handled.
+func MoveRecords(ctx context.Context, from, to *sql.DB, toPostgres bool, progress func(n, of int)) (MovedRecords, error) {
+	m := &recordMover{from: from, to: to, toPostgres: toPostgres, progress: progress}
+	const count = "SELECT (SELECT COUNT(*) FROM magne_job) + (SELECT COUNT(*) FROM magne_suspended WHERE kind = 'backlog')"
+	if err := from.QueryRowContext(ctx, count).Scan(&m.total); err != nil {
+		return m.moved, err
+	}
 	// This table has the ids of a batch from before its commit until its deletion.
 	if _, err := from.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS magne_moving (id TEXT PRIMARY KEY)"); err != nil {
 		return m.moved, err
@@ -54,6 +60,9 @@ type recordMover struct {
 	from, to   *sql.DB
 	toPostgres bool
 	moved      MovedRecords
+
+	handled, total int
+	progress       func(n, of int)
 }
 
 // inBatches passes the keys that a query selects to move, which commits the transaction.
@@ -77,6 +86,8 @@ func (m *recordMover) inBatches(ctx context.Context, keys string, move func(cont
 			_ = tx.Rollback() // it does nothing after the commit
 			return err
 		}
+		m.handled += len(batch)
+		m.progress(m.handled, m.total)
 	}
 	return nil
 }

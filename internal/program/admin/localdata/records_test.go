@@ -59,7 +59,7 @@ func wantContents(t *testing.T, name string, db *sql.DB, want ...any) {
 
 func move(t *testing.T, from, to *sql.DB) MovedRecords {
 	t.Helper()
-	moved, err := MoveRecords(t.Context(), from, to, false)
+	moved, err := MoveRecords(t.Context(), from, to, false, func(_, _ int) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestAMoveThatHasFailedCanBeRepeated(t *testing.T) {
 		{from, "BEFORE DELETE ON magne_job"},     // after its commit
 	} {
 		execute(t, c.db, "CREATE TRIGGER failure "+c.when+failure)
-		if _, err := MoveRecords(t.Context(), from, to, false); err == nil {
+		if _, err := MoveRecords(t.Context(), from, to, false, func(_, _ int) {}); err == nil {
 			t.Fatalf("%s: got no error", c.when)
 		}
 		wantContents(t, "old", from, sleepingJob...)
@@ -134,4 +134,15 @@ func TestAMoveThatHasFailedCanBeRepeated(t *testing.T) {
 	move(t, from, to)
 	wantContents(t, "old", from)
 	wantContents(t, "new", to, sleepingJob...)
+}
+
+func TestProgressOfAMove(t *testing.T) {
+	var got [][2]int
+	_, err := MoveRecords(t.Context(), storeWithASleepingJob(t), newStore(t), false, func(n, of int) { got = append(got, [2]int{n, of}) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([][2]int{{1, 1}}, got); diff != "" {
+		t.Errorf("progress (-want +got):\n%s", diff)
+	}
 }
