@@ -114,7 +114,7 @@ func explain(ctx context.Context, err error) error {
 	case hasChanged(err):
 		return exit.Failed(exit.CodeTemporary, failed, "try again; this happens when the instance's disk fills up or it crashes during a backup")
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), strings.Contains(err.Error(), "disk is full"):
-		return exit.Failed(exit.CodeError, failed, adviceSpace)
+		return exit.Failed(exit.CodeError, errors.New("no backup was made, because the disk is full"), adviceSpace)
 	case brokerIsDamaged:
 		return exit.Failed(exit.CodeError, failed, "keep your earlier backups; `magne-actors broker fsck` checks the broker's files once the instance has stopped")
 	case dbfault.IsDamaged(err):
