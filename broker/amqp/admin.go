@@ -202,8 +202,8 @@ func (a *Admin) explain(what string, err error) error {
 	}
 	var sentinel error
 	switch {
-	case deniesTransient(reply):
-		return transientDenied(what, reply)
+	case deniesFeature(reply):
+		return featureDenied(what, reply)
 	case isQueueLimit(reply):
 		return notCreated(what, reply)
 	case isExclusiveUse(reply):

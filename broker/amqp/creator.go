@@ -42,7 +42,7 @@ func (c *creator) create(q *broker.Queue, args amqp091.Table) error {
 	what := fmt.Sprintf("declare queue %q", q.Name)
 	// The setting cannot change until the node restarts, which ends the session.
 	if denial := c.s.transientDenial.Load(); denial != nil && !q.Durable && c.isMissing(q.Name) {
-		return transientDenied(what, denial)
+		return featureDenied(what, denial)
 	}
 	ctx, cancel := c.s.withTimeout(dialTimeout)
 	defer cancel()
@@ -63,7 +63,9 @@ func (c *creator) create(q *broker.Queue, args amqp091.Table) error {
 		return fmt.Errorf("amqp: %s: %w", what, err)
 	case deniesTransient(reply):
 		c.s.transientDenial.Store(reply)
-		return transientDenied(what, reply)
+		return featureDenied(what, reply)
+	case deniesFeature(reply):
+		return featureDenied(what, reply)
 	}
 	return notCreated(what, reply)
 }

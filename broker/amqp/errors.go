@@ -67,8 +67,8 @@ func classify(what string, err error) error {
 	sentinel := error(nil)
 	advice := ""
 	switch {
-	case deniesTransient(reply):
-		return transientDenied(what, reply)
+	case deniesFeature(reply):
+		return featureDenied(what, reply)
 	case isQueueLimit(reply):
 		return &taggedError{notCreated(what, reply), broker.ErrChannelClosed}
 	case isExclusiveUse(reply):

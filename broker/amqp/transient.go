@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -23,14 +24,28 @@ var ErrTransientDenied = errors.New("the broker denies queues that are not durab
 // PermitTransient is the line of rabbitmq.conf that permits transient queues.
 const PermitTransient = "deprecated_features.permit.transient_nonexcl_queues = true"
 
+var deprecatedFeature = regexp.MustCompile("Feature `(\\w+)` is deprecated")
+
+// deniesFeature reports whether the broker has refused a deprecated feature, such as transient queues or
+// the argument x-queue-master-locator.
+func deniesFeature(reply *amqp091.Error) bool {
+	return deniesTransient(reply) || reply.Code == amqp091.InternalError && deprecatedFeature.MatchString(reply.Reason)
+}
+
 func deniesTransient(reply *amqp091.Error) bool {
 	return reply.Code == amqp091.InternalError && strings.Contains(reply.Reason, "transient_nonexcl_queues")
 }
 
-// transientDenied is the error for a declaration that the broker has denied. It shows only the
+// featureDenied is the error for a reply for which deniesFeature is true. It shows only the
 // first line of the reply: the rest is a general text, cut off after 255 bytes.
-func transientDenied(what string, reply *amqp091.Error) error {
+func featureDenied(what string, reply *amqp091.Error) error {
 	text, _, _ := strings.Cut(reply.Reason, "\n")
+	if !deniesTransient(reply) {
+		feature := deprecatedFeature.FindStringSubmatch(reply.Reason)[1]
+		return &taggedError{fmt.Errorf("amqp: %s: the broker denies a deprecated feature (%w); remove the queue argument that uses it, "+
+			"or set deprecated_features.permit.%s = true in rabbitmq.conf and restart the broker",
+			what, &broker.ReplyError{Code: reply.Code, Text: text}, feature), broker.ErrTopology}
+	}
 	return &taggedError{fmt.Errorf("amqp: %s: %w (%w); set %s in rabbitmq.conf and restart the broker, or use a durable queue",
 		what, ErrTransientDenied, &broker.ReplyError{Code: reply.Code, Text: text}, PermitTransient), broker.ErrTopology}
 }
