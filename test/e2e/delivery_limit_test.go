@@ -278,3 +278,29 @@ func TestReadingWithoutWritePermission(t *testing.T) {
 	instance.Contains(t, got.Stderr, "deletes a dead letter")
 	wantBodies(t, r, p.dead, dead)
 }
+
+// RabbitMQ 4.3 deletes such a dead letter at its first return. The package rabbit43 only simulates that.
+func TestDlqKeepsWhatTheBrokerHasDeadLetteredWhenAReplayIsKilled(t *testing.T) {
+	r, queue := instance.Begin(t)
+	dead := instance.Dead(queue)
+	r.RemoveAtEnd(queue)
+	r.Declare(dead, amqp091.Table{"x-queue-type": "quorum"})
+	r.Declare(queue, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 25, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
+	const n = 3
+	for i := range n {
+		r.Task(queue, "hello", i)
+	}
+	ch := r.Channel()
+	for range n * 26 {
+		testenv.Eventually(t, "a message is rejected", func() (bool, any) {
+			d, ok, err := ch.Get(queue, false)
+			return ok && d.Reject(true) == nil, err
+		})
+	}
+	r.Holds(dead, n)
+	replay := instance.Spawn(t, t.TempDir(), nil, nil, "dlq", "replay", queue, "--all", "--rate", "1/h", "--url", r.URL)
+	r.Holds(queue, 1)
+	r.Holds(dead, n-2) // the command holds the second one
+	replay.Kill()
+	r.Returned(dead, n-1)
+}

@@ -33,6 +33,7 @@ type peer struct {
 	answered []string // consumer tags of basic.cancel-ok
 	ignored  int      // settlements of deliveries that were taken back
 	wrong    []string // what no client may do
+	onGet    func()   // called before basic.get is answered with a message
 }
 
 // start starts a fake broker with the queue "work". It stops when the test ends, and fails the test
@@ -218,6 +219,11 @@ func (c *conn) write(b []byte) {
 }
 
 func (c *conn) deliver(x *consumer, m *message) {
+	c.sendContent(wire.AppendDeliver(nil, x.ch.id, x.tag, x.ch.last, m.acquired > 0, "", x.q.name), x.ch, m)
+}
+
+// sendContent sends a method frame and the message that belongs to it.
+func (c *conn) sendContent(method []byte, ch *channel, m *message) {
 	props := m.props
 	if m.acquired > 0 {
 		props.Headers = maps.Clone(props.Headers)
@@ -231,8 +237,7 @@ func (c *conn) deliver(x *consumer, m *message) {
 	if err != nil {
 		c.p.t.Error(err)
 	}
-	b := wire.AppendDeliver(nil, x.ch.id, x.tag, x.ch.last, m.acquired > 0, "", x.q.name)
-	c.write(wire.AppendContent(b, x.ch.id, wire.ClassBasic, raw, []byte(m.body), frameMax))
+	c.write(wire.AppendContent(method, ch.id, wire.ClassBasic, raw, []byte(m.body), frameMax))
 }
 
 // frame handles one frame. p.mu is held.
@@ -320,6 +325,11 @@ func (ch *channel) method(m wire.Method) {
 		reply = &wire.BasicQosOk{}
 	case *wire.QueueDeclare:
 		ch.declare(m)
+	case *wire.QueueDelete:
+		delete(p.queues, m.Queue)
+		reply = &wire.QueueDeleteOk{}
+	case *wire.BasicGet:
+		ch.get(p.queues[m.Queue])
 	case *wire.ExchangeDeclare:
 		reply = &wire.ExchangeDeclareOk{}
 	case *wire.QueueBind:
@@ -405,6 +415,9 @@ func (ch *channel) declare(m *wire.QueueDeclare) {
 		return
 	case !m.Passive && !m.Durable && !m.Exclusive:
 		ch.conn.fail(wire.CodeInternalError, "Feature `transient_nonexcl_queues` is deprecated")
+		return
+	case !m.Passive && m.Arguments["x-queue-master-locator"] != nil:
+		ch.conn.fail(wire.CodeInternalError, "Feature `queue_master_locator` is deprecated")
 		return
 	case q == nil:
 		limit, ok := wire.Integer(m.Arguments["x-delivery-limit"])

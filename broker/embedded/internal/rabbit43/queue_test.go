@@ -12,7 +12,9 @@ type queue struct {
 	name  string
 	limit int // x-delivery-limit
 	ready []*message
-	dead  []*message // beyond the limit
+	dead  []*message // beyond the limit, if the queue has no dead-letter queue
+
+	deadLetters *queue
 }
 
 type message struct {
@@ -28,11 +30,14 @@ func (q *queue) back(m *message, failed bool) {
 	if failed {
 		m.failed++
 	}
-	if m.failed > q.limit {
+	switch {
+	case m.failed <= q.limit:
+		q.ready = append([]*message{m}, q.ready...)
+	case q.deadLetters != nil:
+		q.deadLetters.ready = append(q.deadLetters.ready, m) // with its counts
+	default:
 		q.dead = append(q.dead, m)
-		return
 	}
-	q.ready = append([]*message{m}, q.ready...)
 }
 
 // channel is the broker's state of a channel.
@@ -78,6 +83,22 @@ func (p *peer) deliver(q *queue) {
 			c.ch.conn.deliver(c, m)
 		}
 	}
+}
+
+// get handles basic.get.
+func (ch *channel) get(q *queue) {
+	if len(q.ready) == 0 {
+		ch.conn.send(ch.id, &wire.BasicGetEmpty{})
+		return
+	}
+	if onGet := ch.conn.p.onGet; onGet != nil {
+		onGet()
+	}
+	m := q.ready[0]
+	q.ready = q.ready[1:]
+	ch.last++
+	ch.unsettled[ch.last] = &held{m, &consumer{q: q}}
+	ch.conn.sendContent(wire.AppendGetOk(nil, ch.id, ch.last, m.acquired > 0, "", q.name, uint32(len(q.ready))), ch, m)
 }
 
 // back returns deliveries, the last first, so that they are in their order again.

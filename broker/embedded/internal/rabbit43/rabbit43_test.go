@@ -12,6 +12,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -257,5 +258,26 @@ func TestTransientQueue(t *testing.T) {
 	if !slices.Equal(p.wrong, []string{words}) {
 		t.Errorf("got %q", p.wrong)
 	}
+	p.wrong = nil
+}
+
+// A denied feature closes the connection, but trying again cannot help.
+func TestADeniedQueueArgumentIsNotALostConnection(t *testing.T) {
+	p := start(t, true)
+	a, err := p.dialer().Admin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close(t.Context())
+	q := broker.Queue{Name: "old", Durable: true, Args: map[string]any{"x-queue-master-locator": "min-masters"}}
+	_, err = a.Declare(t.Context(), amqp.QueueSpec{Name: q.Name, Durable: true, Args: q.Args})
+	for _, err := range []error{err, p.dial(t).Declare(t.Context(), q)} {
+		if !errors.Is(err, broker.ErrTopology) || errors.Is(err, amqp.ErrLost) || errors.Is(err, amqp.ErrTransientDenied) ||
+			!strings.Contains(err.Error(), "deprecated_features.permit.queue_master_locator = true") {
+			t.Errorf("got %v, want an error of the topology that names the setting", err)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.wrong = nil
 }

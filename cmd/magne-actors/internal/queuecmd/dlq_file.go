@@ -9,8 +9,6 @@ import (
 	"io/fs"
 	"iter"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -57,8 +55,7 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 // export writes dead letters to a new file, and removes the file if the export is incomplete.
 func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, name string) error {
 	if name == "-" {
-		// A reader such as `head` may close the pipe. The signal would kill the command while it holds messages.
-		_, stop := signal.NotifyContext(ctx, syscall.SIGPIPE)
+		stop := surviveClosedPipes(ctx) // also after the scan, so that an incomplete export is always reported
 		defer stop()
 		out, err := br.write(ctx, q, filter, br.Env.Stdout)
 		fmt.Fprint(br.Env.Stderr, exportText(&out, "standard output"))

@@ -6,11 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -165,7 +162,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 
 // withLongTimeout replaces the default timeout, which is too short to end very many records.
 func withLongTimeout(ctx context.Context) (context.Context, func()) {
-	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := connect.Interruptible(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithTimeout(ctx, messages.MaxTimeout)
 	return ctx, func() {
 		cancel()

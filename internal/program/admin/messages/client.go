@@ -39,6 +39,8 @@ type Options struct {
 	DialError func(error) error
 	// Warn receives warnings that do not stop the operation.
 	Warn func(text string)
+	// BeginScan is called before a scan takes messages, and end after the scan has returned them.
+	BeginScan func() (end func())
 	// NewProgress is called at the start of each scan or import.
 	NewProgress func(title string) Progress
 }

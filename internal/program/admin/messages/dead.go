@@ -69,8 +69,14 @@ func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o D
 		return err
 	}
 	c.searchFor(filter.IDs)
+	began := cutoffNow(0)
+	if o.Confirm != nil && !o.DryRun {
+		if err := c.resetDeliveryCounts(ctx, queue); err != nil {
+			return out, err
+		}
+	}
 	progress := c.progress(scanTitle)
-	s, err := c.skipping(cutoffNow(0).precedesFailure).scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+	s, err := c.skipping(began.precedesFailure).scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		out.LookedAt++
 		defer func() { progress.Show(out.LookedAt, t.Ready, matchedFormat, out.Dropped+len(held)) }()
 		switch {

@@ -38,9 +38,12 @@ func (o *ExportResult) RefusedError() error {
 // After an error the output is incomplete. The caller should also check RefusedError.
 func (c *Client) Export(ctx context.Context, queue string, filter *dlq.Filter, to io.Writer) (ExportResult, error) {
 	out := ExportResult{Queue: queue}
+	c.searchFor(filter.IDs)
+	if err := c.resetDeliveryCounts(ctx, queue); err != nil {
+		return out, err
+	}
 	w := bufio.NewWriter(to)
 	progress := c.progress(scanTitle)
-	c.searchFor(filter.IDs)
 	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		t.Pass(d.Tag)
 		out.LookedAt++

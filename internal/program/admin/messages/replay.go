@@ -64,6 +64,12 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 	r := &replay{opts: o, queue: q, filter: filter, result: ReplayResult{Queue: q.Name, To: map[string]int{}, DryRun: o.DryRun}}
 	r.limits = map[string]int{}
 	r.client = c
+	c.searchFor(filter.IDs)
+	if o.Interval > 0 && !o.DryRun {
+		if err := c.resetDeliveryCounts(ctx, q.Name); err != nil {
+			return &r.result, err
+		}
+	}
 	if !o.DryRun {
 		var err error
 		if r.mover, err = c.newMover(ctx, o.Interval); err != nil {
@@ -73,7 +79,6 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		r.records = c.openRecords(ctx)
 		r.records.report(func(all []durable.Message) { r.report(c.ctx, all) })
 	}
-	c.searchFor(filter.IDs)
 	began := cutoffNow(0)
 	out := &r.result
 	progress := c.progress(scanTitle)

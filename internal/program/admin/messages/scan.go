@@ -58,6 +58,9 @@ var errEnough = errors.New("the scan has read enough")
 // found, when ctx ends, or when visit fails. It always requeues the messages that were not acked.
 // finish may be nil.
 func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish finishFunc) (s Scan, err error) {
+	if c.opts.BeginScan != nil {
+		defer c.opts.BeginScan()()
+	}
 	s.Queue = queue
 	s.missing = c.missing
 	t, err := c.take(queue)

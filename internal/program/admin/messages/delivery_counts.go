@@ -1,0 +1,38 @@
+package messages
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+)
+
+// resetDeliveryCounts prepares a scan that may hold dead letters for long, because it waits for a user, a
+// rate limit or the reader of its output.
+//
+// From RabbitMQ 4.3 on, a message that has exceeded the delivery limit of its queue keeps its count as a dead letter.
+// The broker then deletes it at its first return, such as when the reader is suspended or loses its connection.
+// Any scan replaces such a message with a copy that has no count, so a quick scan comes first.
+func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
+	if c.opts.InPlace || !keepsDeliveryCounts(c.admin.Product()) {
+		return nil
+	}
+	// The other fields of c select messages, and must not see them twice.
+	quick := &Client{opts: c.opts, admin: c.admin, ctx: c.ctx, ids: c.ids, missing: maps.Clone(c.missing)}
+	quick.opts.Warn = nil
+	_, err := quick.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
+		t.Pass(d.Tag)
+		return nil
+	}, nil)
+	return err
+}
+
+// keepsDeliveryCounts reports whether a broker is RabbitMQ 4.3 or later.
+func keepsDeliveryCounts(product, version string) bool {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // a part that is not a number counts as 0
+	return product == "RabbitMQ" && (major > 4 || major == 4 && minor >= 3)
+}
