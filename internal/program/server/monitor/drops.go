@@ -46,7 +46,9 @@ func (m *Monitor) deathsIn(ctx context.Context, dialer amqp.Dialer) func(queue s
 		reading, cancel := context.WithTimeout(context.WithoutCancel(ctx), readDeadTimeout)
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, cancel) })()
-		deaths, err := readDeaths(reading, dialer, queue)
+		fetching, stop := context.WithTimeout(ctx, readDeadTimeout/2) // leaves time to return the messages
+		defer stop()
+		deaths, err := readDeaths(reading, fetching, dialer, queue)
 		if err != nil {
 			m.log.Info("cannot read the dead-letter queue to see whether the broker expires or drops jobs", "queue", queue, "err", err)
 			return nil, err
@@ -56,7 +58,8 @@ func (m *Monitor) deathsIn(ctx context.Context, dialer amqp.Dialer) func(queue s
 	}
 }
 
-func readDeaths(ctx context.Context, dialer amqp.Dialer, queue string) (deaths []health.Death, err error) {
+// readDeaths fetches no more messages when fetching ends, and closes its connection when ctx ends.
+func readDeaths(ctx, fetching context.Context, dialer amqp.Dialer, queue string) (deaths []health.Death, err error) {
 	admin, err := dialer.Admin(ctx)
 	if err != nil {
 		return nil, err
@@ -70,9 +73,7 @@ func readDeaths(ctx context.Context, dialer amqp.Dialer, queue string) (deaths [
 		return nil, errors.Join(errors.New("another client is reading it"), t.Close())
 	}
 	t.Most = min(t.Ready, health.MostRead)
-	deadline, _ := ctx.Deadline()
-	until := time.Now().Add(time.Until(deadline) / 2) // leaves time to return the messages
-	for n := 0; n < t.Most && time.Now().Before(until); n++ {
+	for n := 0; n < t.Most && fetching.Err() == nil; n++ {
 		var d *broker.Delivery
 		if d, err = t.Next(); d == nil {
 			break
@@ -83,7 +84,7 @@ func readDeaths(ctx context.Context, dialer amqp.Dialer, queue string) (deaths [
 		}
 	}
 	if err == nil {
-		err = t.KeepOrder(ctx)
+		err = t.KeepOrder(fetching)
 	}
 	return deaths, errors.Join(err, t.Close())
 }

@@ -128,7 +128,7 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) {
 	read := &deadSnapshot{wanted: r.PostFormValue("job")}
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		switch err := p.readQueue(detached(r), read, q); {
+		switch err := p.readQueue(p.scans, read, q); {
 		case unreachable(err):
 			return "", err
 		case q.Pool == "" && errors.Is(err, broker.ErrDenied): // the user may lack access to the queue of undelivered jobs
@@ -227,7 +227,7 @@ func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do
 	if err != nil {
 		return "", err
 	}
-	n, err := do(detached(r), which)
+	n, err := do(p.scans, which)
 	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
 		p.dead.Store(nil) // the old snapshot lists messages that are gone
 	}

@@ -164,7 +164,7 @@ func (b *batch) day(now time.Time) string {
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
 	read := &delayedSnapshot{kinds: map[messages.DelayKind]int{}, byKey: map[string]*batch{}}
-	read.Coverage, err = p.o.Messages.ReadDelayed(detached(r), func(d *broker.Delivery, t messages.DelayedJob) {
+	read.Coverage, err = p.o.Messages.ReadDelayed(p.scans, func(d *broker.Delivery, t messages.DelayedJob) {
 		k := batchKey(&t)
 		b := read.byKey[k]
 		if b == nil {
@@ -199,7 +199,7 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 }
 
 func (p *Page) cancelDelayed(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDelayed(w, r, "Deleted", func(tasks []messages.DelayedJob) (int, error) { return p.o.Messages.Cancel(detached(r), tasks) })
+	return p.changeDelayed(w, r, "Deleted", func(tasks []messages.DelayedJob) (int, error) { return p.o.Messages.Cancel(p.scans, tasks) })
 }
 
 func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -220,7 +220,7 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 		if !slices.ContainsFunc(tasks, hasOtherTime) {
 			return 0, errors.New("they are already due at that time: choose another one")
 		}
-		return p.o.Messages.Reschedule(detached(r), tasks, due)
+		return p.o.Messages.Reschedule(p.scans, tasks, due)
 	})
 }
 

@@ -130,14 +130,14 @@ func (v *jobView) Stoppable() bool { return v.Cancellable() || !v.Recorded() && 
 
 func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error) {
 	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
-		out, err := p.o.Messages.Replay(detached(r), which)
+		out, err := p.o.Messages.Replay(p.scans, which)
 		return out.Replayed, withChordWarning("The job is back in its queue.", out.InChords), err
 	})
 }
 
 func (p *Page) deleteJob(w http.ResponseWriter, r *http.Request) (string, error) {
 	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
-		n, err := p.o.Messages.Drop(detached(r), which)
+		n, err := p.o.Messages.Drop(p.scans, which)
 		return n, "The job's dead letter is deleted.", err
 	})
 }

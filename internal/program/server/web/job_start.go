@@ -56,13 +56,13 @@ func (p *Page) startJob(w http.ResponseWriter, r *http.Request) (string, error) 
 		return "", errors.New("the form has no valid due time: reload the page")
 	}
 	var found []messages.DelayedJob
-	coverage, err := p.o.Messages.FindDelayed(detached(r), shown.ID, func(_ *broker.Delivery, j messages.DelayedJob) { found = append(found, j) })
+	coverage, err := p.o.Messages.FindDelayed(p.scans, shown.ID, func(_ *broker.Delivery, j messages.DelayedJob) { found = append(found, j) })
 	if err != nil {
 		return "", err
 	}
 	n := 0
 	if chosen := messagesToStart(found, &shown); len(chosen) > 0 {
-		n, err = p.o.Messages.Reschedule(detached(r), chosen, p.o.Now())
+		n, err = p.o.Messages.Reschedule(p.scans, chosen, p.o.Now())
 		_, _ = p.searchQueues(w, r) // if it fails, the view shows the time of the earlier search
 	}
 	switch {

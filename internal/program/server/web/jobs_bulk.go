@@ -172,13 +172,13 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 	anyway := r.PostForm.Has("anyway")
 	var n, inChords int
 	if err == nil && anyway {
-		n, err = p.restoreJobs(detached(r), reasons)
+		n, err = p.restoreJobs(p.scans, reasons)
 	}
 	restored := n
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
 		if of := reasons[q.Work]; len(of) > 0 && q.Work != "" && err == nil {
 			var out messages.ReplayResult
-			out, err = p.o.Messages.Replay(detached(r), messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: anyway})
+			out, err = p.o.Messages.Replay(p.scans, messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: anyway})
 			n += out.Replayed
 			inChords += out.InChords
 		}

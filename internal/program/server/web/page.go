@@ -107,6 +107,11 @@ type Page struct {
 	dead     atomic.Pointer[deadSnapshot]
 	delayed  atomic.Pointer[delayedSnapshot]
 	searches searches
+
+	// scans is the context of the actions that scan queues. It outlives a request, and ends with Run.
+	// An action may use it only while it holds the semaphore.
+	scans     context.Context
+	stopScans func()
 }
 
 // New returns a Page. It shows queue lengths only while Run is running.
@@ -116,6 +121,7 @@ func New(o Options) *Page {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), scanning: make(chan struct{}, 1)}
+	p.scans, p.stopScans = context.WithCancel(context.Background())
 	p.guests = forGuests(p.templates)
 	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
 	p.tasks = newTaskReader(o.Tasks, o.Now)
@@ -153,8 +159,10 @@ func New(o Options) *Page {
 }
 
 // Run fetches the lengths of queues, the figures of tasks and the health of the fleet's instances while
-// somebody has a view open. It returns nil when ctx ends.
+// somebody has a view open. It returns nil when ctx has ended and no scan holds messages.
 func (p *Page) Run(ctx context.Context) error {
+	p.allowScans()
+	defer p.endScans()
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -164,6 +172,24 @@ func (p *Page) Run(ctx context.Context) error {
 	// Goroutines: reads the table of tasks, and ends in the same way.
 	background.Go(func() { p.tasks.run(ctx) })
 	return p.lengths.prober.Run(ctx)
+}
+
+// allowScans undoes endScans, because a Go program may serve the web UI again.
+func (p *Page) allowScans() {
+	if p.scans.Err() == nil {
+		return
+	}
+	p.scanning <- struct{}{}
+	p.scans, p.stopScans = context.WithCancel(context.Background())
+	<-p.scanning
+}
+
+// endScans interrupts the current scan, and waits until it has returned its messages.
+// RabbitMQ 4.3 can delete the dead letters that a process holds when it exits.
+func (p *Page) endScans() {
+	p.stopScans()
+	p.scanning <- struct{}{}
+	<-p.scanning
 }
 
 // ServeHTTP implements http.Handler.

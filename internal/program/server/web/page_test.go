@@ -10,8 +10,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -254,4 +257,43 @@ func TestTheFirstPageHasOnlyTheFirstSentenceOfAdvice(t *testing.T) {
 	p := s.page(t)
 	instance.Contains(t, text(p, ""), "The workers use little CPU. See the advice")
 	instance.Contains(t, text(p, "pool?name="+s.work.Pools[0].Pool), "Set pools.a.slots to 10. Then reload.")
+}
+
+// heldScan is a scan of dead letters that lasts until it is interrupted and then released.
+type heldScan struct {
+	Messages
+	release chan struct{}
+}
+
+func (s heldScan) ReadDead(ctx context.Context, _ string, _ func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error) {
+	<-ctx.Done()
+	<-s.release
+	return messages.Coverage{}, ctx.Err()
+}
+
+func TestRunInterruptsAScanAndWaitsUntilItHasReturnedItsMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newShop().Options
+		scan := heldScan{release: make(chan struct{})}
+		o.Messages = scan
+		p := New(o)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- p.Run(ctx) }()
+		go ask(p, "POST dead/read")
+		synctest.Wait()
+		stop()
+		synctest.Wait()
+		if len(ended) > 0 {
+			t.Error("Run has returned during the scan")
+		}
+		close(scan.release)
+		<-ended
+
+		go p.Run(t.Context())
+		synctest.Wait()
+		if err := p.scans.Err(); err != nil {
+			t.Errorf("got %v for the scans of a second Run, want nil", err)
+		}
+	})
 }

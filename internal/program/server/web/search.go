@@ -86,7 +86,7 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 	}
 	failedIn := r.FormValue("failed_in")
 	if failedIn == "" {
-		coverage, err := p.o.Messages.FindDelayed(detached(r), s.id, func(d *broker.Delivery, job messages.DelayedJob) {
+		coverage, err := p.o.Messages.FindDelayed(p.scans, s.id, func(d *broker.Delivery, job messages.DelayedJob) {
 			s.Total++
 			if len(s.Delayed) < keptMatches {
 				s.Delayed = append(s.Delayed, delayedMatch{job, preview(d), commandOf(d, job.Queue)})
@@ -99,10 +99,10 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 	}
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
 		if failedIn == "" || q.Work == failedIn || q.Work == "" {
-			p.searchDead(detached(r), s, q)
+			p.searchDead(p.scans, s, q)
 		}
 	}
-	p.markOtherJobs(detached(r), s)
+	p.markOtherJobs(p.scans, s)
 	s.At = p.o.Now()
 	p.searches.add(s)
 	return "", nil
