@@ -11,10 +11,13 @@ import (
 const (
 	// PolicyName is the name of the policy that [Policy] returns.
 	PolicyName = "magne-actors"
+	// DeadLetterLimit is the delivery limit that [DeadLetterPolicy] sets. No message reaches it.
+	DeadLetterLimit = 1_000_000
 	// OwnPrefix begins the names of the queues and exchanges that the runtime owns.
 	OwnPrefix = "magne.v1."
 
-	leastPriority = 1000
+	deadLetterPolicyName = "magne-actors-dead-letters"
+	leastPriority        = 1000
 )
 
 // Policy returns the policy that protects the runtime's own queues and exchanges from the others in a
@@ -25,10 +28,23 @@ const (
 func Policy(others []management.Policy) management.Policy {
 	p := management.Policy{Name: PolicyName, Pattern: `^magne\.v1\.`, ApplyTo: "all", Priority: leastPriority, Definition: map[string]any{"overflow": "reject-publish"}}
 	for i := range others {
-		if other := &others[i]; other.Name != PolicyName {
+		if other := &others[i]; other.Name != PolicyName && other.Name != deadLetterPolicyName {
 			p.Priority = max(p.Priority, other.Priority+1)
 		}
 	}
+	return p
+}
+
+// DeadLetterPolicy returns the policy that keeps RabbitMQ 4 from dropping dead letters at a delivery limit. It
+// takes the place of [Policy] for the dead-letter queues. The limit cannot be a part of that policy, which
+// would then no longer apply to classic queues.
+func DeadLetterPolicy(others []management.Policy) management.Policy {
+	p := Policy(others)
+	p.Name = deadLetterPolicyName
+	p.Pattern = `^magne\.v1\.dead\.`
+	p.ApplyTo = "quorum_queues"
+	p.Priority++
+	p.Definition["delivery-limit"] = DeadLetterLimit
 	return p
 }
 
