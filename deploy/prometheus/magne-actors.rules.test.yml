@@ -175,6 +175,21 @@ tests:
           - {labels: 'ALERTS{alertname="MagneOutboxStuck", alertstate="firing", severity="critical", job="magne", outbox="shop"}', value: 1}
           - {labels: 'ALERTS{alertname="MagneOutboxStuck", alertstate="firing", severity="critical", job="magne", outbox="crm"}', value: 1}
 
+  - name: no instance can use the database of one outbox, and only one cannot use that of another
+    interval: 1m
+    input_series:
+      - {series: 'magne_outbox_up{job="magne", instance="a", outbox="crm"}', values: 0x20}
+      - {series: 'magne_warning{job="magne", instance="a", kind="outbox_failing", name="crm"}', values: 1x20}
+      - {series: 'magne_outbox_up{job="magne", instance="a", outbox="shop"}', values: 1x20}
+      - {series: 'magne_outbox_up{job="magne", instance="b", outbox="shop"}', values: 0x20}
+      - {series: 'magne_warning{job="magne", instance="b", kind="outbox_failing", name="shop"}', values: 1x20}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneOutboxStuck", alertstate="firing", severity="critical", job="magne", outbox="crm"}', value: 1}
+          - {labels: 'ALERTS{alertname="MagneOtherWarning", alertstate="firing", severity="warning", job="magne", instance="b", kind="outbox_failing", name="shop"}', value: 1}
+
   - name: a pool is parked
     interval: 1m
     input_series:

@@ -94,7 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The pool {{ $labels.pool }} on {{ $labels.instance }} was stopped because its workers crashed too often."
-          description: "Fix the cause that `magne-actors why {{ $labels.pool }}` shows, then run `magne-actors restart {{ $labels.pool }}`."
+          description: "Fix the cause that `magne-actors why {{ $labels.pool }}` shows. If the pool does not resume by itself, run `magne-actors restart {{ $labels.pool }}`."
 
       # A pool also has no consumer while it is paused, parked or shutting down gracefully.
       - alert: MagnePoolStuck
@@ -207,15 +207,21 @@ groups:
           summary: "{{ $labels.instance }} runs with other settings than its file has for {{ $labels.name }} ({{ $labels.kind }})."
           description: "`magne-actors status` shows the difference and the remedy."
 
-      # All kinds that no rule above covers, including those that later releases add.
+      # All kinds that no rule above covers, including those that later releases add. MagneOutboxStuck
+      # covers outbox_failing only if no instance can use the database.
       - alert: MagneOtherWarning
         expr: |
           max without (copy) (magne_warning{
             kind!~"pool_stopped|pool_stuck|tasks_failing|task_keeps_failing|tasks_hanging|workers_crashing|falling_behind",
             kind!~"publishing_failing|delays_late|delays_missing",
             kind!~"schedule_task_unknown|schedule_missed|schedule_failing",
-            kind!~"schedule_overruled|throttle_overruled|config_differs|pool_overridden"
+            kind!~"schedule_overruled|throttle_overruled|config_differs|pool_overridden",
+            kind!="outbox_failing"
           })
+          or max without (copy) (
+            magne_warning{kind="outbox_failing"}
+            and on (job, name) label_replace(magne_outbox_up == 1, "name", "$1", "outbox", "(.*)")
+          )
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -100,6 +100,7 @@ func TestDocumentHasEveryLabel(t *testing.T) {
 // Panels of a dashboard, as far as their queries matter.
 type panel struct {
 	Title   string
+	Type    string
 	Targets []struct{ Expr string }
 	Panels  []panel
 }

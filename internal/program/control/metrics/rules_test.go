@@ -59,14 +59,19 @@ func readRules(t *testing.T) (all []rule, tests []ruleTest) {
 }
 
 func TestAlertsWithPromtool(t *testing.T) {
+	readRules(t) // so that go test does not reuse its result when the files change
+	promtool(t, "test", "rules", ruleTestsFile)
+}
+
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
 	testenv.Integration(t)
-	promtool := testenv.PromtoolProgram()
-	if promtool == "" {
+	program := testenv.PromtoolProgram()
+	if program == "" {
 		testenv.Missing(t, "promtool is not installed")
 	}
-	readRules(t) // so that go test does not reuse its result when the files change
-	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", ruleTestsFile).CombinedOutput(); err != nil {
-		t.Errorf("promtool test rules: %v\n%s", err, out)
+	if out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput(); err != nil {
+		t.Errorf("promtool %v: %v\n%s", args, err, out)
 	}
 }
 
