@@ -17,7 +17,8 @@ services:
       MAGNE_BROKER_EMBEDDED_PASSWORD: ${BROKER_PASSWORD:?}
     volumes: ["jobs:/var/lib/magne-actors"]
     healthcheck:
-      test: [CMD, magne-actors, status]
+      # web waits for this check. Unlike `status`, it also passes while a pool is parked or stuck.
+      test: [CMD, magne-actors, queue, list]
       interval: 5s
       start_period: 2m
     stop_grace_period: 40s

@@ -6,10 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // twoHosts runs in the network namespace of the service worker, and makes a second one for web.
@@ -47,23 +46,50 @@ wait
 cat magne.yaml
 `
 
+type composeService struct {
+	Command     []string
+	Environment map[string]string
+	Healthcheck struct{ Test []string }
+}
+
+// composeServices lets Compose validate compose.yaml and fill in its variables, which needs no Docker engine.
+func composeServices(t *testing.T, password string) map[string]composeService {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, ".env"), []byte("BROKER_PASSWORD="+password+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := instance.Prepare(dir, testenv.Conda(t, "kubernetes", "docker-compose"),
+		"--file", testenv.File(t, "deploy/docker/compose.yaml"), "--project-directory", dir, "config", "--format", "json")
+	p := instance.Follow(t, cmd)
+	if code := p.Wait(); code != 0 || p.Stderr.String() != "" {
+		t.Fatalf("docker-compose config: got exit status %d, with:\n%s", code, p.Stderr)
+	}
+	return instance.Decode[struct{ Services map[string]composeService }](t, p.Stdout.String()).Services
+}
+
+// Compose starts web only while the worker's health check passes.
+func TestTheComposeFilesHealthCheckNeedsTheBrokerButNoHealthyPool(t *testing.T) {
+	t.Parallel()
+	check := composeServices(t, "unused")["worker"].Healthcheck.Test[2:]
+	a := instance.Launch(t, instance.Setup{Pools: "work: {mode: process, workers: 1, process: {command: [/bin/false]}}"})
+	a.Says("child parked")
+	a.Until("status fails", func(root *supervisor.Node, code int) bool { return root != nil && code != 0 })
+	check = append(check, "-c", a.Config)
+	instance.CommandIn(t, a.Dir, nil, nil, check...).Want(t, 0)
+	a.Stop()
+	instance.CommandIn(t, a.Dir, nil, nil, check...).Want(t, 3)
+}
+
 func TestTheComposeFileWorksOnTwoHosts(t *testing.T) {
 	d := newDeployment(t)
 	testenv.Program(t, "ip")
 	const password = "correct-horse-battery"
-	var compose struct {
-		Services map[string]struct {
-			Command     []string
-			Environment map[string]string
-			Healthcheck struct{ Test []string }
-		}
-	}
-	text, err := os.ReadFile(testenv.File(t, "deploy/docker/compose.yaml"))
-	d.check(err, yaml.Unmarshal(text, &compose))
-	worker := compose.Services["worker"]
+	services := composeServices(t, password)
+	worker := services["worker"]
 	env := []string{"MAGNE_BROKER_EMBEDDED_LISTEN=", "COMMAND=" + strings.Join(worker.Command, " "), "HEALTH=" + strings.Join(worker.Healthcheck.Test[2:], " ")}
-	values := strings.NewReplacer("${BROKER_PASSWORD:?}", password, "@worker:", "@192.0.2.1:", "/var/lib/magne-actors", filepath.Join(d.root, "state"))
-	for service, settings := range compose.Services {
+	values := strings.NewReplacer("@worker:", "@192.0.2.1:", "/var/lib/magne-actors", filepath.Join(d.root, "state"))
+	for service, settings := range services {
 		var all []string
 		for name, value := range settings.Environment {
 			all = append(all, name+"="+values.Replace(value))
