@@ -132,7 +132,7 @@ func TestOneConnection(t *testing.T) {
 	}
 }
 
-// TestExternal logs in by certificate: mutual TLS, SASL EXTERNAL, TLS 1.3.
+// TestExternal logs in by certificate: mutual TLS, SASL EXTERNAL, TLS 1.3. The broker has the manual's settings.
 func TestExternal(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -145,11 +145,16 @@ func TestExternal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	manual, err := os.ReadFile(testenv.File(t, "docs/reference/rabbitmq.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, settings, _ := strings.Cut(string(manual), "```ini\n")
+	settings, _, _ = strings.Cut(settings, "```")
 	n := testenv.Private(t, testenv.Options{
 		Plugins: []string{"rabbitmq_auth_mechanism_ssl"},
-		Config: fmt.Sprintf("listeners.ssl.1 = %s\nssl_options.certfile = %s/server.pem\nssl_options.keyfile = %s/server.key\nssl_options.cacertfile = %s/ca.pem\n"+
-			"ssl_options.verify = verify_peer\nssl_options.fail_if_no_peer_cert = true\nssl_cert_login_from = common_name\n"+
-			"auth_mechanisms.1 = EXTERNAL\nauth_mechanisms.2 = PLAIN\n", addr, dir, dir, dir),
+		Config: fmt.Sprintf("listeners.ssl.1 = %s\nssl_options.certfile = %s/server.pem\nssl_options.keyfile = %s/server.key\nssl_options.cacertfile = %s/ca.pem\n%s",
+			addr, dir, dir, dir, settings),
 	})
 	for _, args := range [][]string{{"add_user", "test", "unused"}, {"set_permissions", "test", ".*", ".*", ".*"}} {
 		if _, err := n.Ctl(t.Context(), args...); err != nil {

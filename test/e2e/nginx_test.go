@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -26,10 +27,21 @@ http {
   client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
   server {
     listen %s ssl; ssl_certificate tls.pem; ssl_certificate_key tls.pem;
-    location /jobs/ { proxy_pass %s; }
+    %s
     location / { return 404; }
   }
 }`
+
+// locationInTheManual returns the manual's location block, with target as the address of the instance.
+func locationInTheManual(t *testing.T, target string) string {
+	t.Helper()
+	page, err := os.ReadFile(testenv.File(t, "docs/reference/web-ui.md"))
+	block := regexp.MustCompile(`(?ms)^location /jobs/ \{.*?^\}`).Find(page)
+	if err != nil || block == nil {
+		t.Fatalf("got no location block from the manual: %v", err)
+	}
+	return strings.Replace(string(block), "http://127.0.0.1:9671", target, 1)
+}
 
 // nginx terminates TLS at address and forwards /jobs/ to target. It returns a client that trusts it.
 func nginx(t *testing.T, address, target string) *http.Client {
@@ -40,7 +52,7 @@ func nginx(t *testing.T, address, target string) *http.Client {
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "nginx.conf")
-	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "tls.pem"), both, 0o600), os.WriteFile(config, fmt.Appendf(nil, nginxConfig, address, target), 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "tls.pem"), both, 0o600), os.WriteFile(config, fmt.Appendf(nil, nginxConfig, address, locationInTheManual(t, target)), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	// bin/nginx is a shell script that sets another prefix, so start the program itself.

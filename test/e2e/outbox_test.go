@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ func TestOutbox(t *testing.T) {
 		"crashes with SQLite":     func(t *testing.T) { outboxCrashes(t, sqliteShop(t)) },
 		"crashes with PostgreSQL": func(t *testing.T) { outboxCrashes(t, server.newDatabase(t, "crashes")) },
 		"bad input":               func(t *testing.T) { outboxBadInput(t, server.newDatabase(t, "bad_input")) },
+		"the manual's statements": func(t *testing.T) { outboxManual(t, server.newDatabase(t, "manual")) },
 		"reload with replicas":    outboxReload,
 		"burst":                   outboxBurst,
 		"burst that leaves rows":  outboxFailsDuringBurst,
@@ -329,6 +331,26 @@ func outboxReload(t *testing.T) {
 	a.Until("no relay", func(root *supervisor.Node, _ int) bool {
 		return root != nil && instance.Find(root, "outbox:shop@1") == nil && instance.Find(root, "outbox:shop@2") == nil
 	})
+}
+
+// outboxManual runs the statements of docs/reference/outbox.md.
+func outboxManual(t *testing.T, s *shop) {
+	page, err := os.ReadFile(testenv.File(t, "docs/reference/outbox.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	statements := regexp.MustCompile("(?:INSERT INTO|UPDATE|CREATE POLICY \\w+ ON) magne_outbox [^`]+").FindAllString(string(page), -1)
+	if len(statements) < 3 {
+		t.Fatalf("got the statements %q, want at least three", statements)
+	}
+	s.createTable()
+	for _, statement := range statements {
+		s.exec(strings.Replace(statement, "TO ROLE", "TO PUBLIC", 1))
+	}
+	e := instance.NewEndpoint(t)
+	pools := fmt.Sprintf("mail: {tasks: {receipt: {http: {url: %q}}}}", e.URL)
+	instance.Start(t, instance.Setup{Pools: pools, Top: fmt.Sprintf("outboxes: {shop: {url: %q}}", s.url)})
+	e.HasBegun(t, 1)
 }
 
 // outboxBurst checks that an empty queue does not end `run --burst` while the outbox cannot be read.
