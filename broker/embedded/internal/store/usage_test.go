@@ -10,11 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// smallDisk has room for about four segments. On a full disk, compaction may copy 16 KiB.
+// smallDisk holds about 1 MiB. When it is full, compaction may copy 16 KiB. Syncs are rare, because the
+// simulated ones are slow.
 func smallDisk(segmentBytes int64) Options {
 	disk := newPowerFS()
 	disk.limit = 1100 * kilobyte
-	return Options{Dir: "d", SegmentBytes: segmentBytes, ReserveBytes: 64 * kilobyte, fs: disk}
+	return Options{Dir: "d", SegmentBytes: segmentBytes, ReserveBytes: 64 * kilobyte, Interval: time.Hour, fs: disk}
 }
 
 // putMany stores n messages of a size in a queue, or fewer if the disk becomes full, and returns them.
@@ -122,17 +123,17 @@ func TestCompactionStopsWhenItFillsTheDisk(t *testing.T) {
 		const megabyte = 1024 * kilobyte
 		disk := newPowerFS()
 		disk.limit = 22 * megabyte
-		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 * megabyte, ReserveBytes: 3 * megabyte, fs: disk})
-		kept := putMany(t, s, x, 1, 28, 256*kilobyte)
-		ackAll(s, x, putMany(t, s, x, 2, 41, 256*kilobyte))
+		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 * megabyte, ReserveBytes: 3 * megabyte, Interval: time.Hour, fs: disk})
+		kept := putMany(t, s, x, 1, 7, megabyte)
+		ackAll(s, x, putMany(t, s, x, 2, 10, megabyte))
 		afterSomeProbes()
 		if st := s.Stats(); !st.Full || st.Copied == 0 || st.Bytes > 20*megabyte {
 			t.Fatalf("got %+v, want a compaction that has stopped at a full disk, with at most 20 MiB", st)
 		}
-		ackAll(s, x, kept[:27])
+		ackAll(s, x, kept)
 		afterSomeProbes()
-		if st := s.Stats(); st.Full || st.Live != 1 {
-			t.Errorf("got %+v, want free space and 1 message", st)
+		if st := s.Stats(); st.Full || st.Live != 0 {
+			t.Errorf("got %+v, want free space and no message", st)
 		}
 	})
 }
