@@ -176,6 +176,9 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 		{poor, "get", "/v1/broker/amqp", "/v1/broker/amqp", "501"},
 		{rich, "get", "/v1/configuration", "/v1/configuration", "200"},
 		{poor, "get", "/v1/configuration", "/v1/configuration", "501"},
+		{rich, "get", "/v1/storage", "/v1/storage", "200"},
+		{unfit, "get", "/v1/storage", "/v1/storage", "409"},
+		{poor, "get", "/v1/storage", "/v1/storage", "501"},
 		{rich, "get", "/livez", "/livez", "200"},
 		{poor, "get", "/livez", "/livez", "503"},
 		{rich, "get", "/readyz", "/readyz", "200"},
@@ -243,6 +246,7 @@ func richSource(full *supervisor.Node) Source {
 		Configuration: func() (*Configuration, error) {
 			return &Configuration{Environment: []string{}, Text: []byte("version: 1")}, nil
 		},
+		Storage:  func(context.Context) (Storage, error) { return Storage{BrokerDir: "/data", Store: StoreNone}, nil },
 		Operator: OperatorFunc(func(context.Context, Command) (Result, error) { return Result{Cancelled: 1, Changes: changes}, nil }),
 	}
 }
@@ -250,7 +254,8 @@ func richSource(full *supervisor.Node) Source {
 // unfitSource offers some things, and cannot do them.
 func unfitSource() Source {
 	return Source{
-		Tree: sampleTree,
+		Tree:    sampleTree,
+		Storage: func(context.Context) (Storage, error) { return Storage{}, errors.New("its file was replaced") },
 		Report: func(context.Context) (any, error) {
 			return map[string]any{"ready": false, "reasons": []string{"mail"}, "pools": []any{map[string]any{
 				"pool": "mail", "queue": "q", "ready": false, "state": "stalled", "messages": nil, "text": "it does not",

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/signal"
 	"strings"
 	"syscall"
 	"time"
@@ -48,7 +47,7 @@ func NewBackupCmd(e *term.Env) *cobra.Command {
 	term.Exclusive(cmd, "dir", "socket")
 	term.Exclusive(cmd, "dir", "config")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		ctx, stop := connect.Interruptible(cmd.Context())
 		defer stop()
 		from, err := f.source(ctx, e)
 		if err != nil {

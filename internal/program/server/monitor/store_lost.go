@@ -11,14 +11,13 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // This file warns if the default job store was deleted or replaced while no instance was running. The
 // store's id is kept in a file beside the embedded broker's data, whose jobs depend on that store.
-
-const storeIDFile = "store-id"
 
 // isKnownStore reports whether the file has this id. If the file has none, it writes the id there.
 func isKnownStore(file, id string) bool {
@@ -33,7 +32,7 @@ func isKnownStore(file, id string) bool {
 // WarnIfStoreIsLost adds a service with a warning to o, unless the database is the one of the last run.
 func WarnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
 	id := o.Store.ID()
-	file := filepath.Join(filepath.Dir(database), storeIDFile)
+	file := filepath.Join(filepath.Dir(database), localdata.StoreIDName)
 	if id == "" || isKnownStore(file, id) {
 		return
 	}
