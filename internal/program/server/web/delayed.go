@@ -162,7 +162,7 @@ func (b *batch) day(now time.Time) string {
 	return display.Capital(day(b.Due, now))
 }
 
-func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
+func (p *Page) readDelayed(_ http.ResponseWriter, _ *http.Request) (_ string, err error) {
 	read := &delayedSnapshot{kinds: map[messages.DelayKind]int{}, byKey: map[string]*batch{}}
 	read.Coverage, err = p.o.Messages.ReadDelayed(p.scans, func(d *broker.Delivery, t messages.DelayedJob) {
 		k := batchKey(&t)
