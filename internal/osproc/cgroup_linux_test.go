@@ -40,7 +40,7 @@ func TestDelegatedCgroup(t *testing.T) {
 			t.Errorf("a cgroup is left: %v", err)
 		}
 	}()
-	if err := unix.Setxattr(dir, "trusted.delegate", []byte("1"), 0); err != nil {
+	if err := unix.Setxattr(dir, "user.delegate", []byte("1"), 0); err != nil {
 		t.Fatal(err)
 	}
 	fd, err := os.Open(dir)
@@ -75,6 +75,7 @@ func testInCgroup(t *testing.T, dir string) {
 	if err != nil || got != dir {
 		t.Fatalf("got %q, %v, want %q", got, err, dir)
 	}
+	syscall.Umask(0o077) // as in the systemd unit
 	h, err := New(Options{Cgroup: dir})
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +87,9 @@ func testInCgroup(t *testing.T, dir string) {
 	}
 	if p.Scope() != ScopeCgroup || len(p.cgroup.members()) != 1 {
 		t.Errorf("scope %v, members %v", p.Scope(), p.cgroup.members())
+	}
+	if info, err := os.Stat(p.cgroup.path); err != nil || info.Mode().Perm() != 0o755 {
+		t.Errorf("got %v, %v, want a cgroup that every user can read", info, err)
 	}
 	has, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	if err != nil {
