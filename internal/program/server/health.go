@@ -115,6 +115,7 @@ func (w *watch) newNotifier(log *slog.Logger) *sdnotify.Notifier {
 	return sdnotify.New(sdnotify.Options{
 		Up:     w.started,
 		Alive:  w.alive,
+		Ended:  supervisor.ErrNotRunning,
 		Status: func() string { return health.Summary(w.system.Tree(), w.system.Stats()) },
 		Logger: log,
 	})

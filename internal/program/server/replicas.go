@@ -132,7 +132,7 @@ func (s *parent) serve(ctx context.Context, socket string, tcp control.TCP) (err
 	figures := metrics.MergedHandler(s.collector, pages, s.log) //nolint:contextcheck // a scrape has a context of its own
 	s.source.Metrics = figures
 	s.notify = sdnotify.New(sdnotify.Options{
-		Up: func() bool { return s.group.Up() }, Alive: s.alive, Logger: s.log,
+		Up: func() bool { return s.group.Up() }, Alive: s.alive, Ended: supervisor.ErrNotRunning, Logger: s.log,
 		Status: func() string { return multiproc.Summary(s.group.Tree()) }, //nolint:contextcheck // Tree has its own timeout
 	})
 	s.start = &health.StartProbe{

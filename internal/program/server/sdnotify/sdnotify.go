@@ -3,6 +3,7 @@ package sdnotify
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -28,6 +29,10 @@ type Options struct {
 	Alive  func(ctx context.Context) error // returns nil once the runtime has made progress; otherwise blocks until ctx ends
 	Status func() string                   // returns one line for `systemctl status`; may be nil
 	Logger *slog.Logger                    // may be nil
+
+	// Ended is the error of Alive once the runtime has stopped. It is normal at the end of a shutdown, and is
+	// then not logged. It may be nil.
+	Ended error
 
 	// Send sends one message, made of lines such as "READY=1", and reports whether there is a socket
 	// to send to. By default it uses the socket in NOTIFY_SOCKET.
@@ -184,7 +189,8 @@ func (n *Notifier) keepAlives(ctx context.Context) []string {
 		limit = min(limit, n.o.Watchdog/3)
 	}
 	if err := n.alive(ctx, limit); err != nil {
-		if ctx.Err() == nil && !n.sent.aliveFailed {
+		finished := n.sent.stopping && errors.Is(err, n.o.Ended)
+		if ctx.Err() == nil && !finished && !n.sent.aliveFailed {
 			n.o.Logger.Error("not sending keep-alive messages to systemd: the runtime is not making progress", "err", err, "watchdog", n.Watchdog())
 		}
 		n.sent.aliveFailed = true

@@ -19,11 +19,14 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server/sdnotify"
 )
 
+var errEnded = errors.New("the runtime has ended")
+
 // world is what a notifier is told, and what it has told.
 type world struct {
 	*sdnotify.Notifier
 	t          *testing.T
 	up, hanged atomic.Bool
+	ended      atomic.Bool
 	status     atomic.Value
 	asked      atomic.Int64 // for a sign of life
 	log        bytes.Buffer // read after the end
@@ -40,7 +43,7 @@ func watched(t *testing.T, watchdog time.Duration, test func(w *world)) {
 		w.status.Store("starting")
 		w.Notifier = sdnotify.New(sdnotify.Options{
 			Up: w.up.Load, Status: func() string { return w.status.Load().(string) }, Watchdog: watchdog,
-			Logger: slog.New(slog.NewTextHandler(&w.log, nil)),
+			Logger: slog.New(slog.NewTextHandler(&w.log, nil)), Ended: errEnded,
 			Send: func(state string) (bool, error) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
@@ -49,6 +52,9 @@ func watched(t *testing.T, watchdog time.Duration, test func(w *world)) {
 			},
 			Alive: func(ctx context.Context) error {
 				w.asked.Add(1)
+				if w.ended.Load() {
+					return errEnded
+				}
 				if w.hanged.Load() {
 					<-ctx.Done()
 					return context.Cause(ctx)
@@ -158,6 +164,22 @@ func TestAStopThatMakesProgressMayTakeLonger(t *testing.T) {
 			t.Errorf("a stop that hangs: got %q, want nothing", got)
 		}
 	})
+}
+
+func TestARuntimeThatHasEndedIsAnErrorOnlyWithoutAShutdown(t *testing.T) {
+	for _, stopping := range []bool{false, true} {
+		watched(t, 30*time.Second, func(w *world) {
+			if stopping {
+				w.Stopping()
+			}
+			w.take(time.Second)
+			w.ended.Store(true)
+			w.want(time.Minute)
+			if logged := w.log.Len() > 0; logged == stopping {
+				t.Errorf("stopping %v: got the log %q", stopping, &w.log)
+			}
+		})
+	}
 }
 
 func TestNothingIsReadyAfterStopping(t *testing.T) {
