@@ -8,9 +8,10 @@
 # user's cache folder the npm packages of bench/apps, such as BullMQ, and Huey from tools/conda/bench.txt.
 # With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, PHP, and from
 # tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, nginx and bubblewrap.
-# With --lint also flake8, mypy and phpcs.
+# With --lint also flake8, mypy, phpcs and shellcheck.
 # With --format only ruff, which formats Python.
 # With --release only the tools that build and test the packages of a release.
+# With --machine only what builds and boots the guest of `make test-machine`.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
 set -euo pipefail
@@ -20,16 +21,54 @@ bench=
 databases=
 lint=
 case "${1:-}" in
-"" | --format | --release) ;;
+"" | --format | --machine | --release) ;;
 --race) race=1 ;;
 --lint) lint=1 ;;
 --bench) bench=1 databases=1 ;;
 --all) race=1 databases=1 ;;
 *)
-	echo "usage: $0 [--all | --bench | --format | --lint | --race | --release]" >&2
+	echo "usage: $0 [--all | --bench | --format | --lint | --machine | --race | --release]" >&2
 	exit 2
 	;;
 esac
+
+# install_needed installs the Debian packages in the array need.
+need=()
+install_needed() {
+	[ ${#need[@]} -gt 0 ] || return 0
+	if ! command -v apt-get >/dev/null; then
+		echo "missing, and there is no apt-get to install it: ${need[*]}" >&2
+		exit 1
+	fi
+	local root=()
+	if [ "$(id -u)" -ne 0 ]; then
+		if ! command -v sudo >/dev/null; then
+			echo "missing; as root run: apt-get install ${need[*]}" >&2
+			exit 1
+		fi
+		root=(sudo)
+	fi
+	# Tests start nodes of their own, so it does not matter whether the package may
+	# start its service (policy-rc.d, no systemd).
+	local install=("${root[@]}" env DEBIAN_FRONTEND=noninteractive
+		apt-get -o DPkg::Lock::Timeout=300 -qq -y --no-install-recommends install "${need[@]}")
+	echo "installing ${need[*]}" >&2
+	if ! "${install[@]}"; then
+		"${root[@]}" apt-get -qq update # the usual cause: no package lists yet
+		"${install[@]}"
+	fi
+}
+
+if [ "${1:-}" = --machine ]; then
+	PATH=$PATH:/usr/sbin:/sbin
+	command -v debootstrap >/dev/null || need+=(debootstrap)
+	command -v mke2fs >/dev/null || need+=(e2fsprogs)
+	command -v qemu-system-x86_64 >/dev/null || need+=(qemu-system-x86)
+	command -v npm >/dev/null || need+=(npm) # goreleaser builds the npm packages along with the .deb
+	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring) # Ubuntu lacks it
+	install_needed
+	exit
+fi
 
 # Each file in tools/conda lists the packages of one environment. The file "complete" is a copy of
 # the list that was installed; internal/test/testenv ignores an environment until it exists.
@@ -62,7 +101,6 @@ for list in "$(dirname "$0")"/../tools/conda/*.txt; do
 	fi
 done
 
-need=()
 # rabbitmq-server is in /usr/sbin, which is not on everybody's PATH.
 PATH=$PATH:/usr/sbin:/sbin command -v rabbitmq-server >/dev/null || need+=(rabbitmq-server)
 # Debian's own Python: one from pyenv does not see Debian's modules.
@@ -84,6 +122,7 @@ command -v systemd-analyze >/dev/null || need+=(systemd)
 if [ -n "$lint" ]; then
 	/usr/bin/python3 -c "import flake8, mypy" 2>/dev/null || need+=(python3-flake8 python3-mypy)
 	command -v phpcs >/dev/null || need+=(php-cli php-codesniffer)
+	command -v shellcheck >/dev/null || need+=(shellcheck)
 fi
 if [ -n "$race" ] && ! command -v gcc >/dev/null; then
 	need+=(gcc libc6-dev)
@@ -133,33 +172,5 @@ install_bench_packages() {
 	cp "$apps/package-lock.json" "$prefix/complete"
 }
 
-if [ ${#need[@]} -eq 0 ]; then
-	install_bench_packages
-	exit
-fi
-
-if ! command -v apt-get >/dev/null; then
-	echo "missing, and there is no apt-get to install it: ${need[*]}" >&2
-	exit 1
-fi
-root=()
-if [ "$(id -u)" -ne 0 ]; then
-	if ! command -v sudo >/dev/null; then
-		echo "missing; as root run: apt-get install ${need[*]}" >&2
-		exit 1
-	fi
-	root=(sudo)
-fi
-
-# Tests start nodes of their own, so it does not matter whether the package may
-# start its service (policy-rc.d, no systemd).
-install() {
-	"${root[@]}" env DEBIAN_FRONTEND=noninteractive \
-		apt-get -o DPkg::Lock::Timeout=300 -qq -y --no-install-recommends install "${need[@]}"
-}
-echo "installing ${need[*]}" >&2
-if ! install; then
-	"${root[@]}" apt-get -qq update # the usual cause: no package lists yet
-	install
-fi
+install_needed
 install_bench_packages
