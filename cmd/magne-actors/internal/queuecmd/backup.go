@@ -33,13 +33,13 @@ type backupFlags struct {
 // NewBackupCmd returns the command `backup`.
 func NewBackupCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backup DIR", Short: "Copy the jobs of a running or stopped instance into a new directory", Args: term.Exactly("a new directory"),
+		Use: "backup DIR", Short: "Back up the jobs of a running or stopped instance", Args: term.Exactly("a new directory"),
 		Long: "backup copies the embedded broker's data and the SQLite job store into DIR, as they are at one moment.\n" +
 			"The instance keeps working. DIR appears only when it is complete and checked. To restore it, use a\n" +
 			"copy of DIR as the data directory. See docs/deploy.md.\n\n" +
 			"Exit status: 0 done, 1 it failed, 2 DIR exists or not all jobs can be copied, as with RabbitMQ or\n" +
 			"PostgreSQL, 3 the instance does not answer, 75 try again.",
-		Example: "  magne-actors backup /var/backups/shop-$(date +%F)\n  magne-actors backup /var/backups/shop-2 --dir magne-data --store magne-data/jobs.db",
+		Example: "  magne-actors backup /var/backups/shop-$(date +%F)\n  magne-actors backup ../copy --dir magne-data --store magne-data/jobs.db",
 	}
 	f := &backupFlags{cmd: cmd, instance: connect.AddSocketFlags(cmd)}
 	cmd.Flags().StringVar(&f.dir, "dir", "", "the embedded broker's `directory`, instead of asking the instance or reading its configuration")
