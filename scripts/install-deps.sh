@@ -7,7 +7,7 @@
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL, and in the
 # user's cache folder the npm packages of bench/apps, such as BullMQ, and Huey from tools/conda/bench.txt.
 # With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, PHP, and from
-# tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, nginx and bubblewrap.
+# tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, docker-compose, nginx and bubblewrap.
 # With --lint also flake8, mypy, phpcs and shellcheck.
 # With --format only ruff, which formats Python.
 # With --release only the tools that build and test the packages of a release.
