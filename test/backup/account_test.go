@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -30,10 +31,27 @@ func account(t *testing.T, dir string, h history) (faults []string) {
 			}
 		}
 	}
-	testenv.Eventually(t, "the restored program has nothing left to do", func() (bool, any) { return p.isIdle(t) })
-	records := p.records(t)
-	dead := p.deadLetters(t)
-	for _, j := range h.jobs {
+	var unfinished []string
+	dead := map[string]bool{}
+	lastBusy := time.Now()
+	testenv.Eventually(t, "the restored program has nothing left to do", func() (bool, any) {
+		if idle, seen := p.isIdle(t); !idle {
+			lastBusy = time.Now()
+			return false, seen
+		}
+		maps.Copy(dead, p.takeDeadLetters(t))
+		unfinished = notAsPlanned(h.jobs, p.records(t), dead)
+		return len(unfinished) == 0 || time.Since(lastBusy) > lostAfter, unfinished
+	})
+	return append(faults, unfinished...)
+}
+
+// lostAfter is how long a program must seem idle before its unfinished jobs count as lost. One look is not enough,
+// because no queue counts a message while it moves from one delay queue to the next.
+const lostAfter = 5 * time.Second
+
+func notAsPlanned(jobs []job, records map[string]record, dead map[string]bool) (faults []string) {
+	for _, j := range jobs {
 		if r := records[j.ID]; !isAsPlanned(j, r, dead[j.ID]) {
 			faults = append(faults, fmt.Sprintf("%s (%s): %+v, dead letter: %v", j.ID, j.Kind, r, dead[j.ID]))
 		}
@@ -84,7 +102,7 @@ func (p *program) records(t *testing.T) map[string]record {
 	return all
 }
 
-func (p *program) deadLetters(t *testing.T) map[string]bool {
+func (p *program) takeDeadLetters(t *testing.T) map[string]bool {
 	t.Helper()
 	conn, err := amqp091.DialConfig("amqp://guest:guest@localhost/", amqp091.Config{
 		Dial: func(string, string) (net.Conn, error) { return p.Broker().Dial(context.Background()) },
