@@ -22,6 +22,10 @@ type committer struct {
 	ackDue   time.Time // when pending acks must be written; zero if there are none
 	checkDue time.Time // when to check again that the files still exist
 	more     bool      // cleanup or compaction has more work, so do not wait
+
+	// neededFrom is the oldest segment that had live messages when the last group was taken. A message that has been
+	// acked since may have moved to another queue, and its new record is then not written yet.
+	neededFrom uint32
 }
 
 // group is a batch of records that are written and synced together.
@@ -158,6 +162,7 @@ func (c *committer) take(moves []move) *group {
 	defer c.mu.Unlock()
 	g := &group{pending: c.next, moves: moves, force: len(moves) > 0 || len(c.next.syncs) > 0}
 	g.messages = len(g.buf) > markBytes
+	c.neededFrom = c.segs.oldestNeeded(c.active.number)
 	c.wokenUrgent = false
 	c.wokenLazy = false
 	if len(g.buf) == markBytes && !g.lazy() && len(moves) == 0 {

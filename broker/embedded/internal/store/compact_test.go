@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -210,4 +213,42 @@ func gone(s *Store, seg *segment) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return seg.deleted
+}
+
+// A message that moves to another queue, as a delayed job does, is appended again and then acked. If that happens
+// during a write, its old segment has the only copy on disk until the next group.
+func TestASegmentStaysUntilItsMovedMessageIsSynced(t *testing.T) {
+	for _, interval := range []time.Duration{0, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var s *Store
+			var x *memIndex
+			var moveAtNextWrite atomic.Bool
+			var since []Op // the operations after the move
+			fault := func(op Op, _ string) error {
+				switch {
+				case op == OpWrite && moveAtNextWrite.Swap(false):
+					since = []Op{}
+					err := x.put(s, "moved", nil, Ref{2, 0})
+					x.ack(s, Ref{1, 0})
+					return err
+				case since != nil:
+					since = append(since, op)
+				}
+				return nil
+			}
+			s, x = open(t, Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, Interval: interval, Fault: fault, fs: newPowerFS()})
+			for seq, body := range []string{strings.Repeat("x", MinSegmentBytes), "in the second segment", "causes a write"} {
+				moveAtNextWrite.Store(seq == 2)
+				if err := x.put(s, body, nil, Ref{1, uint64(seq)}); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+			}
+			closeStore(t, s)
+			removed := slices.Index(since, OpRemove)
+			if removed < 2 || !slices.Equal(since[removed-2:removed], []Op{OpWrite, OpSync}) {
+				t.Errorf("interval %v: got %v, want a write and a sync before the segment is removed", interval, since)
+			}
+		})
+	}
 }

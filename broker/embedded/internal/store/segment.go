@@ -88,6 +88,16 @@ func (s *segments) acked(n uint32) {
 	}
 }
 
+// oldestNeeded returns the number of the oldest segment that has live messages or is active.
+func (s *segments) oldestNeeded(active uint32) uint32 {
+	for _, g := range s.list {
+		if g.live > 0 || g.number >= active {
+			return min(g.number, active)
+		}
+	}
+	return active
+}
+
 // deletable returns the oldest segment if it has no live messages and is older than the active one.
 // Otherwise it returns nil.
 func (s *segments) deletable(active uint32) *segment {

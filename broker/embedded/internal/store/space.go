@@ -158,7 +158,7 @@ func (c *committer) reclaim(now time.Time) error {
 		if seg == nil {
 			break
 		}
-		if i == maxDeletesPerStep {
+		if i == maxDeletesPerStep || seg.number >= c.neededFrom {
 			c.more = true
 			break
 		}
@@ -217,6 +217,9 @@ func (c *committer) rollEarly(now time.Time) error {
 // deleted. Otherwise a power failure could bring back this segment's messages without the acks that
 // the next one holds for them.
 func (c *committer) deleteSegment(seg *segment) error {
+	if err := c.sync(); err != nil { // the new records of messages that have moved to another queue
+		return err
+	}
 	path := filepath.Join(c.opts.Dir, segmentName(seg.number))
 	if err := c.opts.fs.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("store: delete: %w", err)
