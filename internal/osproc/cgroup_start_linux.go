@@ -14,6 +14,9 @@ import (
 
 // This file puts a new process into its cgroup, and decides what happens if the kernel refuses that.
 
+// needsCgroup reports whether s asks for something that only a cgroup provides.
+func (s *Spec) needsCgroup() bool { return s.Scope == ScopeCgroup || s.Limits != CgroupLimits{} }
+
 // createCgroup creates the cgroup of the process. The caller must call its closeDir.
 func (p *Proc) createCgroup(l CgroupLimits) (err error) {
 	p.cgroup, err = newCgroup(p.host, filepath.Join(p.host.opts.Cgroup, "magne-"+p.mark), l)

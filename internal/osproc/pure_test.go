@@ -47,12 +47,12 @@ func TestExitString(t *testing.T) {
 		return e
 	}
 	for want, e := range map[string]Exit{
-		"exit status 1 after 41.2ms":                                exit(41*time.Millisecond+213*time.Microsecond, Exit{Code: 1}),
-		"exit status 0 after 1.23s":                                 exit(1234567*time.Microsecond, Exit{Cause: Stopped}),
-		"killed by SIGSEGV (core dumped) after 900µs":               exit(900*time.Microsecond, Exit{Cause: Signaled, Code: -1, Signal: syscall.SIGSEGV, Core: true}),
-		"killed by the supervisor after 2h0m0s":                     exit(2*time.Hour, Exit{Cause: Killed, Code: -1, Signal: syscall.SIGKILL}),
-		"stopped by SIGTERM after 5s":                               exit(5*time.Second, Exit{Cause: Stopped, Code: -1, Signal: syscall.SIGTERM}),
-		"out of memory (cgroup), rss 512 MiB after 1s":              exit(time.Second, Exit{Cause: OOMCgroup, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 512 << 20}),
+		"exit status 1 after 41.2ms":                         exit(41*time.Millisecond+213*time.Microsecond, Exit{Code: 1}),
+		"exit status 0 after 1.23s":                          exit(1234567*time.Microsecond, Exit{Cause: Stopped}),
+		"killed by SIGSEGV (core dumped) after 900µs":        exit(900*time.Microsecond, Exit{Cause: Signaled, Code: -1, Signal: syscall.SIGSEGV, Core: true}),
+		"killed by the supervisor after 2h0m0s":              exit(2*time.Hour, Exit{Cause: Killed, Code: -1, Signal: syscall.SIGKILL}),
+		"stopped by SIGTERM after 5s":                        exit(5*time.Second, Exit{Cause: Stopped, Code: -1, Signal: syscall.SIGTERM}),
+		"out of memory (cgroup), rss 512 MiB after 1s":       exit(time.Second, Exit{Cause: OOMCgroup, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 512 << 20}),
 		"killed, probably out of memory, rss 1 MiB after 0s": exit(0, Exit{Cause: OOMHost, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 1 << 20}),
 	} {
 		if got := e.String(); got != want {

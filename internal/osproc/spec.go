@@ -152,9 +152,6 @@ func (s *Spec) validate() error {
 	return nil
 }
 
-// needsCgroup reports whether s asks for something that only a cgroup provides.
-func (s *Spec) needsCgroup() bool { return s.Scope == ScopeCgroup || s.Limits != CgroupLimits{} }
-
 // program returns the path to execute. As in a shell, a path that contains a slash is not looked up
 // in PATH, and is relative to the working directory of the new process.
 func (s *Spec) program() (string, error) {
