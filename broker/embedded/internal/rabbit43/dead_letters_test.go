@@ -130,6 +130,29 @@ func TestASignalDeletesNoDeadLetter(t *testing.T) {
 	}
 }
 
+func TestAFurtherQuitEndsACommandThatIsBlockedOnItsOutput(t *testing.T) {
+	usesProgram(t)
+	p, _ := startWithDeadLetters(t, 1000)
+	cmd := instance.Prepare(t.TempDir(), instance.Program(t), "dlq", "export", "work", "-", "--url", p.dialer().URL)
+	output, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cmd.Process.Kill()
+	if _, err := output.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	testenv.Eventually(t, "the command has ended", func() bool {
+		_ = cmd.Process.Signal(syscall.SIGQUIT)
+		return len(ended) > 0
+	})
+}
+
 // The rate makes the command print a line of progress while it holds a dead letter.
 func TestAClosedPipeEndsNoCommandThatHoldsDeadLetters(t *testing.T) {
 	usesProgram(t)
@@ -177,6 +200,25 @@ func TestAConnectionThatIsLostWhileACommandWaitsDeletesNoDeadLetter(t *testing.T
 			}
 			p.stillHas(bodies)
 		})
+	}
+}
+
+// An ordinary read keeps the order of a queue only if the rest seems small, judging by the messages read.
+func TestALimitSelectsTheOldestDeadLetterOfALargeQueue(t *testing.T) {
+	p, bodies := startWithDeadLetters(t, 300)
+	p.mu.Lock()
+	p.queues[deadQueue].ready[0].body += strings.Repeat(".", 1<<20)
+	p.mu.Unlock()
+	var out strings.Builder
+	err := messages.Open(t.Context(), messages.Options{Dialer: p.dialer(), Limit: 1}, func(c *messages.Client) error {
+		_, err := c.Export(t.Context(), deadQueue, &dlq.Filter{All: true}, &out)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), bodies[0]) {
+		t.Errorf("got %.300s, want the first dead letter", &out)
 	}
 }
 

@@ -24,6 +24,11 @@ func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
 	quick := &Client{opts: c.opts, admin: c.admin, ctx: c.ctx, ids: c.ids, missing: maps.Clone(c.missing)}
 	quick.opts.Warn = nil
 	_, err := quick.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
+		if d.NearLimit(broker.DefaultDeliveryLimit) {
+			// Its copy goes to the end of the queue. Unless all others follow, the next scan reads other messages.
+			t.Most = t.Ready
+			quick.missing = nil
+		}
 		t.Pass(d.Tag)
 		return nil
 	}, nil)
