@@ -42,7 +42,7 @@ func (e *Engine) openStore() error {
 	e.journal.store = s
 	if n := x.orphanQueue.ready; n > 0 {
 		e.log.Warn("dropping stored messages that belong to queues that no longer exist", "messages", n,
-			"do", "unless those queues were deleted, stop the broker now and run `magne-actors broker fsck`")
+			"do", "unless those queues were deleted, the journal is damaged: restore a backup, or run `magne-actors broker fsck` to see what is left")
 	}
 	x.orphanQueue = nil
 	x.orphans = nil

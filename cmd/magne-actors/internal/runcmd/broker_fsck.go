@@ -55,7 +55,7 @@ func fsckError(dir string, r *embedded.Report) error {
 			"restore %s,\n  or copy the directory and run `magne-actors broker fsck %s --repair`, which discards what cannot be read", dbfault.Backup, dir)
 	case r.Orphaned > 0:
 		return exit.Failed(exit.CodeError, fmt.Errorf("the journal lacks the queue of %s", display.Count(r.Orphaned, "message")),
-			"restore the journal as described above, or start the broker to continue without those messages")
+			"restore the journal as described above, or continue without those messages; fsck reports them until their segment is deleted")
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func orphanText(r *embedded.Report) string {
 		return ""
 	}
 	return fmt.Sprintf("The next start drops %s whose queue is missing from the file journal, also after a repair.\n"+
-		"To prevent that, copy the directory, replace only that file with the one from\n%s, and run fsck again.\n",
+		"Unless the broker has started without them already, copy the directory, replace only that file with the one from\n%s, and run fsck again.\n",
 		display.Count(r.Orphaned, "intact message"), dbfault.Backup)
 }
 
