@@ -73,10 +73,9 @@ func (s *Snapshot) Begin(ctx context.Context, during func() error) (unchanged bo
 	return before == after, err
 }
 
-// HasTable reports whether the database has a table with this name.
-func (s *Snapshot) HasTable(ctx context.Context, name string) (found bool, err error) {
-	err = s.conn.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM sqlite_schema WHERE type = 'table' AND name = ?", name).Scan(&found)
-	return found, err
+// QueryRow reads from the snapshot.
+func (s *Snapshot) QueryRow(ctx context.Context, query string) *sql.Row {
+	return s.conn.QueryRowContext(ctx, query)
 }
 
 // CopyTo writes the snapshot into an empty file, in steps of about stepBytes. It calls copied after each step, which

@@ -126,6 +126,30 @@ func TestBackupOfAJobStoreElsewhere(t *testing.T) {
 	instance.CommandIn(t, a.Dir, variable, nil, "backup", newTarget(t)).Want(t, 0)
 }
 
+func TestBackupRefusesTheJobStoreOfAnEarlierRun(t *testing.T) {
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{Pools: echoPool})
+	a.Stop()
+	a.Again(t, instance.Setup{Env: []string{"MAGNE_STORE_URL=sqlite:other.db"}})
+	a.Healthy()
+	a.Stop()
+	refused(t, a.Dir, nil, 2, "other.db")
+	refused(t, a.Dir, nil, 2, "other.db", "--dir", a.Data())
+	a.Again(t, instance.Setup{})
+	a.Healthy()
+	a.Stop()
+	instance.CommandIn(t, a.Dir, nil, nil, "backup", newTarget(t)).Want(t, 0)
+}
+
+func TestBackupOfABrokerWhoseJobStoreIsThatOfAnotherInstance(t *testing.T) {
+	t.Parallel()
+	host := instance.Start(t, instance.Setup{Pools: "other: {tasks: {hello: {builtin: echo}}}"})
+	host.Look(0, "backup", newTarget(t))
+	instance.Start(t, instance.Setup{URL: "amqp://" + host.Listen + "/", Pools: echoPool, Top: "store: {url: 'sqlite:own.db'}"})
+	refused(t, host.Dir, nil, 2, "depend on a job store that is not in that directory")
+	instance.CommandIn(t, host.Dir, nil, nil, "backup", newTarget(t), "--dir", host.Data(), "--store", "none").Want(t, 0)
+}
+
 // To the instance, a separate broker is the same as RabbitMQ.
 func TestBackupOfASeparateBroker(t *testing.T) {
 	t.Parallel()

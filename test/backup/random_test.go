@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -112,8 +111,7 @@ func TestCopiesFromTwoMomentsLoseJobs(t *testing.T) {
 		w := startWorkload(t, p, testenv.Seed())
 		w.sendsMore(t, 200)
 		first = w.backUp(t, p, filepath.Join(root, "first"))
-		<-time.After(time.Second)
-		w.sendsMore(t, 50)
+		w.sendsMore(t, 100) // takes at least a second
 		second = w.backUp(t, p, filepath.Join(root, "second"))
 	})
 	spare := filepath.Join(root, "jobs.db")

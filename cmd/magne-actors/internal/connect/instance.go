@@ -72,6 +72,7 @@ func AddSocketFlags(cmd *cobra.Command) func() (control.Client, error) {
 	file := AddConfigFlag(cmd)
 	return func() (control.Client, error) {
 		f.file = *file
+		f.service = cmd.Annotations[serviceAnnotation] != ""
 		return f.local(cmd.Context(), cmd.ErrOrStderr())
 	}
 }

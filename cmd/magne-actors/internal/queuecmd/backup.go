@@ -43,7 +43,8 @@ func NewBackupCmd(e *term.Env) *cobra.Command {
 	}
 	f := &backupFlags{cmd: cmd, instance: connect.AddSocketFlags(cmd)}
 	cmd.Flags().StringVar(&f.dir, "dir", "", "the embedded broker's `directory`, instead of asking the instance or reading its configuration")
-	cmd.Flags().StringVar(&f.store, "store", "", "with --dir, the job store's SQLite `file` (default: jobs.db in that directory)")
+	cmd.Flags().StringVar(&f.store, "store", "", "with --dir, the job store's SQLite `file`, or none (default: jobs.db in that directory)")
+	connect.AllowService(cmd)
 	term.Exclusive(cmd, "dir", "socket")
 	term.Exclusive(cmd, "dir", "config")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -68,6 +69,8 @@ func NewBackupCmd(e *term.Env) *cobra.Command {
 
 func (f *backupFlags) source(ctx context.Context, e *term.Env) (backup.Source, error) {
 	switch {
+	case f.dir != "" && f.store == "none":
+		return backup.Source{Broker: f.dir, IsCertain: true}, nil
 	case f.dir != "":
 		return backup.Source{Broker: f.dir, Store: strings.TrimPrefix(f.store, "sqlite:"), IsCertain: f.store != ""}, nil
 	case f.store != "":

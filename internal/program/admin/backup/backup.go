@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -85,18 +86,32 @@ func checkSource(ctx context.Context, s Source, m *moment) error {
 		return err
 	}
 	isRunning := embedded.InUse(s.Broker)
-	if err := s.checkIsComplete(usesStore, isRunning); err != nil || m.store == nil {
+	if err := s.checkIsComplete(usesStore, isRunning, lastStore(s.Broker)); err != nil || m.store == nil {
 		return err
 	}
 	if isRunning && !m.store.IsWAL {
 		return exit.UsageError(fmt.Errorf("no backup was made, because %s has no write-ahead log, so the program could not write to it meanwhile", s.Store),
 			"stop the program first, or open the database with PRAGMA journal_mode = WAL")
 	}
-	isStore, err := m.store.HasTable(ctx, "magne_job")
-	if err == nil && !isStore {
-		return exit.UsageError(fmt.Errorf("%s is not a job store", s.Store), "check store.url or --store")
+	return checkStoreID(ctx, s.Store, m.store)
+}
+
+// checkStoreID refuses a job store that has replaced a lost one. Its backups would soon replace the last good ones.
+func checkStoreID(ctx context.Context, path string, s *database.Snapshot) error {
+	var id string
+	err := s.QueryRow(ctx, "SELECT id FROM magne_meta").Scan(&id)
+	if err != nil && strings.Contains(err.Error(), "no such table") {
+		return exit.UsageError(fmt.Errorf("%s is not a job store", path), "check store.url or --store")
 	}
-	return err
+	if err != nil || filepath.Base(path) != localdata.StoreName {
+		return err
+	}
+	file := filepath.Join(filepath.Dir(path), localdata.StoreIDName)
+	if known, _ := os.ReadFile(file); len(known) > 0 && string(known) != id { // only the default job store has this file
+		return exit.Failed(exit.CodeError, fmt.Errorf("no backup was made, because the job store %s was deleted or replaced", path),
+			"restore an earlier backup; to keep the new store instead, delete %s", file)
+	}
+	return nil
 }
 
 const adviceSpace = "free some space, or name a directory on another disk"

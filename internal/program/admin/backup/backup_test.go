@@ -49,7 +49,7 @@ func newData(t *testing.T) *data {
 	check(t, err)
 	t.Cleanup(func() { b.Close() })
 	d := &data{Source: Source{Broker: dir}, db: openDB(t, filepath.Join(dir, "jobs.db")), target: filepath.Join(t.TempDir(), "a?b #%")}
-	d.exec(t, "CREATE TABLE magne_job (args BLOB)")
+	d.exec(t, "CREATE TABLE magne_job (args BLOB); CREATE TABLE magne_meta AS SELECT 'first' AS id")
 	for range rows {
 		d.addRow(t)
 	}
@@ -165,6 +165,18 @@ func TestADamagedJobStoreIsNotBackedUp(t *testing.T) {
 	d.wantFailure(t, err, exit.CodeError, "damaged")
 }
 
+func TestAJobStoreThatHasReplacedALostOneIsNotBackedUp(t *testing.T) {
+	d := newData(t)
+	file := filepath.Join(d.Broker, "store-id")
+	check(t, os.WriteFile(file, []byte("lost"), 0o600))
+	_, err := Make(t.Context(), d.Source, d.target, ignore)
+	d.wantFailure(t, err, exit.CodeError, "was deleted or replaced")
+
+	check(t, os.WriteFile(file, []byte("first"), 0o600))
+	_, err = Make(t.Context(), d.Source, d.target, ignore)
+	check(t, err)
+}
+
 func TestOtherDatabasesAreRefused(t *testing.T) {
 	d := newData(t)
 	d.Store = filepath.Join(t.TempDir(), "shop.db")
@@ -210,7 +222,7 @@ func TestSourceOf(t *testing.T) {
 		refusal string
 	}{
 		{name: "SQLite", storage: NewStorage("/no/data", "sqlite:/no/a.db", "/no/spool"), want: Source{"/no/data", "/no/a.db", "/no/spool", true}},
-		{name: "no job store", storage: NewStorage("/no/data", "", ""), want: Source{Broker: "/no/data", IsCertain: true}},
+		{name: "no job store", storage: NewStorage("/no/data", "", ""), want: Source{Broker: "/no/data"}},
 		{name: "unknown", storage: control.Storage{BrokerDir: "/no/data", Store: control.StoreUnknown}, want: Source{Broker: "/no/data"}},
 		{name: "RabbitMQ", storage: NewStorage("", "sqlite:/no/a.db", ""), refusal: "not in a data directory"},
 		{name: "PostgreSQL", storage: NewStorage("/no/data", "postgres://u:secret@db/jobs", ""), refusal: "PostgreSQL"},
@@ -224,18 +236,20 @@ func TestSourceOf(t *testing.T) {
 
 func TestAJobStoreIsNeverGuessedWhileItMayBeAnother(t *testing.T) {
 	for _, c := range []struct {
-		name                            string
+		name, last                      string
 		source                          Source
 		usesStore, isRunning, isRefused bool
 	}{
 		{name: "no job store was ever used", isRunning: true},
-		{name: "the instance says that it has none", source: Source{IsCertain: true}, usesStore: true, isRunning: true},
+		{name: "the user says that there is none", source: Source{IsCertain: true}, usesStore: true, isRunning: true},
 		{name: "it is named", source: Source{Store: "a.db", IsCertain: true}, usesStore: true, isRunning: true},
 		{name: "it is in a stopped directory", source: Source{Store: "jobs.db"}, usesStore: true},
+		{name: "the last run had it", source: Source{Broker: "/no", Store: "/no/jobs.db"}, last: "jobs.db", usesStore: true},
+		{name: "the last run had another", source: Source{Broker: "/no", Store: "/no/jobs.db"}, last: "postgres", usesStore: true, isRefused: true},
 		{name: "it is elsewhere", usesStore: true, isRefused: true},
 		{name: "it may be an old one", source: Source{Store: "jobs.db"}, usesStore: true, isRunning: true, isRefused: true},
 	} {
-		if err := c.source.checkIsComplete(c.usesStore, c.isRunning); (err != nil) != c.isRefused {
+		if err := c.source.checkIsComplete(c.usesStore, c.isRunning, c.last); (err != nil) != c.isRefused {
 			t.Errorf("%s: got %v, want a refusal: %v", c.name, err, c.isRefused)
 		}
 	}

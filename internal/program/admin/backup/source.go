@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
@@ -23,7 +24,8 @@ const (
 	// AdviceNameFiles is for a process that does not say where its jobs are.
 	AdviceNameFiles = "name the embedded broker's directory and the SQLite job store, as in --dir magne-data --store magne-data/jobs.db"
 
-	adviceServers = "stop all instances, and then back up the broker and the database, each with its own tools"
+	adviceServers   = "stop all instances, and then back up the broker and the database, each with its own tools"
+	adviceNameStore = "name the SQLite file in use with --dir and --store, or pass --store none if no instance has a job store;\n  with PostgreSQL, " + adviceServers
 )
 
 // Source names the files that a backup copies.
@@ -32,7 +34,7 @@ type Source struct {
 	Store  string // the SQLite file; if empty, the one in Broker, if that has one
 	Spool  string // must be empty at the moment of the backup; optional
 
-	// IsCertain means that the instance or the user has said which job store is in use, or that there is none.
+	// IsCertain means that the instance or the user has named the job store, or the user has said that there is none.
 	IsCertain bool
 }
 
@@ -93,10 +95,9 @@ func SourceOf(s control.Storage) (Source, error) {
 	case s.Store == control.StorePostgres:
 		return Source{}, exit.UsageError(errors.New("no backup was made, because the job store is in PostgreSQL, and a copy of the broker's data alone would lack jobs"),
 			"stop the instance, copy %s, and run pg_dump before you start it again", s.BrokerDir)
-	case s.Store == control.StoreUnknown:
-		return Source{Broker: s.BrokerDir, Spool: s.SpoolDir}, nil
 	}
-	return Source{Broker: s.BrokerDir, Store: s.StoreFile, Spool: s.SpoolDir, IsCertain: true}, nil
+	// If the instance has no job store, another one that uses its broker may have.
+	return Source{Broker: s.BrokerDir, Store: s.StoreFile, Spool: s.SpoolDir, IsCertain: s.Store == control.StoreSQLite}, nil
 }
 
 // locate checks that the files exist, and finds a job store that was not named.
@@ -123,17 +124,19 @@ func (s Source) locate() (Source, error) {
 }
 
 // checkIsComplete returns an error if the broker's jobs may depend on another job store than the one in s. usesStore
-// means that an instance with a job store has used the broker.
-func (s Source) checkIsComplete(usesStore, isRunning bool) error {
+// means that an instance with a job store has used the broker. last is the result of lastStore.
+func (s Source) checkIsComplete(usesStore, isRunning bool, last string) error {
 	switch {
 	case !usesStore, s.IsCertain:
 		return nil
 	case s.Store == "":
 		return exit.UsageError(fmt.Errorf("no backup was made, because the jobs in %s depend on a job store that is not in that directory", s.Broker),
-			"name its SQLite file with --store; with PostgreSQL, %s", adviceServers)
+			adviceNameStore)
 	case isRunning:
 		return exit.UsageError(fmt.Errorf("no backup was made, because the process that uses %s does not say which job store its jobs depend on", s.Broker),
 			"if that is %s, name it: --dir %s --store %[1]s", s.Store, s.Broker)
+	case last != "" && last != storeName(s.Broker, strings.TrimSuffix(s.Store, ".saved")):
+		return exit.UsageError(fmt.Errorf("no backup was made, because %s may not be the job store of the last run, which was: %s", s.Store, last), adviceNameStore)
 	}
 	return nil
 }

@@ -79,7 +79,9 @@ func New(system *actors.System, o Options) (*Server, error) {
 	}
 	s.monitor.Collector.Meet(system.Tree())
 	s.source.Operator = control.OperatorFunc(s.do)
-	s.source.Storage = backup.Describe(storageOf(&of, o), of.Store)
+	storage := storageOf(&of, o)
+	backup.NoteStore(storage)
+	s.source.Storage = backup.Describe(storage, of.Store)
 	s.source.Stop = sync.OnceFunc(s.terminate)
 	if b := o.Broker; b != nil {
 		s.source.Broker = func() any { return b.Status() }
