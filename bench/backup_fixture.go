@@ -16,7 +16,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/broker/publisher"
+	sending "github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -33,7 +33,7 @@ pools:
 type backupFixture struct {
 	dir, binary string
 	run         *exec.Cmd
-	sender      *publisher.Publisher
+	sender      *sending.Publisher
 }
 
 func newBackupFixture(ctx context.Context) (f *backupFixture, err error) {
@@ -71,7 +71,7 @@ func (f *backupFixture) start(ctx context.Context) (err error) {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	f.sender, err = publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: "amqp://guest:guest@" + address + "/"}})
+	f.sender, err = sending.New(sending.Options{Dialer: amqp.Dialer{URL: "amqp://guest:guest@" + address + "/"}})
 	return err
 }
 

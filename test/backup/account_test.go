@@ -20,18 +20,14 @@ import (
 )
 
 // account runs a restored directory until nothing is left to do, and returns what is wrong with the jobs of h.
-func account(t *testing.T, dir string, h history) (faults []string) {
+func account(t *testing.T, dir string, h history) (unfinished []string) {
 	t.Helper()
 	p := startProgram(t, dir)
 	for _, j := range h.jobs {
 		if j.Kind == signalled && !slices.Contains(h.signals, j.ID) {
-			_, err := magne.Signal(t.Context(), p, j.ID, signalName, j.ID)
-			if err != nil && !p.records(t)[j.ID].isDone(j) { // the backup may have a later signal
-				faults = append(faults, fmt.Sprintf("%s cannot be signalled: %v", j.ID, err))
-			}
+			p.signal(t, j)
 		}
 	}
-	var unfinished []string
 	dead := map[string]bool{}
 	lastBusy := time.Now()
 	testenv.Eventually(t, "the restored program has nothing left to do", func() (bool, any) {
@@ -43,7 +39,17 @@ func account(t *testing.T, dir string, h history) (faults []string) {
 		unfinished = notAsPlanned(h.jobs, p.records(t), dead)
 		return len(unfinished) == 0 || time.Since(lastBusy) > lostAfter, unfinished
 	})
-	return append(faults, unfinished...)
+	return unfinished
+}
+
+// signal lets a job finish, unless the backup has a later signal for it. The request is repeated, because the job
+// store gives up after a few seconds, which many programs that start at once can exceed.
+func (p *program) signal(t *testing.T, j job) {
+	t.Helper()
+	testenv.Eventually(t, j.ID+" is signalled", func() (bool, any) {
+		_, err := magne.Signal(t.Context(), p, j.ID, signalName, j.ID)
+		return err == nil || p.records(t)[j.ID].isDone(j), err
+	})
 }
 
 // lostAfter is how long a program must seem idle before its unfinished jobs count as lost. One look is not enough,
