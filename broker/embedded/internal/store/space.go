@@ -174,7 +174,7 @@ func (c *committer) reclaim(now time.Time) error {
 			return err
 		}
 	}
-	c.more = c.compactor.plan(c.active, now) || c.more
+	c.more = c.more || c.compactor.plan(c.active, now) // a segment that is about to be deleted needs no scan
 	return nil
 }
 
