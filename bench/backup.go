@@ -93,7 +93,7 @@ func measureBackup(ctx context.Context, f *backupFixture, rate int) (r backupRow
 	}
 	r.WaitMS = milliseconds(slices.Max(with))
 	r.WaitWithoutMS = milliseconds(slices.Max(without))
-	return r, f.removeBackup()
+	return r, nil
 }
 
 func backupTable(w io.Writer, rows []backupRow) error {

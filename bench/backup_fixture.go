@@ -34,6 +34,7 @@ type backupFixture struct {
 	dir, binary string
 	run         *exec.Cmd
 	sender      *sending.Publisher
+	backups     int
 }
 
 func newBackupFixture(ctx context.Context) (f *backupFixture, err error) {
@@ -152,10 +153,12 @@ func (f *backupFixture) sendDuring(ctx context.Context, rate int, work func() er
 	}
 }
 
-// backUp makes a backup on the disk that the instance uses.
+// backUp makes a backup on the disk that the instance uses. It stays until the end, because deleting it would
+// delay the sends of the next run.
 func (f *backupFixture) backUp(ctx context.Context) (backupRow, error) {
 	var stdout, stderr bytes.Buffer
-	cmd := f.command(ctx, "backup", "copy", "-o", "json")
+	f.backups++
+	cmd := f.command(ctx, "backup", fmt.Sprint("copy", f.backups), "-o", "json")
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
 	begin := time.Now()
@@ -171,8 +174,6 @@ func (f *backupFixture) backUp(ctx context.Context) (backupRow, error) {
 	err = json.Unmarshal(stdout.Bytes(), &result)
 	return backupRow{Scenario: backupArg, Megabytes: result.Bytes / 1e6, Seconds: took.Seconds(), PeakMegabytes: float64(peak) / 1e6}, err
 }
-
-func (f *backupFixture) removeBackup() error { return os.RemoveAll(filepath.Join(f.dir, "copy")) }
 
 // waitWithPeakMemory reads the peak from /proc, because that of getrusage includes the parent's memory. It is 0 on
 // other systems than Linux.
