@@ -42,7 +42,8 @@ func usualOrService(ctx context.Context, stderr io.Writer, socket string) (contr
 // meansService reports whether the service runs, and nothing suggests that the user means another instance.
 // Otherwise the service's health could be taken for that of a project that has stopped.
 func meansService(ctx context.Context, socket string) bool {
-	if !mayExist(socket) || os.Getenv("MAGNE_CONTROL_SOCKET") != "" || statedir.FromEnv() != "" {
+	namesAnother := os.Getenv("MAGNE_CONTROL_SOCKET") != "" || os.Getenv("MAGNE_BROKER_EMBEDDED_DIR") != "" || statedir.FromEnv() != ""
+	if !mayExist(socket) || namesAnother {
 		return false
 	}
 	dir := control.NewOrigin("-").Dir

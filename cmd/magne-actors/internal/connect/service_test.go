@@ -43,13 +43,14 @@ func TestTheServiceIsUsedOnlyIfNoOtherInstanceCanBeMeant(t *testing.T) {
 		"stopped project":       {file: "magne-data/lock"},
 		"service's application": {file: "tasks.py", ownDir: true, wants: true},
 		"state directory":       {variable: "MAGNE_STATE_DIR"},
+		"data directory":        {variable: "MAGNE_BROKER_EMBEDDED_DIR"},
 		"named socket":          {variable: "MAGNE_CONTROL_SOCKET"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Chdir(dir)
 			t.Setenv("HOME", filepath.Dir(dir))
-			for _, variable := range []string{"MAGNE_STATE_DIR", "MAGNE_CONTROL_SOCKET", "XDG_RUNTIME_DIR"} {
+			for _, variable := range []string{"MAGNE_STATE_DIR", "MAGNE_CONTROL_SOCKET", "MAGNE_BROKER_EMBEDDED_DIR", "XDG_RUNTIME_DIR"} {
 				t.Setenv(variable, "")
 			}
 			if c.variable != "" {

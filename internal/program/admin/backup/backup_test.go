@@ -172,6 +172,11 @@ func TestAJobStoreThatHasReplacedALostOneIsNotBackedUp(t *testing.T) {
 	_, err := Make(t.Context(), d.Source, d.target, ignore)
 	d.wantFailure(t, err, exit.CodeError, "was deleted or replaced")
 
+	withoutStore, err := Make(t.Context(), Source{Broker: d.Broker, IsCertain: true}, filepath.Join(t.TempDir(), "copy"), ignore)
+	if err != nil || withoutStore.StoreFile != "" {
+		t.Errorf("with --store none: got %+v and %v, want a backup of the broker alone", withoutStore, err)
+	}
+
 	check(t, os.WriteFile(file, []byte("first"), 0o600))
 	_, err = Make(t.Context(), d.Source, d.target, ignore)
 	check(t, err)

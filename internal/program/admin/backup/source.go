@@ -31,7 +31,7 @@ const (
 // Source names the files that a backup copies.
 type Source struct {
 	Broker string // the embedded broker's directory
-	Store  string // the SQLite file; if empty, the one in Broker, if that has one
+	Store  string // the SQLite file; if it is empty and not certain, the one in Broker
 	Spool  string // must be empty at the moment of the backup; optional
 
 	// IsCertain means that the instance or the user has named the job store, or the user has said that there is none.
@@ -113,7 +113,7 @@ func (s Source) locate() (Source, error) {
 				"  or the embedded broker's directory with --dir")
 	}
 	isDefault := resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName)
-	if s.Store == "" || isDefault && !s.IsCertain {
+	if !s.IsCertain && (s.Store == "" || isDefault) {
 		s.Store = found.Store
 	}
 	s.Store = resolve(s.Store)
@@ -133,8 +133,8 @@ func (s Source) checkIsComplete(usesStore, isRunning bool, last string) error {
 		return exit.UsageError(fmt.Errorf("no backup was made, because the jobs in %s depend on a job store that is not in that directory", s.Broker),
 			adviceNameStore)
 	case isRunning:
-		return exit.UsageError(fmt.Errorf("no backup was made, because the process that uses %s does not say which job store its jobs depend on", s.Broker),
-			"if that is %s, name it: --dir %s --store %[1]s", s.Store, s.Broker)
+		return exit.UsageError(fmt.Errorf("no backup was made, because it is not known whether the instances that use %s have the job store %s", s.Broker, s.Store),
+			adviceNameStore)
 	case last != "" && last != storeName(s.Broker, strings.TrimSuffix(s.Store, ".saved")):
 		return exit.UsageError(fmt.Errorf("no backup was made, because %s may not be the job store of the last run, which was: %s", s.Store, last), adviceNameStore)
 	}
