@@ -32,7 +32,7 @@ type Result struct {
 }
 
 // Make copies the source into dir, which must not exist. It blocks until the copy is checked and synced, and leaves
-// nothing behind if it fails or ctx ends. It calls progress after each few MiB. Its errors have an exit status and advice.
+// nothing behind if it fails or ctx ends. It calls progress after each MiB. Its errors have an exit status and advice.
 func Make(ctx context.Context, from Source, dir string, progress func(copied, total int64)) (Result, error) {
 	dir, err := checkTarget(dir)
 	if err != nil {

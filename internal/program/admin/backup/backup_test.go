@@ -91,7 +91,7 @@ func TestWritesDuringABackupNeitherWaitNorAppear(t *testing.T) {
 		d.addRow(t)
 	})
 	check(t, err)
-	if steps < 3 || steps > 6 || last != r.Bytes {
+	if steps < 5 || steps > 8 || last != r.Bytes {
 		t.Errorf("got %d steps and %d of %d bytes, want one pass over all", steps, last, r.Bytes)
 	}
 	check(t, filepath.WalkDir(d.target, func(path string, e fs.DirEntry, _ error) error {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
@@ -14,7 +15,7 @@ import (
 
 // stepBytes is how much is written between two syncs. On the same disk, the instance's own syncs may have to wait
 // for all that a backup has not synced.
-const stepBytes = 2 << 20
+const stepBytes = 1 << 20
 
 // copier writes the files of one backup.
 type copier struct {
@@ -98,9 +99,15 @@ func (c *copier) copy(ctx context.Context, to *os.File, from io.Reader) error {
 	}
 }
 
+// endStep syncs the file, and then leaves the disk to the instance for as long as that has taken.
 func (c *copier) endStep(ctx context.Context, written *os.File, bytes int64) error {
+	began := time.Now()
 	if err := written.Sync(); err != nil {
 		return err
+	}
+	select {
+	case <-time.After(time.Since(began)):
+	case <-ctx.Done():
 	}
 	c.copied = min(c.copied+bytes, c.total)
 	c.progress(c.copied, c.total)
