@@ -224,7 +224,8 @@ def a_backup_as_root_can_be_restored(g: Guest) -> None:
     start_job(g, "backup")
     g.run(f"{documented_line('deploy.md', 'magne-actors backup')} {SOCKET}")
     g.run(f"touch /srv/shop/backup.go; systemctl stop magne-actors; rm {STATE}/backup.finished")
-    restore = documented("deploy.md", "mv magne-data") + re.findall("`(chown -R --reference.*?)`", read_page("deploy.md"))[0]
+    chown = re.findall("`(chown -R --reference.*?)`", read_page("deploy.md"))[0]
+    restore = documented("deploy.md", "mv magne-data") + chown
     restore = restore.replace("/var/lib/shop", STATE).replace("magne-data", "broker")
     g.run(re.sub(r"/var/backups/[\w-]+", "/var/backups/shop-*", restore))
     g.run("systemctl start magne-actors")

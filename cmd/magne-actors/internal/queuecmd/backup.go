@@ -21,6 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 )
 
 // backupFlags say what to back up.
@@ -76,10 +77,10 @@ func (f *backupFlags) source(ctx context.Context, e *term.Env) (backup.Source, e
 	case f.store != "":
 		return backup.Source{}, exit.UsageError(errors.New("--store is for --dir"), backup.AdviceNameFiles)
 	}
-	storage, err := f.ask(ctx)
+	places, err := f.ask(ctx)
 	switch {
 	case err == nil:
-		return sourceOfRunning(storage)
+		return sourceOfRunning(places)
 	case errors.Is(err, control.ErrNotOffered):
 		return backup.Source{}, exit.UsageError(errors.New("no backup was made, because the instance is of an earlier release, and does not say where its jobs are"), backup.AdviceNameFiles)
 	case !isStopped(err):
@@ -104,8 +105,8 @@ func isStopped(err error) bool {
 	return errors.Is(err, control.ErrOtherInstance) || errors.Is(err, control.ErrUnreachable) && isMissing
 }
 
-func sourceOfRunning(storage control.Storage) (backup.Source, error) {
-	s, err := backup.SourceOf(storage)
+func sourceOfRunning(places control.Storage) (backup.Source, error) {
+	s, err := backup.SourceOf(places)
 	if err != nil {
 		return s, err
 	}
@@ -122,7 +123,7 @@ func (f *backupFlags) sourceOfStopped(e *term.Env) (backup.Source, error) {
 	if err != nil {
 		return backup.Source{}, err
 	}
-	s, err := backup.SourceOf(backup.StorageOf(file))
+	s, err := backup.SourceOf(storage.Of(file))
 	s.IsCertain = false // the instance may have had other variables, or may be running without this socket
 	return s, err
 }

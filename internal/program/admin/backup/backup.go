@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -86,7 +86,7 @@ func checkSource(ctx context.Context, s Source, m *moment) error {
 		return err
 	}
 	isRunning := embedded.InUse(s.Broker)
-	if err := s.checkIsComplete(usesStore, isRunning, lastStore(s.Broker)); err != nil || m.store == nil {
+	if err := s.checkIsComplete(usesStore, isRunning, storage.LastStore(s.Broker)); err != nil || m.store == nil {
 		return err
 	}
 	if isRunning && !m.store.IsWAL {
@@ -103,10 +103,10 @@ func checkStoreID(ctx context.Context, path string, s *database.Snapshot) error 
 	if err != nil && strings.Contains(err.Error(), "no such table") {
 		return exit.UsageError(fmt.Errorf("%s is not a job store", path), "check store.url or --store")
 	}
-	if err != nil || filepath.Base(path) != localdata.StoreName {
+	if err != nil || filepath.Base(path) != storage.StoreName {
 		return err
 	}
-	file := filepath.Join(filepath.Dir(path), localdata.StoreIDName)
+	file := filepath.Join(filepath.Dir(path), storage.StoreIDName)
 	if known, _ := os.ReadFile(file); len(known) > 0 && string(known) != id { // only the default job store has this file
 		return exit.Failed(exit.CodeError, fmt.Errorf("no backup was made, because the job store %s was deleted or replaced", path),
 			"restore an earlier backup; to keep the new store instead, delete %s", file)

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
@@ -226,11 +227,11 @@ func TestSourceOf(t *testing.T) {
 		want    Source
 		refusal string
 	}{
-		{name: "SQLite", storage: NewStorage("/no/data", "sqlite:/no/a.db", "/no/spool"), want: Source{"/no/data", "/no/a.db", "/no/spool", true}},
-		{name: "no job store", storage: NewStorage("/no/data", "", ""), want: Source{Broker: "/no/data"}},
+		{name: "SQLite", storage: storage.New("/no/data", "sqlite:/no/a.db", "/no/spool"), want: Source{"/no/data", "/no/a.db", "/no/spool", true}},
+		{name: "no job store", storage: storage.New("/no/data", "", ""), want: Source{Broker: "/no/data"}},
 		{name: "unknown", storage: control.Storage{BrokerDir: "/no/data", Store: control.StoreUnknown}, want: Source{Broker: "/no/data"}},
-		{name: "RabbitMQ", storage: NewStorage("", "sqlite:/no/a.db", ""), refusal: "not in a data directory"},
-		{name: "PostgreSQL", storage: NewStorage("/no/data", "postgres://u:secret@db/jobs", ""), refusal: "PostgreSQL"},
+		{name: "RabbitMQ", storage: storage.New("", "sqlite:/no/a.db", ""), refusal: "not in a data directory"},
+		{name: "PostgreSQL", storage: storage.New("/no/data", "postgres://u:secret@db/jobs", ""), refusal: "PostgreSQL"},
 	} {
 		got, err := SourceOf(c.storage)
 		if got != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

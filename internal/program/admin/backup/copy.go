@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 )
 
 // stepBytes is how much is written between two syncs. On the same disk, the instance's own syncs may have to wait
@@ -41,23 +41,23 @@ func (c *copier) copyAll(ctx context.Context, m *moment, from Source) error {
 }
 
 func (c *copier) copyStore(ctx context.Context, s *database.Snapshot) error {
-	err := c.withFile(localdata.StoreName, func(to *os.File) error {
+	err := c.withFile(storage.StoreName, func(to *os.File) error {
 		return s.CopyTo(to, stepBytes, func(bytes int64) error { return c.endStep(ctx, to, bytes) })
 	})
 	s.Close()
 	if err != nil {
 		return err
 	}
-	if err := database.CheckCopy(ctx, filepath.Join(c.dir, localdata.StoreName)); err != nil {
+	if err := database.CheckCopy(ctx, filepath.Join(c.dir, storage.StoreName)); err != nil {
 		return err
 	}
 	// If the backup is copied over an old data directory, this replaces a log that would corrupt the restored store.
-	return c.create(localdata.StoreName+"-wal", "")
+	return c.create(storage.StoreName+"-wal", "")
 }
 
 // copyStoreID copies the file by which an instance notices that its job store was lost, if there is one.
 func (c *copier) copyStoreID(ctx context.Context, dir string) error {
-	from, err := os.Open(filepath.Join(dir, localdata.StoreIDName))
+	from, err := os.Open(filepath.Join(dir, storage.StoreIDName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (c *copier) copyStoreID(ctx context.Context, dir string) error {
 		return err
 	}
 	defer func() { _ = from.Close() }() // it was opened for reading
-	return c.withFile(localdata.StoreIDName, func(to *os.File) error { return c.copy(ctx, to, from) })
+	return c.withFile(storage.StoreIDName, func(to *os.File) error { return c.copy(ctx, to, from) })
 }
 
 func (c *copier) create(name, text string) error {

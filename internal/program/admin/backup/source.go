@@ -1,22 +1,17 @@
 package backup
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/database/dbfault"
-	"github.com/magne-actors/magne-actors/internal/database/dburl"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/workdir"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The advice for data that a backup cannot find by itself, or cannot copy.
@@ -38,54 +33,6 @@ type Source struct {
 	IsCertain bool
 }
 
-// NewStorage describes the storage of an instance. Each argument may be empty. It resolves the paths, because a
-// link in them may later point elsewhere.
-func NewStorage(brokerDir, storeURL, spoolDir string) control.Storage {
-	s := control.Storage{BrokerDir: resolve(brokerDir), Store: control.StoreNone, SpoolDir: resolve(spoolDir)}
-	if storeURL == "" {
-		return s
-	}
-	switch u, err := dburl.Parse(storeURL); {
-	case err != nil:
-		s.Store = control.StoreUnknown
-	case u.Path == "":
-		s.Store = control.StorePostgres
-	default:
-		s.Store = control.StoreSQLite
-		s.StoreFile = resolve(u.Path)
-	}
-	return s
-}
-
-func resolve(path string) string {
-	if path == "" {
-		return ""
-	}
-	return workdir.Resolve(path)
-}
-
-// StorageOf returns the storage of an instance with this configuration.
-func StorageOf(f *config.File) control.Storage {
-	var brokerDir string
-	if f.Broker.IsEmbedded() {
-		brokerDir = f.Broker.Embedded.Dir
-	}
-	return NewStorage(brokerDir, f.StoreURL().Reveal(), f.Broker.Spool.Dir)
-}
-
-// Describe returns the value for control.Source.Storage. records may be nil.
-func Describe(s control.Storage, records *store.Store) func(context.Context) (control.Storage, error) {
-	return func(ctx context.Context) (control.Storage, error) {
-		if records == nil {
-			return s, nil
-		}
-		if err := records.Runtime(durable.Access{}).CheckFile(ctx); err != nil {
-			return s, fmt.Errorf("the job store cannot be used: %w. %s", err, dbfault.StoreRemedy(err))
-		}
-		return s, nil
-	}
-}
-
 // SourceOf returns the files of a storage, or an error if some of its jobs are elsewhere.
 func SourceOf(s control.Storage) (Source, error) {
 	switch {
@@ -102,7 +49,7 @@ func SourceOf(s control.Storage) (Source, error) {
 
 // locate checks that the files exist, and finds a job store that was not named.
 func (s Source) locate() (Source, error) {
-	s.Broker = resolve(s.Broker)
+	s.Broker = workdir.Resolve(s.Broker)
 	if _, err := os.ReadDir(s.Broker); errors.Is(err, os.ErrPermission) {
 		return s, exit.Failed(exit.CodeError, err, "run the command as the instance's user, or with sudo")
 	}
@@ -112,19 +59,22 @@ func (s Source) locate() (Source, error) {
 			"run the command with the instance's working directory and variables; or name a running instance with --socket,\n"+
 				"  or the embedded broker's directory with --dir")
 	}
-	isDefault := resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName)
+	isDefault := workdir.Resolve(s.Store) == filepath.Join(s.Broker, localdata.StoreName)
 	if !s.IsCertain && (s.Store == "" || isDefault) {
 		s.Store = found.Store
 	}
-	s.Store = resolve(s.Store)
-	if _, err := os.Stat(s.Store); s.Store != "" && err != nil {
+	if s.Store == "" {
+		return s, nil
+	}
+	s.Store = workdir.Resolve(s.Store)
+	if _, err := os.Stat(s.Store); err != nil {
 		return s, exit.Failed(exit.CodeError, fmt.Errorf("read the job store: %w", err), "check store.url or --store")
 	}
 	return s, nil
 }
 
 // checkIsComplete returns an error if the broker's jobs may depend on another job store than the one in s. usesStore
-// means that an instance with a job store has used the broker. last is the result of lastStore.
+// means that an instance with a job store has used the broker. last is the result of storage.LastStore.
 func (s Source) checkIsComplete(usesStore, isRunning bool, last string) error {
 	switch {
 	case !usesStore, s.IsCertain:
@@ -135,7 +85,7 @@ func (s Source) checkIsComplete(usesStore, isRunning bool, last string) error {
 	case isRunning:
 		return exit.UsageError(fmt.Errorf("no backup was made, because it is not known whether the instances that use %s have the job store %s", s.Broker, s.Store),
 			adviceNameStore)
-	case last != "" && last != storeName(s.Broker, strings.TrimSuffix(s.Store, ".saved")):
+	case last != "" && last != storage.ShortName(s.Broker, strings.TrimSuffix(s.Store, ".saved")):
 		return exit.UsageError(fmt.Errorf("no backup was made, because %s may not be the job store of the last run, which was: %s", s.Store, last), adviceNameStore)
 	}
 	return nil

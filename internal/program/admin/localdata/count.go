@@ -14,17 +14,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 // The default names of the embedded broker's directory, and of the job store in it.
 const (
 	DirName   = "magne-data"
-	StoreName = "jobs.db"
+	StoreName = storage.StoreName
 )
-
-// StoreIDName is the file beside the default job store that has the store's id.
-const StoreIDName = "store-id"
 
 // Counts are the numbers of unfinished jobs.
 type Counts struct {

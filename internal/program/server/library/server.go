@@ -23,10 +23,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/logtap"
-	"github.com/magne-actors/magne-actors/internal/program/admin/backup"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/store"
@@ -79,9 +79,9 @@ func New(system *actors.System, o Options) (*Server, error) {
 	}
 	s.monitor.Collector.Meet(system.Tree())
 	s.source.Operator = control.OperatorFunc(s.do)
-	storage := storageOf(&of, o)
-	backup.NoteStore(storage)
-	s.source.Storage = backup.Describe(storage, of.Store)
+	places := storageOf(&of, o)
+	storage.NoteStore(places)
+	s.source.Storage = storage.Describe(places, of.Store)
 	s.source.Stop = sync.OnceFunc(s.terminate)
 	if b := o.Broker; b != nil {
 		s.source.Broker = func() any { return b.Status() }
@@ -101,11 +101,11 @@ func storageOf(system *actors.Options, o Options) control.Storage {
 	if s, ok := system.Spool.(*spool.Spool); ok {
 		spoolDir = s.Dir()
 	}
-	storage := backup.NewStorage(brokerDir, o.StoreURL, spoolDir)
+	places := storage.New(brokerDir, o.StoreURL, spoolDir)
 	if system.Store != nil && o.StoreURL == "" {
-		storage.Store = control.StoreUnknown
+		places.Store = control.StoreUnknown
 	}
-	return storage
+	return places
 }
 
 // terminate sends SIGTERM to this process, whose own code decides how it stops. A second signal usually kills it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
-	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
+	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -32,7 +32,7 @@ func isKnownStore(file, id string) bool {
 // WarnIfStoreIsLost adds a service with a warning to o, unless the database is the one of the last run.
 func WarnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
 	id := o.Store.ID()
-	file := filepath.Join(filepath.Dir(database), localdata.StoreIDName)
+	file := filepath.Join(filepath.Dir(database), storage.StoreIDName)
 	if id == "" || isKnownStore(file, id) {
 		return
 	}

@@ -1,10 +1,9 @@
-package backup
+package storage
 
 import (
 	"os"
 	"path/filepath"
 
-	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
@@ -17,23 +16,23 @@ const lastStoreFile = "last-store"
 func NoteStore(s control.Storage) {
 	name := s.Store
 	if s.Store == control.StoreSQLite {
-		name = storeName(s.BrokerDir, s.StoreFile)
+		name = ShortName(s.BrokerDir, s.StoreFile)
 	}
-	if s.BrokerDir != "" && name != lastStore(s.BrokerDir) {
+	if s.BrokerDir != "" && name != LastStore(s.BrokerDir) {
 		_ = os.WriteFile(filepath.Join(s.BrokerDir, lastStoreFile), []byte(name), 0o600) // a full disk must not prevent the start
 	}
 }
 
-// lastStore returns the storeName or the kind of the job store of the last run, or "" if none was noted.
-func lastStore(dir string) string {
+// LastStore returns the ShortName or the kind of the job store of the last run, or "" if none was noted.
+func LastStore(dir string) string {
 	name, _ := os.ReadFile(filepath.Join(dir, lastStoreFile)) // release 0.9.0 and earlier write no such file
 	return string(name)
 }
 
-// storeName leaves out the directory of the default job store, which may be moved together with the broker's files.
-func storeName(brokerDir, file string) string {
-	if file == resolve(filepath.Join(brokerDir, localdata.StoreName)) {
-		return localdata.StoreName
+// ShortName leaves out the directory of the default job store, which may be moved together with the broker's files.
+func ShortName(brokerDir, file string) string {
+	if file == resolve(filepath.Join(brokerDir, StoreName)) {
+		return StoreName
 	}
 	return file
 }
