@@ -169,7 +169,9 @@ func every(t *testing.T, interval time.Duration, send func(context.Context) erro
 	ctx, cancel := context.WithCancel(t.Context())
 	var sender sync.WaitGroup
 	sender.Go(func() {
-		for tick := time.Tick(interval); ctx.Err() == nil; <-tick {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for ; ctx.Err() == nil; <-ticker.C {
 			if err := send(ctx); err != nil && ctx.Err() == nil {
 				t.Errorf("send: %v", err)
 				return
