@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 	"time"
 )
@@ -21,14 +20,20 @@ type backupOptions struct {
 	megabytes, rate int
 }
 
-// backupRow is the result of one backup. The waits are those of the slowest send.
+// backupRow is the result of one backup.
 type backupRow struct {
-	Scenario      string  `json:"scenario"`
-	Megabytes     int64   `json:"megabytes"`
-	Seconds       float64 `json:"seconds"`
-	PeakMegabytes float64 `json:"peak_megabytes"`  // resident memory of the command
-	WaitMS        float64 `json:"wait_ms"`         // during the backup, and for a second after it
-	WaitWithoutMS float64 `json:"wait_without_ms"` // for the same time without a backup
+	Scenario      string       `json:"scenario"`
+	Megabytes     int64        `json:"megabytes"`
+	Seconds       float64      `json:"seconds"`
+	PeakMegabytes float64      `json:"peak_megabytes"` // resident memory of the command
+	With          slowestSends `json:"with"`           // during the backup, and for a second after it
+	Without       slowestSends `json:"without"`        // for the same time without a backup
+}
+
+// slowestSends has the longest wait of a send of each kind.
+type slowestSends struct {
+	PlainMS    float64 `json:"plain_ms"`
+	RecordedMS float64 `json:"recorded_ms"` // with RecordQueued, which also waits for the job store
 }
 
 func runBackup(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -91,16 +96,17 @@ func measureBackup(ctx context.Context, f *backupFixture, rate int) (r backupRow
 	if err != nil {
 		return r, err
 	}
-	r.WaitMS = milliseconds(slices.Max(with))
-	r.WaitWithoutMS = milliseconds(slices.Max(without))
+	r.With = with
+	r.Without = without
 	return r, nil
 }
 
 func backupTable(w io.Writer, rows []backupRow) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "MB\tseconds\tpeak memory, MB\tslowest send, ms\twithout a backup, ms\t")
+	fmt.Fprintln(t, "MB\tseconds\tpeak memory, MB\tslowest send, ms\twithout a backup\tslowest recorded send, ms\twithout a backup\t")
 	for _, r := range rows {
-		fmt.Fprintf(t, "%d\t%.1f\t%.0f\t%.0f\t%.0f\t\n", r.Megabytes, r.Seconds, r.PeakMegabytes, r.WaitMS, r.WaitWithoutMS)
+		fmt.Fprintf(t, "%d\t%.1f\t%.0f\t%.0f\t%.0f\t%.0f\t%.0f\t\n", r.Megabytes, r.Seconds, r.PeakMegabytes,
+			r.With.PlainMS, r.Without.PlainMS, r.With.RecordedMS, r.Without.RecordedMS)
 	}
 	return t.Flush()
 }

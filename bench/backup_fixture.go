@@ -123,32 +123,35 @@ func (f *backupFixture) size(pattern string) (sum int64) {
 	return sum
 }
 
-// sendDuring sends jobs while work runs, and returns how long each send has waited. With RecordQueued, a send waits
-// for the job store as well as for the broker.
-func (f *backupFixture) sendDuring(ctx context.Context, rate int, work func() error) (waits []time.Duration, err error) {
-	job := magne.Job[int]{Name: "echo", Queue: "work", RecordQueued: true}
+// sendDuring sends jobs while work runs, every second one with RecordQueued.
+func (f *backupFixture) sendDuring(ctx context.Context, rate int, work func() error) (slowest slowestSends, err error) {
 	var mu sync.Mutex
-	send := func(due time.Time) {
-		_, failed := job.Send(ctx, f.sender, 1)
-		waited := time.Since(due)
+	send := func(due time.Time, recorded bool) {
+		_, failed := magne.Job[int]{Name: "echo", Queue: "work", RecordQueued: recorded}.Send(ctx, f.sender, 1)
+		waited := milliseconds(time.Since(due))
 		mu.Lock()
 		defer mu.Unlock()
-		waits = append(waits, waited)
+		if recorded {
+			slowest.RecordedMS = max(slowest.RecordedMS, waited)
+		} else {
+			slowest.PlainMS = max(slowest.PlainMS, waited)
+		}
 		err = errors.Join(err, failed)
 	}
 	done := make(chan error, 1)
 	// Goroutines: one for work, and one for each send, so that a slow send delays no other. This function waits for all.
 	go func() { done <- work() }()
 	var sends sync.WaitGroup
-	for due := time.Now(); ; {
+	due := time.Now()
+	for i := 0; ; i++ {
 		at := due
-		sends.Go(func() { send(at) })
+		sends.Go(func() { send(at, i%2 == 1) })
 		due = due.Add(time.Second / time.Duration(rate))
 		select {
 		case <-time.After(time.Until(due)):
 		case failed := <-done:
 			sends.Wait()
-			return waits, errors.Join(err, failed)
+			return slowest, errors.Join(err, failed)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestBackup(t *testing.T) {
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &last); err != nil {
 		t.Fatal(err)
 	}
-	if len(lines) != 2 || last.Megabytes < 10 || last.Seconds <= 0 || last.WaitMS <= 0 || last.WaitWithoutMS <= 0 {
+	if len(lines) != 2 || last.Megabytes < 10 || last.Seconds <= 0 || last.With.PlainMS <= 0 || last.Without.RecordedMS <= 0 {
 		t.Errorf("got\n%s", &out)
 	}
 }
