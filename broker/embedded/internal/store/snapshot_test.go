@@ -58,7 +58,7 @@ func putEach(t *testing.T, s *Store, x *memIndex, first, n uint64) {
 func smallStore(t *testing.T) (dir string, s *Store, x *memIndex) {
 	t.Helper()
 	dir = t.TempDir()
-	s, x = open(t, Options{Dir: dir, SegmentBytes: MinSegmentBytes, ReserveBytes: 1, journalMin: 1})
+	s, x = open(t, Options{Dir: dir, SegmentBytes: MinSegmentBytes, ReserveBytes: 1})
 	return dir, s, x
 }
 
@@ -92,8 +92,8 @@ func TestSnapshotNoticesWritesToOtherFiles(t *testing.T) {
 	for name, change := range map[string]func(*testing.T, *Store, *memIndex){
 		"a new segment": func(t *testing.T, s *Store, x *memIndex) { putEach(t, s, x, 1, 5) },
 		"a new journal": func(t *testing.T, s *Store, _ *memIndex) {
-			for range 5 {
-				if err := s.PutMeta("key", []byte("value"), nil); err != nil {
+			for range 5 { // the third value makes the store rewrite its journal
+				if err := s.PutMeta("key", make([]byte, defaultJournalMin/3+kilobyte), nil); err != nil {
 					t.Fatal(err)
 				}
 				flush(t, s)
