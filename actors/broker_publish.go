@@ -37,7 +37,7 @@ type failedPrepare struct {
 	err  error
 }
 
-// prepare declares the delay queues if a publication needs them. It may block for applyTimeout, and
+// prepare declares the delay queues if a publication needs them. That may take long, and
 // all other publications wait meanwhile. Requests made before a failure therefore get the same error
 // instead of trying again.
 func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish) error {

@@ -58,6 +58,7 @@ type delayFaults struct {
 	exits   atomic.Int64
 	refuse  atomic.Pointer[error] // what Apply answers
 	hangs   atomic.Bool           // Apply of all delay queues blocks until its timeout
+	slow    atomic.Bool           // each step of a declaration takes 20 s
 	hung    atomic.Int64          // how often Apply has blocked
 	missing atomic.Bool           // the delay exchanges are missing until they are declared
 	exists  atomic.Bool           // the delay queues were declared before the start
@@ -71,6 +72,13 @@ func (s delaySession) Apply(ctx context.Context, t broker.Topology) error {
 		s.hung.Add(1)
 		<-ctx.Done()
 		return ctx.Err()
+	}
+	if len(t.Exchanges)+len(t.Queues) > 0 && s.slow.Load() {
+		select {
+		case <-time.After(20 * time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	if len(t.Exchanges) > 0 && len(t.Queues) > 0 { // the first step of a declaration
 		s.applied.Add(1)
@@ -232,6 +240,24 @@ func TestDelayQueuesThatAreSlowToDeclare(t *testing.T) {
 		r.until("all are done", func() bool { return r.broker.Acked() == 60 })
 		if last, most := began()[59], 3*applyTimeout; last > most {
 			t.Errorf("the last run began after %v, want %v", last, most)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestASlowDeclarationIsFinishedWhileItMakesProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var faults delayFaults
+		faults.slow.Store(true)
+		r, _ := startFailing(t, &faults, Pool{Retry: tenSeconds()})
+		r.put(1, "t")
+		wait(90 * time.Second)
+		if got := r.lastError(); got != "" {
+			t.Errorf("got the error %q, want none", got)
+		}
+		r.until("the job is done", func() bool { return r.broker.Acked() == 3 })
+		if n := faults.applied.Load(); n != 1 {
+			t.Errorf("got %d declarations of the delay queues, want 1", n)
 		}
 		r.expect(r.finish())
 	})

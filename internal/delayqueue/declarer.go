@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// declareTimeout limits the declaration of the delay queues, which takes about 2 s on RabbitMQ.
-	declareTimeout = 30 * time.Second
+	// stepTimeout limits one step of a declaration, such as the queues of one level. All steps together
+	// take about 2 s on an idle RabbitMQ. They have hundreds of requests, so a busy or distant broker would
+	// miss a common limit at every attempt.
+	stepTimeout = 30 * time.Second
 	// refusalLasts is how long the broker's refusal of a level is reused. Otherwise each waiting message
 	// would repeat the declaration.
 	refusalLasts = 2 * time.Second
@@ -43,8 +45,8 @@ type knowledge struct {
 }
 
 // Declare prepares the broker for a message that reaches queue after delay. It declares the missing
-// delay queues that the delay needs, and binds queue to them. It blocks until ctx ends, or for at most
-// 30 s if ctx has no deadline. If the user lacks a permission, Declare assumes that someone else has
+// delay queues that the delay needs, and binds queue to them. It blocks until ctx ends. If ctx has no
+// deadline, each step may take 30 s. If the user lacks a permission, Declare assumes that someone else has
 // done that step. An error for a missing, conflicting or refused object wraps [broker.ErrTopology], and
 // also [ErrQueue] if the destination queue is missing.
 func (d *Declarer) Declare(ctx context.Context, session broker.Session, queue string, delay time.Duration) error {
@@ -69,11 +71,6 @@ func (d *Declarer) prepare(ctx context.Context, session broker.Session, queue st
 	if bound && levels <= known.levels {
 		return nil
 	}
-	if _, bounded := ctx.Deadline(); !bounded {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, declareTimeout)
-		defer cancel()
-	}
 	var err error
 	if levels > known.levels {
 		err = filter(d.findOrDeclare(ctx, session, levels, known))
@@ -91,6 +88,16 @@ func (d *Declarer) prepare(ctx context.Context, session broker.Session, queue st
 	return nil
 }
 
+// apply runs one step of a declaration.
+func apply(ctx context.Context, session broker.Session, t broker.Topology) error {
+	if _, bounded := ctx.Deadline(); !bounded {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+	}
+	return session.Apply(ctx, t)
+}
+
 // findOrDeclare declares the levels unless the exchange of the highest one exists. Declaring takes up
 // to 2 s even if everything exists, and would make the message late.
 func (d *Declarer) findOrDeclare(ctx context.Context, session broker.Session, levels int, known knowledge) error {
@@ -99,7 +106,7 @@ func (d *Declarer) findOrDeclare(ctx context.Context, session broker.Session, le
 	}
 	if !known.incomplete {
 		// A session cannot look at an exchange, but repeating one of its bindings fails if it is missing.
-		err := session.Apply(ctx, broker.Topology{Bindings: []broker.Binding{dueBinding(levels - 1)}})
+		err := apply(ctx, session, broker.Topology{Bindings: []broker.Binding{dueBinding(levels - 1)}})
 		if !errors.Is(err, broker.ErrTopology) {
 			return ignoreForbidden(err)
 		}
@@ -110,7 +117,7 @@ func (d *Declarer) findOrDeclare(ctx context.Context, session broker.Session, le
 // declare declares the levels, whether or not they exist.
 func (d *Declarer) declare(ctx context.Context, session broker.Session, levels int) (err error) {
 	for _, t := range declarations(levels) {
-		if err = session.Apply(ctx, t); err != nil {
+		if err = apply(ctx, session, t); err != nil {
 			break
 		}
 	}
@@ -128,12 +135,12 @@ func (d *Declarer) declare(ctx context.Context, session broker.Session, levels i
 // bind binds queue to DeliverExchange. The broker's reply is the same whether the queue or the exchange
 // is missing, so the first failure of a session is followed by a declaration.
 func (d *Declarer) bind(ctx context.Context, session broker.Session, queue string, levels int) error {
-	err := session.Apply(ctx, Exit(queue))
+	err := apply(ctx, session, Exit(queue))
 	if known, _ := d.lookUp(session, queue); errors.Is(err, broker.ErrTopology) && !known.declared {
 		if err := d.declare(ctx, session, levels); err != nil {
 			return err
 		}
-		err = session.Apply(ctx, Exit(queue))
+		err = apply(ctx, session, Exit(queue))
 	}
 	if errors.Is(err, broker.ErrTopology) {
 		return fmt.Errorf("%w: %w", ErrQueue, err)

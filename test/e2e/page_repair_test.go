@@ -33,6 +33,8 @@ func TestPageRepairsJobs(t *testing.T) {
 			Pools: "shop: {store: true, retry: {max_attempts: 2, initial: 1h, max: 1h}, tasks: {fail: {builtin: fail}, echo: {builtin: echo}}}\n" +
 				fmt.Sprintf("child: {store: true, mode: process, workers: 1, retry: {max_attempts: 1}, process: {command: [%q]}}", worker),
 		})
+		// On a busy RabbitMQ, declaring the delay queues for an hour can take longer than a test waits for a retry.
+		a.Look(0, "topology", "apply", "--max-delay", "1h", "--timeout", "9m")
 		v := visit{browser.Start(t), t, a, r}
 		ui := v.openUI()
 		v.panickedJobs()
@@ -47,7 +49,7 @@ func (v visit) openView(view string) { v.Open(v.Eval(fmt.Sprintf("new URL(%q, lo
 
 func (v visit) panickedJobs() {
 	v.sendAndAwait("own", store.Waiting, "fail", "boom", "panic")
-	v.app.Settled("shop", 1) // the first retry stays in the instance until the delay queues have been declared
+	v.app.Settled("shop", 1) // the record is written before the retry is in the delay queues
 	v.openView("job?id=own")
 	v.Sees("Its next attempt is due", "Traceback", "/builtin.")
 	v.does("Start now", "Start the job", "Failed.", "Attempt 2")
