@@ -134,7 +134,7 @@ func (p *Pool) codec() (task.Codec, error) {
 func (c *checker) app(p *Pool, at string) {
 	if p.App != "" && frameworks()[p.Codec] == nil && c.read.usable(at+".codec", at+".app") {
 		c.read.addError(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery, "+
-			"or for a magne_actors.Worker replace it with mode: process and %s", p.Codec, processExample)
+			"or for a magne_actors.Worker replace it with %s", p.Codec, programExample)
 	}
 }
 

@@ -69,15 +69,16 @@ func (c *checker) processes(p *Pool) {
 		return
 	}
 	c.app(p, at)
-	c.command(p.Process, at+".process", p.App)
+	c.command(p.Process, at+".process", p.App != "" || p.Program != "" && !r.given(at+".process.command"))
 	c.env(p.Process, at+".process")
 	c.size(p, at)
 	c.times(p, at)
 }
 
-func (c *checker) command(o *Process, at, app string) {
+// command validates a process's command. isDerived means that it may come from app or program.
+func (c *checker) command(o *Process, at string, isDerived bool) {
 	switch {
-	case !c.read.usable(at, at+".command", parent(at)+".app") || app != "" && len(o.Command) > 0:
+	case !c.read.usable(at, at+".command", parent(at)+".app", parent(at)+".program") || isDerived && len(o.Command) > 0:
 	case !c.read.given(at + ".command"):
 		c.read.addError(at+".command", "missing: the program and its arguments, for example [python3, -u, worker.py]")
 	case len(o.Command) == 0 || o.Command[0] == "":
@@ -159,7 +160,7 @@ func (c *checker) size(p *Pool, at string) {
 	if p.App != "" && p.Shared {
 		r.addError(at+".shared", "not available with app, whose processes are forked and so share their memory already: remove it")
 	}
-	if p.App != "" && p.UnknownTaskWait > 0 {
+	if p.App != "" && p.UnknownTaskWait > 0 && r.given(at+".unknown_task_wait") {
 		r.addError(at+".unknown_task_wait", "not available with app, whose framework decides about unknown tasks: remove it")
 	}
 	if s != nil && p.Shared {

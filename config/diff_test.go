@@ -77,6 +77,7 @@ pools:
 		case below == "claim_ahead": // see TestClaimAheadIsReloaded
 		case below == "shared", below == "unknown_task_wait": // see diff.txt
 		case strings.HasPrefix(below, "events"), below == "exchange.keys": // see TestEventsAreReloaded
+		case below == "program": // see TestAProgramIsComparedByItsCommand
 		case below == "app": // its pool has another codec in everything.yaml
 		case slices.Contains([]string{"mode", "broker.auth.mechanism", "supervision.pools.shutdown", "size.mode", "reload.surge"}, below): // the same in both
 		case !seen[below]:

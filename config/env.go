@@ -90,13 +90,28 @@ func (r *reader) checkUnknownVariables(known []string, serviceLinks map[string]s
 		if near != "" {
 			hint = ": did you mean " + near + "?"
 		}
+		isTypo := near != "" && levenshtein.Distance(name, near, nil) <= 2
 		switch {
+		case !isTypo && r.isForAnotherPool(name): // several configurations may share one env file
+			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used, because the file has no such pool"})
 		case r.ours(name):
 			r.errs = append(r.errs, &FieldError{Source: name, Message: "this environment variable matches no configuration key" + hint})
-		case near != "" && levenshtein.Distance(name, near, nil) <= 2:
+		case isTypo:
 			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used" + hint})
 		}
 	}
+}
+
+// isForAnotherPool reports whether a variable sets a key of a pool that is not in the file.
+func (r *reader) isForAnotherPool(variable string) bool {
+	rest, isForPool := strings.CutPrefix(variable, "MAGNE_POOLS_")
+	isInFile := slices.ContainsFunc(r.chosen["pools"], func(pool string) bool {
+		return strings.HasPrefix(variable, path{{name: "pools"}, {name: pool}}.variable()+"_")
+	})
+	hasKey := slices.ContainsFunc(r.root.child("pools").each.known(), func(key string) bool {
+		return strings.Contains(rest+"_", "_"+strings.ToUpper(key)+"_")
+	})
+	return isForPool && !isInFile && hasKey
 }
 
 func (r *reader) ours(name string) bool {

@@ -24,6 +24,7 @@ func (f *File) fill(p *Pool) {
 	if p.Process != nil {
 		p.Process.CWD = workdir.Join(f.read.env[workdir.Variable], p.Process.CWD)
 	}
+	f.read.fillProgram(p)
 	f.read.command(p.Process, poolPath(p.Name)+".process.command")
 	if p.Workers == 0 && p.Mode == modeCoroutine && !f.read.given(poolPath(p.Name)+".slots") {
 		p.Workers = 10 // coroutine tasks spend most of their time waiting for I/O

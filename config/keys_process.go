@@ -7,6 +7,12 @@ func workerKeys() []key {
 	process := []string{modeProcess}
 	rows := append(sizeKeys(), []key{
 		{
+			path: "pools.<pool>.program", kind: text, modes: process, hint: "use process.command",
+			doc: "The Python or Node.js program to run, as you would pass it to `magne-actors run`: `tasks:worker` or `worker.ts`, for example. " +
+				"It sets process.command, and changes these defaults: mode process, store true, process.env_inherit `[\"*\"]`, start_timeout 2m, unknown_task_wait 1h, " +
+				"retry.max_attempts 20, retry.max 4h, retry.delay durable. See docs/queues.md.",
+		},
+		{
 			path: "pools.<pool>.app", kind: text, modes: process,
 			doc: "The Celery or Dramatiq application to run, as you would pass it to `celery -A` or `dramatiq`. It needs codec celery or dramatiq. " +
 				"Setting it changes these defaults: max_body 128MiB, start_timeout 5m, the pool's shutdown 24h, recycle.strict true, recycle.jitter 0.",
@@ -164,10 +170,10 @@ func processKeys() []key {
 	const at = "pools.<pool>.process"
 	rows := []key{
 		{
-			path: at, kind: section, reload: ActionRoll, optional: true, modes: withProcess(),
+			path: at, kind: section, reload: ActionRoll, optional: true, modes: withProcess(), filledBy: []string{"program", "app"},
 			doc: "The program that runs the tasks.",
 		},
-		{path: at + ".command", kind: list, required: true, aliases: []string{"cmd", "args"}, shown: "[python3, -u, worker.py]", doc: "The program and its arguments. The program is looked up in PATH or cwd, and is not run through a shell."},
+		{path: at + ".command", kind: list, required: true, aliases: []string{"cmd", "args"}, shown: "[python3, -u, worker.py]", doc: "The program and its arguments. The program is looked up in PATH or cwd, and is not run through a shell. A pool with program or app does not need this key."},
 		pathKey(key{
 			path: at + ".cwd", rule: "that of magne-actors", doc: "The working directory of the process.",
 			aliases: []string{"dir", "directory", "workdir", "working_dir", "working_directory", "chdir"},

@@ -96,6 +96,9 @@ func (r *reader) parse(in io.Reader) (*File, error) {
 			r.chosen = map[string][]string{}
 		}
 	}
+	if err := r.programs(settings); err != nil {
+		return &File{}, err
+	}
 	if err := r.merge(settings); err != nil {
 		return &File{}, err
 	}

@@ -12,8 +12,11 @@ import (
 // Each marks the key that was meant as invalid, so that it is neither reported as missing nor checked with its
 // default.
 
-// processExample is the line that starts a Python worker.
-const processExample = "process: {command: [python3, -m, magne_actors, tasks:worker]}"
+// Each of these lines starts a Python worker.
+const (
+	programExample = `program: "tasks:worker"`
+	processExample = "process: {command: [python3, -m, magne_actors, tasks:worker]}"
+)
 
 // unknown records an error for an entry of the section n at p, whose known keys have been read. The section
 // stays valid, so its other values are still checked.
@@ -28,7 +31,7 @@ func (r *reader) unknown(n *node, p path, e entry) {
 	switch near := n.child(n.meant(name)); {
 	case near != nil && near.name == "workers" && strings.ContainsAny(e.value.Value, ":.") && !r.given(p.String()+".process"): // it names a program
 		r.markMeant(p.String() + ".process")
-		r.errorAt(at, e.key, "unknown key: to run a program, write mode: process and %s", processExample)
+		r.errorAt(at, e.key, "unknown key: to run a program, write %s", programExample)
 	case near != nil:
 		r.markMeant(p.add(near, near.name).String())
 		if line := lineFor(near, e.value); line != "" {
@@ -135,7 +138,7 @@ func expected(n *node, y *yaml.Node) string {
 		}
 		return fmt.Sprintf("write %s names as keys, as in %s: {NAME: %s}", strings.Trim(n.each.name, "<>"), n.name, value)
 	case n.path == "pools.<pool>":
-		return "write the pool's settings below its name, such as mode: process and " + processExample
+		return "write the pool's settings below its name, such as " + programExample
 	case n.path == "store" && y.Tag == "!!bool":
 		return "move this line into a pool"
 	case line != "":

@@ -43,6 +43,8 @@ type reader struct {
 	chosen       map[string][]string // by path: the user-chosen names below it, in file order
 	nodes        int                 // the number of values read so far
 	maxNodes     int                 // the limit for nodes: the length of the text plus maxAliased
+
+	commands map[string]programCommand // see commandOf
 }
 
 func newReader(file string, env environment, m machine) *reader {
@@ -50,7 +52,7 @@ func newReader(file string, env environment, m machine) *reader {
 		file: file, root: newTree(), env: env, machine: m,
 		places: map[string]place{"": {source: file}}, bad: map[string]bool{}, under: map[string]bool{},
 		hidden: map[string]bool{}, chosen: map[string][]string{}, files: map[string]string{},
-		moved: map[string]moved{}, rates: map[string]string{},
+		moved: map[string]moved{}, rates: map[string]string{}, commands: map[string]programCommand{},
 	}
 }
 

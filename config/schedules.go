@@ -59,7 +59,7 @@ func fleetKeys() []key {
 			doc: "Periodic jobs (cron). Only one of all instances sends each job. See docs/schedules.md.",
 		},
 		{
-			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"},
+			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"}, eitherUnless: "enabled",
 			doc: "A name identifies one schedule across the whole virtual host.",
 		},
 		{
@@ -100,7 +100,8 @@ func scheduleOptionKeys(each string) []key {
 		},
 		{
 			path: each + ".enabled", kind: boolean, rule: "true", shown: "true",
-			doc: "If false, the schedule sends nothing. When it is enabled again, it resumes at its next scheduled time.",
+			doc: "If false, the schedule sends nothing. When it is enabled again, it resumes at its next scheduled time. " +
+				"This key alone disables the schedule of the same name in the workers' code.",
 		},
 	}
 }
@@ -172,6 +173,10 @@ func (c *checker) schedules() {
 		if s.Enabled != nil && *s.Enabled {
 			s.Enabled = nil // so that a reload does not treat an explicit default as a change
 		}
+		if fleet.OnlyDisables(s.named(name)) {
+			c.file.Schedules[name] = s
+			continue
+		}
 		c.scheduleTimes(s.named(name), at)
 		if len(c.file.Pools) == 0 || c.read.badBelow("pools") {
 			continue // without valid pools, the tasks are unknown
@@ -237,7 +242,7 @@ func (c *checker) resolveQueue(s *Schedule, at string) (codecName string) {
 		sure = maybe
 	}
 	switch {
-	case len(sure) == 1:
+	case len(sure) == 1, len(sure) > 1 && s.Enabled != nil: // a disabled schedule sends nothing, so any queue will do
 		s.Queue = sortedNames(sure)[0]
 		return sure[s.Queue]
 	case len(sure) > 1:

@@ -86,6 +86,9 @@ func (n *node) sectionSchema(s *schema) {
 			continue
 		}
 		s.Properties[c.name] = c.schema()
+		if c.filledBy != nil {
+			s.requireUnless(c.name, c.filledBy)
+		}
 		if c.required {
 			s.Type = "object"
 			s.Required = append(s.Required, c.name)
@@ -95,9 +98,22 @@ func (n *node) sectionSchema(s *schema) {
 		s.Type = "object"
 		s.OneOf = append(s.OneOf, &schema{Required: []string{name}})
 	}
+	if n.eitherUnless != "" {
+		s.AnyOf = []*schema{{OneOf: s.OneOf}, {Required: []string{n.eitherUnless}}}
+		s.OneOf = nil
+	}
 	if n.shorthand != "" { // allow the single-value form; the constraints on keys apply only to an object
 		s.AnyOf = []*schema{{Type: s.Type}, n.child(n.shorthand).schema()}
 		s.Type = nil
+	}
+}
+
+// requireUnless makes the required keys of a section of s optional if s has one of the other keys.
+func (s *schema) requireUnless(section string, others []string) {
+	s.AnyOf = []*schema{{Properties: map[string]*schema{section: {Required: s.Properties[section].Required}}}}
+	s.Properties[section].Required = nil
+	for _, other := range others {
+		s.AnyOf = append(s.AnyOf, &schema{Required: []string{other}})
 	}
 }
 

@@ -85,3 +85,10 @@ func TestSchemaRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestSchemaAcceptsTheShortForms(t *testing.T) {
+	const text = "version: 1\npools: {p: {program: w.js, process: {cwd: app}}}\nschedules: {sweep: {enabled: false}}\n"
+	if err := compileSchema(t).Validate(value(t, text)); err != nil {
+		t.Error(err)
+	}
+}

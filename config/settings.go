@@ -64,7 +64,9 @@ func (f *File) poolSettings(p *Pool) []setting {
 			s.auto = strings.HasPrefix(s.key, "retry.tasks") && p.Mode == modeProcess && !f.read.given(w.around+s.key)
 		}
 	}
-	return slices.DeleteFunc(w.list, func(s setting) bool { return s.key == "workers" && p.Size != nil })
+	return slices.DeleteFunc(w.list, func(s setting) bool {
+		return s.key == "workers" && p.Size != nil || s.key == "program" // a program is compared by the keys that it sets
+	})
 }
 
 // autoPipeline reports whether the pool may queue extra short tasks for its processes, beyond the

@@ -117,9 +117,13 @@ func hasPasswdEntry() bool {
 func (f *File) Notes() (notes []string) {
 	for i := range f.Pools {
 		p := &f.Pools[i]
-		if p.Process != nil && p.App == "" && !f.read.given(poolPath(p.Name)+".process.env_inherit") {
+		if p.Process != nil && p.App == "" && p.Program == "" && !f.read.given(poolPath(p.Name)+".process.env_inherit") {
 			notes = append(notes, fmt.Sprintf("pool %s: the environment is withheld from its workers, except for PATH, HOME and a few similar variables; "+
 				`set process.env_inherit to ["*"] to pass it on`, p.Name))
+		}
+		if p.Mode == modeProcess && p.App == "" && p.Concurrency > 1 {
+			notes = append(notes, fmt.Sprintf("pool %s: concurrency %d is an upper limit; "+
+				"a process runs fewer jobs at once if its code has a lower concurrency, which is 1 by default in Python and Node.js", p.Name, p.Concurrency))
 		}
 	}
 	if slices.ContainsFunc(f.Pools, f.withholdsBroker) {

@@ -20,7 +20,7 @@ func (s *Status) ScheduleDifference(own task.Schedule, queues []string) string {
 	i := slices.IndexFunc(all, func(other ScheduleStatus) bool {
 		return other.Queue == own.Queue || slices.Contains(queues, other.Queue)
 	})
-	if i < 0 && len(all) != 1 {
+	if i < 0 && len(all) != 1 || OnlyDisables(own) {
 		return ""
 	}
 	winner := all[max(i, 0)]

@@ -154,7 +154,7 @@ func scheduleOverruled(name, by string, winner, own json.RawMessage) supervisor.
 		Kind: WarnScheduleOverruled, Name: name,
 		Cause: fmt.Sprintf("This instance's schedule %q does not fire, because the definition of %s is in force: %s. This instance defines %s.", name, by, theirs, ours),
 		Remedy: "If these are different schedules, rename one of them. Otherwise give all instances the same definition. " +
-			"During a deployment the warning ends when all instances have been replaced.",
+			"If only the queues differ, name the schedule's queue. During a deployment the warning ends when all instances have been replaced.",
 	}
 }
 

@@ -51,6 +51,9 @@ type written struct {
 // that it accepts: the fifth Thursday of February, which next occurs in 2052.
 const dormantCron = "0 0 * 2 thu#5"
 
+// OnlyDisables reports whether s is no definition, and only disables the workers' schedule of the same name.
+func OnlyDisables(s task.Schedule) bool { return s.Disabled && s.Cron == "" && s.Every == 0 }
+
 // Define validates a schedule and encodes it for an Offer. codecName is the codec of the schedule's
 // queue.
 func Define(s task.Schedule, codecName string) (json.RawMessage, error) {

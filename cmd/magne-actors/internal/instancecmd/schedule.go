@@ -229,7 +229,7 @@ func timesOf(ctx context.Context, e *term.Env, flags *connect.BrokerFlags, name 
 	if b.File != nil {
 		own = slices.Sorted(maps.Keys(b.File.Schedules))
 	}
-	if i := slices.Index(own, name); i >= 0 {
+	if i := slices.Index(own, name); i >= 0 && !fleet.OnlyDisables(b.File.TaskSchedules()[i]) {
 		warnIfOverruled(ctx, b, name)
 		times = b.File.TaskSchedules()[i]
 		if j := slices.IndexFunc(b.File.Pools, func(p config.Pool) bool { return p.Queue == times.Queue }); j >= 0 {
@@ -245,7 +245,7 @@ func timesOf(ctx context.Context, e *term.Env, flags *connect.BrokerFlags, name 
 		}
 		return err
 	})
-	if exit.Status(err) == exit.CodeUnreachable && len(own) > 0 {
+	if exit.Status(err) == exit.CodeUnreachable && len(own) > 0 && !slices.Contains(own, name) {
 		err = exit.UsageError(fmt.Errorf("the configuration has no schedule %s, and no instance answers", display.Printable(name)), "it has %s", strings.Join(own, ", "))
 	}
 	return times, codecName, err

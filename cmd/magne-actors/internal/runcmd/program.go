@@ -26,6 +26,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server"
 	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/workerprogram"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -34,7 +35,7 @@ func programArgs(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	switch {
 	case given("settings") && given("config"):
-		return errors.New("--settings cannot be combined with -c: add it to the process.command of a pool instead")
+		return errors.New("--settings cannot be combined with -c: add it to the key program of a pool instead")
 	case len(args) == 0 && given("settings"):
 		return nil
 	case len(args) == 0 && given("print"):
@@ -47,10 +48,10 @@ func programArgs(cmd *cobra.Command, args []string) error {
 		return nil
 	case strings.HasSuffix(args[0], ".yaml") || strings.HasSuffix(args[0], ".yml"):
 		return connect.NoFile(cmd, args)
-	case !framework.IsProgram(args[0]):
+	case !workerprogram.IsName(args[0]):
 		return fmt.Errorf("%w, and a program is named like tasks:worker or worker.js", connect.NoFile(cmd, args))
 	case given("config"):
-		return errors.New("a program cannot be combined with -c: name it in the process.command of a pool instead")
+		return errors.New("a program cannot be combined with -c: name it in the key program of a pool instead")
 	}
 	return nil
 }
@@ -96,14 +97,10 @@ func (p *Program) Document(ctx context.Context) ([]byte, error) {
 // prepare reads the command line and the variables.
 func (p *Program) prepare(ctx context.Context) (err error) {
 	flags := p.cmd.Flags()
-	if p.command, err = framework.CommandOf(ctx, flags.Arg(0), flags.Args()[min(1, flags.NArg()):]); err != nil {
-		return err
-	}
-	if p.settings != "" {
-		if !slices.Contains(p.command, "magne_actors") {
-			return exit.UsageError(errors.New("--settings is for a Django project with the package magne_actors"), "leave it out")
-		}
-		p.command = append(p.command, "--settings", p.settings)
+	program := workerprogram.Program{Name: flags.Arg(0), Modules: flags.Args()[min(1, flags.NArg()):], Settings: p.settings}
+	p.command, err = program.Command(ctx)
+	if mistake, failed := errors.AsType[*workerprogram.Error](err); failed {
+		return exit.UsageError(mistake.Err, "%s", mistake.Advice)
 	}
 	p.layout.Web = web.LocalAddress(web.FirstPort)
 	p.layout.Environ = os.Environ()

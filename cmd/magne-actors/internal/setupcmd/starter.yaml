@@ -1,7 +1,7 @@
 # Start this file with `magne-actors run`, and send a job from another terminal:
 #   magne-actors publish --wait hello world
-# If you already have a worker, replace this file with one that is made for it:
-#   magne-actors run tasks:worker --print >new.yaml && mv new.yaml magne.yaml
+# If you already have a Python or Node.js worker, each of its queues needs one line:
+#   work: {program: "tasks:worker", workers: 2}
 # `magne-actors init -` shows every key, and `magne-actors check` validates them.
 version: 1
 # store: {url: postgres://user@host/database} # needed with a broker's URL

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -43,67 +42,6 @@ const (
 	// describeTimeout limits how long a program may load. It ends one that never calls Worker.run.
 	describeTimeout = 2 * time.Minute
 )
-
-// IsProgram reports whether a command-line argument has the form of a worker program.
-func IsProgram(word string) bool {
-	return isJavaScript(word) || isTypeScript(word) || regexp.MustCompile(`\.py$|^[^:]+:\w+$`).MatchString(word)
-}
-
-func isJavaScript(file string) bool {
-	return slices.Contains([]string{".js", ".mjs", ".cjs"}, filepath.Ext(file))
-}
-
-func isTypeScript(file string) bool {
-	return slices.Contains([]string{".ts", ".mts", ".cts"}, filepath.Ext(file))
-}
-
-// CommandOf returns the command of a program's worker processes. modules are further Python modules
-// with tasks.
-func CommandOf(ctx context.Context, program string, modules []string) ([]string, error) {
-	if program == "" { // only the tasks of django.tasks
-		return []string{"python3", "-m", "magne_actors"}, nil
-	}
-	if !isJavaScript(program) && !isTypeScript(program) {
-		return pythonCommand(program, modules)
-	}
-	if len(modules) > 0 {
-		return nil, exit.UsageError(fmt.Errorf("unexpected argument %q", modules[0]), "import the other files in %s", program)
-	}
-	if _, err := os.Stat(program); err != nil {
-		return nil, exit.UsageError(err, "name the file that calls worker.run()")
-	}
-	succeeds := func(script string) bool { return exec.CommandContext(ctx, "node", "-e", script).Run() == nil }
-	switch {
-	case isJavaScript(program):
-	case succeeds("require.resolve('tsx')"):
-		return []string{"node", "--import", "tsx", program}, nil
-	case !succeeds("process.exit(process.features.typescript ? 0 : 1)"):
-		return nil, exit.UsageError(errors.New("node cannot run TypeScript here"), "run `npm install tsx`, or use Node.js 22.18 or later")
-	}
-	return []string{"node", program}, nil
-}
-
-// pythonCommand accepts MODULE:NAME, FILE.py and FILE.py:NAME.
-func pythonCommand(program string, modules []string) ([]string, error) {
-	file, name, _ := strings.Cut(program, ":")
-	module, isFile := strings.CutSuffix(filepath.Clean(file), ".py")
-	if isFile {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return nil, exit.UsageError(err, "name the file that has the Worker")
-		}
-		if regexp.MustCompile(`(?m)^(from|import) magne_worker\b`).Match(text) && name == "" && len(modules) == 0 {
-			return []string{"python3", "-u", file}, nil // the single-file SDK, whose programs call worker.run() themselves
-		}
-	}
-	if !filepath.IsLocal(module) {
-		return nil, exit.UsageError(fmt.Errorf("%s is not a module below the working directory", file), "run the command in the application's directory, with a relative path")
-	}
-	if name == "" {
-		name = "worker"
-	}
-	return append([]string{"python3", "-m", "magne_actors", strings.ReplaceAll(module, "/", ".") + ":" + name}, modules...), nil
-}
 
 // Describe loads a worker program once to learn its queues. The program's output goes to stderr.
 func Describe(ctx context.Context, stderr io.Writer, command []string) (*Program, error) {

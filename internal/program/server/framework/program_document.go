@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/workerprogram"
 )
 
 // usualQueue is the queue of the tasks that name none, if the worker has no Jobs with a queue.
@@ -180,7 +181,7 @@ func (l *Layout) overridesWorkers(pool string) bool {
 }
 
 // queues returns each queue of the program's tasks once. The default queue comes last, because a
-// schedule that names no queue goes to the last pool that declares it.
+// schedule goes to the last pool that declares it if the worker announces no queue for it.
 func (p *Program) queues() []string {
 	usual := cmp.Or(p.DefaultQueue, usualQueue)
 	all := slices.Compact(slices.Sorted(slices.Values(p.Queues)))
@@ -193,11 +194,11 @@ func (p *Program) queues() []string {
 
 func (p *Program) pool(l *Layout, queue, name string) programPool {
 	pool := programPool{
-		Queue: literal(queueKey(queue, name)), Mode: "process", Priorities: p.Priorities, Store: true, ClaimAhead: l.ClaimAhead,
+		Queue: literal(queueKey(queue, name)), Mode: workerprogram.Mode, Priorities: p.Priorities, Store: workerprogram.Store, ClaimAhead: l.ClaimAhead,
 		Workers:         cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)),
-		UnknownTaskWait: "1h", StartTimeout: "2m", // as long as describeTimeout
-		Retry:   programRetry{MaxAttempts: 20, Max: "4h", Delay: "durable"}, // about a day; such waits do not fit in memory
-		Process: programProcess{EnvInherit: []string{"*"}},
+		UnknownTaskWait: workerprogram.UnknownTaskWait, StartTimeout: workerprogram.StartTimeout,
+		Retry:   programRetry{MaxAttempts: workerprogram.MaxAttempts, Max: workerprogram.RetryMax, Delay: workerprogram.RetryDelay},
+		Process: programProcess{EnvInherit: []string{workerprogram.EnvInherit}},
 	}
 	if pool.Workers > 1 && p.autoscales(l, queue) && !l.overridesWorkers(name) {
 		pool.Size = &size{Min: 1, Max: pool.Workers}

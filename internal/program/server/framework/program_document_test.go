@@ -2,11 +2,13 @@ package framework
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/workerprogram"
 )
 
 func TestFurtherQueuesAreAutoscaledUnlessAVariableSetsTheirWorkers(t *testing.T) {
@@ -44,5 +46,26 @@ func TestFurtherQueuesAreAutoscaledUnlessAVariableSetsTheirWorkers(t *testing.T)
 		if got := strings.Join(sizes, ", "); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.variable, got, c.want)
 		}
+	}
+}
+
+func TestAPrintedPoolEqualsOneWithTheKeyProgram(t *testing.T) {
+	command, err := workerprogram.Program{Name: "tasks:worker"}.Command(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := Program{Command: command, Queues: []string{""}, MaxBody: 1 << 20}
+	printed, err := p.Document(&Layout{Web: "127.0.0.1:9671", Workers: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	head, _, _ := strings.Cut(string(printed), "pools:")
+	old, errOld := config.Parse(bytes.NewReader(printed), "magne.yaml", nil)
+	short, errShort := config.Parse(strings.NewReader(head+`pools: {work: {program: "tasks:worker", workers: 3}}`), "magne.yaml", nil)
+	if err := errors.Join(errOld, errShort); err != nil {
+		t.Fatal(err)
+	}
+	if got := config.Diff(old, short); len(got) != 1 || got[0].Action != config.ActionKeep {
+		t.Errorf("got %+v, want no change", got)
 	}
 }

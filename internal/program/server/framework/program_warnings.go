@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/workdir"
+	"github.com/magne-actors/magne-actors/internal/workerprogram"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -29,7 +30,7 @@ func (p *Program) Warnings(getenv func(string) string) (all []supervisor.Warning
 		add("other_broker", fmt.Sprintf("The program sends to %s, but run consumes from %s. It sets a variable while it loads, perhaps from .env, which run does not read.", theirs, ours),
 			"Export MAGNE_BROKER_URL or MAGNE_BROKER_EMBEDDED_LISTEN before you start run, for example with `set -a; . ./.env`.")
 	}
-	if slices.ContainsFunc(p.Command, isTypeScript) && wantsDecoratorMetadata() {
+	if slices.ContainsFunc(p.Command, workerprogram.IsTypeScript) && wantsDecoratorMetadata() {
 		add("decorator_metadata", "tsconfig.json has emitDecoratorMetadata, which only the TypeScript compiler honours. Services that NestJS injects by their type will be undefined.",
 			"Compile the application, and run the result, as in `magne-actors run dist/worker.js`.")
 	}

@@ -5,11 +5,6 @@ version: 1
 #control: {web: {enabled: true}}
 pools:
   work:                                   # consumes the queue with the same name
-    mode: process
+    program: worker.py                    # with job records, and retries for about a day
     workers: 2                            # the number of worker processes
     #timeout: {soft: 25s, hard: 30s}      # soft cancels the task; hard replaces the process
-    store: true                           # keep the status and the result of each job
-    retry: {max_attempts: 20, max: 4h, delay: durable} # retry for about a day
-    process:
-      command: [python3, -u, worker.py]
-      env_inherit: ["*"] # pass the whole environment to the workers
