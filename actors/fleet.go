@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -51,13 +52,14 @@ type Fleet struct {
 	uncountedUntil atomic.Int64 // in Unix seconds; see storeSupport
 
 	taskThrottles *configuredThrottles // a pointer, so that Fleet is comparable
+	warnedUnique  *sync.Map            // the names of tasks; see warnOfUniqueTasks
 }
 
 // Fleet returns the System's membership in its fleet.
 func (s *System) Fleet() *Fleet { return s.fleet }
 
 func newFleet(s *System) *Fleet {
-	f := &Fleet{system: s, wanted: make(chan struct{}), etaJobAdded: make(chan struct{}, 1), taskThrottles: new(configuredThrottles)}
+	f := &Fleet{system: s, wanted: make(chan struct{}), etaJobAdded: make(chan struct{}, 1), taskThrottles: new(configuredThrottles), warnedUnique: new(sync.Map)}
 	o := s.opts.Fleet
 	f.member = fleet.New(fleet.Options{
 		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version, Roles: strings.Join(o.Roles, " ")},

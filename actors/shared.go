@@ -209,13 +209,13 @@ func (g *sharedProcesses) usedBy(w *workerRow) *process.Slot {
 	return nil
 }
 
-// Prepare implements process.Scheduler. PreparePolicies handles the schedules too.
+// Prepare implements process.Scheduler. Package process calls PrepareProgram instead.
 func (g *sharedProcesses) Prepare(string, []string, []task.Schedule) (adopt func(), err error) {
 	return func() {}, nil
 }
 
-// PreparePolicies passes the declarations of a new process on to all pools of the group.
-func (g *sharedProcesses) PreparePolicies(_ string, tasks []string, declared mwp.Declarations) (adopt func(), err error) {
+// PrepareProgram passes the declarations of a new process on to all pools of the group.
+func (g *sharedProcesses) PrepareProgram(_ string, tasks []string, declared mwp.Declarations) (adopt func(), err error) {
 	d := &declarations{tasks, declared}
 	for _, p := range g.pools() {
 		if _, err := g.prepareFor(p, d); err != nil {
@@ -235,13 +235,7 @@ func (g *sharedProcesses) PreparePolicies(_ string, tasks []string, declared mwp
 }
 
 func (g *sharedProcesses) prepareFor(p *pool, d *declarations) (adopt func(), err error) {
-	in := instance{g.system.fleet}
-	adoptSchedules, badSchedules := in.Prepare(p.Name, d.tasks, slices.Clone(d.Schedules))
-	adoptPolicies, badPolicies := in.PreparePolicies(p.Name, d.tasks, d.Declarations)
-	return func() {
-		adoptPolicies()
-		adoptSchedules()
-	}, errors.Join(badSchedules, badPolicies)
+	return instance{g.system.fleet}.PrepareProgram(p.Name, d.tasks, d.Declarations)
 }
 
 func (g *sharedProcesses) pools() []*pool {

@@ -233,8 +233,8 @@ func (s *System) PoolDetails(_ durable.Access, pool string) poolDetails { //noli
 		return poolDetails{}
 	}
 	d := poolDetails{Limited: p.outcomes.limited.Load()}
-	if sdk := p.processes.sdk.Load(); sdk != nil {
-		d.SDK = *sdk
+	if program := p.processes.program.Load(); program != nil {
+		d.SDK = program.SDK
 	}
 	for _, w := range p.workers.all() {
 		if w.slot != nil {

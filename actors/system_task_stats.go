@@ -257,8 +257,8 @@ func (p *pool) declaredTasks() []string {
 	if p.Mux != nil {
 		return append(names, p.Mux.Names()...)
 	}
-	if tasks := p.processes.tasks.Load(); tasks != nil {
-		return append(names, *tasks...)
+	if program := p.processes.program.Load(); program != nil {
+		return append(names, program.tasks...)
 	}
 	return names
 }

@@ -23,10 +23,9 @@ type poolProcesses struct {
 	shared    *sharedProcesses                // nil unless some of its workers use shared processes; set before the pool starts
 
 	// What the processes have announced.
-	concurrency atomic.Int64                // 0 unless they choose it; written by the router
-	schedules   atomic.Pointer[scheduleSet] // of the newest process
-	tasks       atomic.Pointer[[]string]    // of the newest process
-	sdk         atomic.Pointer[string]      // of the newest process
+	concurrency atomic.Int64                 // 0 unless they choose it; written by the router
+	schedules   atomic.Pointer[scheduleSet]  // of the newest process
+	program     atomic.Pointer[declarations] // of the newest process
 }
 
 // slotWorker is the worker actor in mode Process. It combines the slot actor, which keeps a worker

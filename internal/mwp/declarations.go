@@ -1,6 +1,7 @@
 package mwp
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -16,8 +17,14 @@ type Declarations struct {
 
 	Parameters map[string]map[string]Parameter `json:"parameters,omitempty"` // by task name and key
 
+	Queues       map[string]string `json:"queues,omitempty"`        // of the tasks that name one; nil if the SDK does not say
+	DefaultQueue string            `json:"default_queue,omitempty"` // where the application sends the other tasks' jobs
+
 	SDK string `json:"-"` // Frame.SDK, which is not part of the body
 }
+
+// QueueOf returns the queue to which the application sends a task's jobs, or "" if that is unknown.
+func (d Declarations) QueueOf(name string) string { return cmp.Or(d.Queues[name], d.DefaultQueue) }
 
 // Parameter is the parameter of a task that has the value of a key. A job can pass it by name or by position.
 type Parameter struct {

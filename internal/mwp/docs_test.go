@@ -44,7 +44,7 @@ func TestDocument(t *testing.T) {
 			t.Errorf("no frame in the document has the key %s", name)
 		}
 	}
-	for _, name := range []string{EnvProto, EnvFdIn, EnvFdOut, EnvPool, EnvSlot, EnvGen, EnvCookie, HeaderID, HeaderQueue, HeaderRedelivered} {
+	for _, name := range []string{EnvProto, EnvFdIn, EnvFdOut, EnvPool, EnvSlot, EnvGen, EnvCookie, EnvMaxConcurrency, EnvAcceptsQueues, HeaderID, HeaderQueue, HeaderRedelivered} {
 		if !strings.Contains(string(text), "`"+name+"`") {
 			t.Errorf("the document does not say what %s is", name)
 		}

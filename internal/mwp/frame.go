@@ -26,6 +26,10 @@ const (
 	EnvSlot   = "MAGNE_SLOT"
 	EnvGen    = "MAGNE_GEN"
 	EnvCookie = "MAGNE_COOKIE" // a random value; if it is missing, the worker was started by hand
+
+	// A worker needs these before the welcome frame.
+	EnvMaxConcurrency = "MAGNE_MAX_CONCURRENCY" // the most jobs that the pool lets the process run at once
+	EnvAcceptsQueues  = "MAGNE_ACCEPTS_QUEUES"  // if set, the supervisor reads Declarations.Queues
 )
 
 // Headers that the supervisor adds to a task. They replace message headers of the same name.

@@ -13,10 +13,10 @@ type Scheduler interface {
 	Prepare(pool string, tasks []string, schedules []task.Schedule) (adopt func(), err error)
 }
 
-// policyReceiver is a Scheduler that also receives the policies that workers declare for their tasks.
-type policyReceiver interface {
-	// PreparePolicies is like Prepare, for the policies and their parameters.
-	PreparePolicies(pool string, tasks []string, declared mwp.Declarations) (adopt func(), err error)
+// programReceiver is a Scheduler that receives all that workers declare.
+type programReceiver interface {
+	// PrepareProgram is called instead of Prepare.
+	PrepareProgram(pool string, tasks []string, declared mwp.Declarations) (adopt func(), err error)
 }
 
 // effAdopt activates the schedules and policies of a worker.
@@ -34,14 +34,8 @@ func checkHello(f *mwp.Frame, o *Options) (adopt func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	adoptSchedules, err := o.Scheduler.Prepare(o.Pool, f.Tasks, declared.Schedules)
-	receiver, ok := o.Scheduler.(policyReceiver)
-	if err != nil || !ok {
-		return adoptSchedules, err
+	if receiver, ok := o.Scheduler.(programReceiver); ok {
+		return receiver.PrepareProgram(o.Pool, f.Tasks, declared)
 	}
-	adoptPolicies, err := receiver.PreparePolicies(o.Pool, f.Tasks, declared)
-	return func() {
-		adoptPolicies()
-		adoptSchedules()
-	}, err
+	return o.Scheduler.Prepare(o.Pool, f.Tasks, declared.Schedules)
 }

@@ -352,7 +352,7 @@ func TestTheFrameAndTheEnvironment(t *testing.T) {
 		}
 	}
 	slices.Sort(ours)
-	if d := cmp.Diff([]string{"MAGNE_FD_IN=3", "MAGNE_FD_OUT=4", "MAGNE_GEN=1", "MAGNE_POOL=mail", "MAGNE_PROTO=1", "MAGNE_SLOT=mail/1"}, ours); d != "" {
+	if d := cmp.Diff([]string{"MAGNE_ACCEPTS_QUEUES=1", "MAGNE_FD_IN=3", "MAGNE_FD_OUT=4", "MAGNE_GEN=1", "MAGNE_MAX_CONCURRENCY=1", "MAGNE_POOL=mail", "MAGNE_PROTO=1", "MAGNE_SLOT=mail/1"}, ours); d != "" {
 		t.Error(d)
 	}
 }

@@ -98,6 +98,9 @@ class Worker(magne_worker.Worker):
         self._register(kind(function, name or function.__name__, queue, timeout, policy))
         return function
 
+    def _default_queue(self) -> Optional[str]:
+        return None if self.jobs is None else self.jobs._options.queue or self.jobs._queue
+
     def _description(self) -> Dict[str, Any]:
         jobs = self.jobs
         if jobs is None:
@@ -105,7 +108,7 @@ class Worker(magne_worker.Worker):
         address = jobs._broker[0]
         return {
             **super()._description(),
-            "default_queue": jobs._options.queue or jobs._queue,
+            "default_queue": self._default_queue(),
             "priorities": jobs._priorities,
             "max_body": jobs._max_body,
             "other_broker": ""

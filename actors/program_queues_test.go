@@ -1,0 +1,144 @@
+package actors
+
+import (
+	"encoding/json"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// programPool returns a pool whose workers have announced program, or are still starting if that is nil.
+func programPool(queue, command string, program *declarations) *pool {
+	p := &pool{poolConfig: poolConfig{Pool: Pool{Name: queue, Mode: Process, Queue: broker.Queue{Name: queue}, Codec: codec.JSON{}}}}
+	p.processes.options.Store(&process.Options{Spec: osproc.Spec{Command: []string{command}}})
+	if program != nil {
+		p.processes.program.Store(program)
+		p.policies.current.Store(&policySet{declared: program.Policies})
+		alone, _ := schedulesOfProgram(p, program, []*pool{p}, nil)
+		p.processes.schedules.Store(alone)
+	}
+	return p
+}
+
+func shopProgram(defaultQueue string, queues map[string]string) *declarations {
+	return &declarations{[]string{"resize", "sweep"}, mwp.Declarations{
+		DefaultQueue: defaultQueue, Queues: queues,
+		Schedules: []task.Schedule{{Task: "sweep", Cron: "@daily"}},
+		Policies:  map[string]task.Policy{"sweep": {Unique: "task"}},
+	}}
+}
+
+func offeredSweep(t *testing.T, m *mergedSchedules) task.Schedule {
+	t.Helper()
+	var def struct{ Schedule task.Schedule }
+	if err := json.Unmarshal(m.defs["sweep"], &def); err != nil {
+		t.Fatal(err)
+	}
+	return def.Schedule
+}
+
+func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
+	shop := shopProgram("fast", nil)
+	earlierSDK := shopProgram("", nil)
+	named := shopProgram("fast", nil)
+	named.Schedules[0].Queue = "elsewhere"
+	slow := programPool("slow", "shop", shop)
+	for name, c := range map[string]struct {
+		pools []*pool
+		want  string
+	}{
+		"the same program":           {[]*pool{programPool("fast", "shop", shop), slow}, "fast"},
+		"it is still starting":       {[]*pool{programPool("fast", "shop", nil), slow}, "fast"},
+		"it has other arguments":     {[]*pool{programPool("fast", "shop -x", shop), slow}, "fast"},
+		"no pool has that queue":     {[]*pool{slow}, "slow"},
+		"another program starts":     {[]*pool{programPool("fast", "blog", nil), slow}, "slow"},
+		"another program has a task": {[]*pool{programPool("fast", "blog", &declarations{tasks: []string{"sweep"}}), slow}, "slow"},
+		"old code lacks the task":    {[]*pool{programPool("fast", "shop", &declarations{tasks: []string{"resize"}}), slow}, "slow"},
+		"an earlier SDK":             {[]*pool{programPool("fast", "shop", earlierSDK), programPool("slow", "shop", earlierSDK)}, "slow"},
+		"the schedule names a queue": {[]*pool{programPool("fast", "shop", named), programPool("slow", "shop", named)}, "elsewhere"},
+	} {
+		m := new(schedules).merge(c.pools)
+		if got := offeredSweep(t, m).Queue; got != c.want {
+			t.Errorf("%s: got the queue %s, want %s", name, got, c.want)
+		}
+		// Without the program's id, the leader would also fire the schedule of an instance that has other pools.
+		if hasID := m.notes.Programs[c.want] != ""; hasID != (c.want != "elsewhere") {
+			t.Errorf("%s: got the programs %v, want one for each queue that the program consumes", name, m.notes.Programs)
+		}
+	}
+}
+
+func TestAnEntryWithoutATimeDisablesTheScheduleInTheCode(t *testing.T) {
+	pools := []*pool{programPool("fast", "shop", shopProgram("fast", nil))}
+	for name, exists := range map[string]bool{"sweep": true, "sweeep": false} {
+		var s schedules
+		s.given.Store(&scheduleSet{disabled: []string{name}})
+		m := s.merge(pools)
+		if disabled, warnings := offeredSweep(t, m).Disabled, m.unknownNameWarnings(); disabled != exists || (warnings == nil) != exists {
+			t.Errorf("%s: got disabled = %t and the warnings %v, want disabled = %t, or else a warning", name, disabled, warnings, exists)
+		}
+		if got := s.merge([]*pool{programPool("fast", "shop", nil)}).unknownNameWarnings(); got != nil {
+			t.Errorf("%s: got %v while the workers start, want no warning", name, got)
+		}
+	}
+}
+
+func TestTheQueuesOfAnnouncedTasks(t *testing.T) {
+	shop := shopProgram("fast", map[string]string{"resize": "slow"})
+	earlierSDK := shopProgram("", nil)
+	both := map[string]string{"resize": "slow", "sweep": "fast"}
+	for name, c := range map[string]struct {
+		fast, slow *declarations
+		want       map[string]string
+	}{
+		"one program":                   {shop, shop, both},
+		"a pool is starting":            {nil, shop, both},
+		"an earlier SDK":                {earlierSDK, earlierSDK, map[string]string{}},
+		"an earlier SDK, during starts": {nil, earlierSDK, map[string]string{}},
+		"two programs":                  {&declarations{tasks: []string{"sweep"}}, &declarations{tasks: []string{"resize"}}, both},
+	} {
+		got := taskQueues([]*pool{programPool("fast", "shop", c.fast), programPool("slow", "shop", c.slow)})
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestAUniqueTaskWithoutAQueueIsLoggedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		program *declarations
+		pools   string
+		want    int
+	}{
+		"two pools":                 {shopProgram("fast", map[string]string{}), "fast slow", 1},
+		"a pool on another machine": {shopProgram("fast", map[string]string{"resize": "slow"}), "fast", 1},
+		"the task names its queue":  {shopProgram("fast", map[string]string{"sweep": "fast"}), "fast slow", 0},
+		"one queue":                 {shopProgram("fast", map[string]string{"resize": "fast"}), "fast", 0},
+		"an unused default queue":   {shopProgram("work", map[string]string{}), "shop", 0},
+		"an earlier SDK":            {shopProgram("", nil), "fast slow", 0},
+	} {
+		var log strings.Builder
+		f := &Fleet{system: &System{log: slog.New(slog.NewTextHandler(&log, nil))}, warnedUnique: new(sync.Map)}
+		var pools []*pool
+		for queue := range strings.FieldsSeq(c.pools) {
+			pools = append(pools, programPool(queue, "shop", c.program))
+		}
+		f.system.pools.put(pools)
+		for _, p := range pools {
+			f.warnOfUniqueTasks(p, c.program)
+		}
+		if got := strings.Count(log.String(), "task=sweep"); got != c.want {
+			t.Errorf("%s: got %d warnings, want %d:\n%s", name, got, c.want, &log)
+		}
+	}
+}
