@@ -326,7 +326,7 @@ components:
         environment: {type: array, items: {type: string}, description: "The variables that it uses, as NAME=value."}
         broker_only: {type: boolean, description: There are no pools.}
         socket_only: {type: boolean, description: The broker inside is reached by this socket only.}
-        task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task, after `run PROGRAM`."}
+        task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task of a worker program, as far as the instance knows it."}
         library: {type: boolean, description: "The instance is a Go program, so the text is generated."}
         tunnel_url: {type: string, description: "The URL with which to log in to the broker through /v1/broker/amqp, if a Go program has its own way to connect."}
     Storage:

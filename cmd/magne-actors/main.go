@@ -14,6 +14,7 @@ package main
 import (
 	"context"
 	"os"
+	"strings"
 	_ "time/tzdata" // schedules need time zones, and containers often have no zone database
 
 	cmap "github.com/orcaman/concurrent-map"
@@ -27,8 +28,20 @@ func main() {
 	// protoactor spreads its actors over 1024 of these maps, so each map needs only one shard. With
 	// the default, the empty shards would be the largest part of an idle instance's heap.
 	cmap.SHARD_COUNT = 1
+	trimVariables()
 	memlimit.Set()
 	database.UseFdatasync()
 	pythonenv.Activate()
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+}
+
+// trimVariables removes the carriage return that an env file with CRLF line ends leaves in our variables. The
+// configuration ignores it, so the commands that read these variables themselves must ignore it too.
+func trimVariables() {
+	for _, entry := range os.Environ() {
+		name, value, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, "MAGNE_") {
+			_ = os.Setenv(name, strings.TrimRight(value, "\r\n")) // it fails only for a NUL byte
+		}
+	}
 }

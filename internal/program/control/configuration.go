@@ -24,7 +24,22 @@ type Configuration struct {
 	// TunnelURL, if not empty, is the URL with which to log in to the broker through the control socket.
 	TunnelURL string `json:"tunnel_url,omitempty"`
 
-	TaskQueues map[string]string `json:"task_queues,omitempty"` // the queue of each task, after `run PROGRAM`
+	TaskQueues map[string]string `json:"task_queues,omitempty"` // the queue of each task of a worker program, as far as it is known
+}
+
+// AddTaskQueues makes s.Configuration take the tasks' queues from announced, unless it knows them itself.
+func (s *Source) AddTaskQueues(announced func() map[string]string) {
+	read := s.Configuration
+	if read == nil {
+		return
+	}
+	s.Configuration = func() (*Configuration, error) {
+		c, err := read()
+		if err == nil && len(c.TaskQueues) == 0 {
+			c.TaskQueues = announced()
+		}
+		return c, err
+	}
 }
 
 func (h *handlers) configuration(w http.ResponseWriter, _ *http.Request) {

@@ -26,7 +26,7 @@ const maxPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 // Further instances listen on numbered paths beside it; see FreeSocket and Find. UsableSocket replaces a
 // path that cannot be used. getenv is os.Getenv outside tests.
 func DefaultSocket(getenv func(string) string) string {
-	if state := getenv(statedir.Variable); state != "" {
+	if state := strings.TrimRight(getenv(statedir.Variable), "\r\n"); state != "" {
 		return statedir.Dir(state).Socket(statedir.SocketName)
 	}
 	dir := getenv("XDG_RUNTIME_DIR")

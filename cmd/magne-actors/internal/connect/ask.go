@@ -51,7 +51,6 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	f.asked = true
 	f.Socket = socket
 	f.only = c.SocketOnly
-	f.TaskQueues = c.TaskQueues
 	f.tunnel = c.TunnelURL
 	f.Library = c.Library
 	c.Environment = mergeEnvironments(c, os.Environ())
@@ -64,6 +63,23 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 		err = nil // errors such as relative paths that do not resolve here only matter to the instance
 	}
 	return file, err
+}
+
+// QueueOfTask asks the instance that runs q.File for the queue of a task. It returns "" if no instance answers,
+// or if the instance does not know the queue.
+func (q *Broker) QueueOfTask(ctx context.Context, task string) string {
+	client := control.Client{Socket: q.Flags.Socket}
+	if client.Socket == "" {
+		var err error
+		if client, err = FindInstance(ctx, q.File); err != nil {
+			return ""
+		}
+	}
+	c, err := client.Configuration(ctx)
+	if err != nil {
+		return ""
+	}
+	return c.TaskQueues[task]
 }
 
 // mergeEnvironments adds the caller's variables to the instance's, because an application may need them to be

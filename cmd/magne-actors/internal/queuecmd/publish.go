@@ -170,7 +170,10 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 	if file == nil { // only MAGNE_BROKER_URL is known
 		return targetFromFlags(f, at.Dialer, name)
 	}
-	pool, err := choosePool(file, cmp.Or(f.queue, f.where.TaskQueues[name]), name)
+	pool, err := choosePool(file, f.queue, name)
+	if errors.Is(err, errSeveralPrograms) {
+		pool, err = choosePool(file, at.QueueOfTask(ctx, name), name)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -231,6 +234,9 @@ func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 	return workerProgramPool(f, name)
 }
 
+// errSeveralPrograms means that the configuration alone does not say which pool has a task.
+var errSeveralPrograms = errors.New("several pools may have the task")
+
 // workerProgramPool returns the pool for a task that no pool lists. The configuration does not say
 // which tasks a worker program defines, so this succeeds only if a single pool can be meant.
 func workerProgramPool(f *config.File, name string) (*config.Pool, error) {
@@ -253,7 +259,7 @@ func workerProgramPool(f *config.File, name string) (*config.Pool, error) {
 		}
 		return nil, exit.UsageError(err, "use --queue to publish it anyway")
 	case len(queues)+others > 1:
-		return nil, exit.UsageError(err, "if a worker program defines it, choose the pool's queue with --queue: %s", strings.Join(queues, ", "))
+		return nil, exit.UsageError(fmt.Errorf("%w %q", errSeveralPrograms, name), "check its name, or choose the queue with --queue: %s", strings.Join(queues, ", "))
 	}
 	return found, nil
 }

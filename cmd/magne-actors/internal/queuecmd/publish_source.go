@@ -16,8 +16,10 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // messages returns the messages to publish, their number (-1 if unknown), and a function that closes
@@ -75,6 +77,9 @@ func argList(args []string) (json.RawMessage, error) {
 		if !utf8.ValidString(a) { // encoding/json would silently replace the invalid bytes
 			return nil, exit.UsageError(fmt.Errorf("argument %d of the job is not UTF-8", i+1), "set the terminal or the script to UTF-8")
 		}
+		if isTooDeep(a) {
+			return nil, exit.UsageError(fmt.Errorf("argument %d of the job is nested deeper than %d levels", i+1, codec.MaxDepth), "flatten it")
+		}
 		list[i] = argValue(a)
 	}
 	return json.Marshal(list)
@@ -93,12 +98,21 @@ func namedArgs(pairs []string) (json.RawMessage, error) {
 			return nil, exit.UsageError(fmt.Errorf("named argument %d is not UTF-8", i+1), "set the terminal or the script to UTF-8")
 		case !found || name == "":
 			return nil, exit.UsageError(fmt.Errorf("named argument %d is not NAME=VALUE", i+1), "write it like --kwarg width=640")
+		case isTooDeep(value):
+			return nil, exit.UsageError(fmt.Errorf("named argument %d is nested deeper than %d levels", i+1, codec.MaxDepth), "flatten it")
 		case named[name] != nil:
 			return nil, exit.UsageError(fmt.Errorf("the named argument %q is given twice", name), "remove one of them")
 		}
 		named[name] = argValue(value)
 	}
 	return json.Marshal(named)
+}
+
+// isTooDeep reports whether encoding/json refuses text only for its depth. argValue would take it for a string.
+func isTooDeep(text string) bool {
+	b := []byte(strings.TrimSpace(text))
+	first := rawjson.At(b, 0)
+	return (first == '[' || first == '{') && !json.Valid(b) && rawjson.Check(b, first, len(b)) == nil
 }
 
 // argValue returns text if it is valid JSON, and otherwise text as a JSON string.

@@ -183,3 +183,14 @@ func TestLongWaitIsExplained(t *testing.T) {
 		}
 	})
 }
+
+func TestAnArgumentThatIsTooDeepIsNotSentAsText(t *testing.T) {
+	opened := strings.Repeat("[", 30_000)
+	for text, refused := range map[string]bool{opened + strings.Repeat("]", 30_000): true, opened: false, "[draft] title": false, "[1]": false, "": false} {
+		_, errList := argList([]string{text})
+		_, errNamed := namedArgs([]string{"a=" + text})
+		if (errList != nil) != refused || (errNamed != nil) != refused {
+			t.Errorf("%.20s: got %v and %v, want refused = %t", text, errList, errNamed, refused)
+		}
+	}
+}

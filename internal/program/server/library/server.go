@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -141,7 +142,7 @@ func (s *Server) Serve(ctx context.Context, socket string, gate *web.Gate) error
 	defer s.serving.Store(false)
 	defer s.clearFindings()
 	src := s.source
-	if socket = cmp.Or(socket, os.Getenv("MAGNE_CONTROL_SOCKET")); socket == "" {
+	if socket = cmp.Or(socket, strings.TrimRight(os.Getenv("MAGNE_CONTROL_SOCKET"), "\r\n")); socket == "" {
 		socket = control.DefaultSocket(os.Getenv)
 		src.Origin = control.NewOrigin("-")
 		src.SharedSocket = true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -176,6 +177,19 @@ func (g *Group) Tasks() ([]control.Task, error) {
 	}
 	slices.SortStableFunc(all, func(a, b control.Task) int { return a.Since.Compare(b.Since) })
 	return all, joined(late)
+}
+
+// TaskQueues returns the queues of the tasks, as far as the replicas that answer know them.
+func (g *Group) TaskQueues() map[string]string {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+	defer cancel()
+	all := map[string]string{}
+	for _, a := range each(g.replicas, func(m *replica) (*control.Configuration, error) { return m.client.Configuration(ctx) }) {
+		if a.err == nil {
+			maps.Copy(all, a.value.TaskQueues)
+		}
+	}
+	return all
 }
 
 // RelabelTask adds the replica's number to the task's worker id. It also adds it to a task id that
