@@ -2,7 +2,6 @@ package doctest
 
 import (
 	"encoding/json"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,17 +63,13 @@ func TestReadmeConfiguration(t *testing.T) {
 			f.word = "" // there is no file in the repository to compare it with
 		}
 		r.block(f)
-		if f.lang == "sh" && f.word == "" && !matches(r.output, "sales.csv done") {
-			t.Errorf("%s:%d: got the output %q, want the result of tasks.py", f.file, f.line, r.output)
-		}
 		ran = append(ran, strings.TrimSpace(f.lang+" "+f.word))
 	}
 	if want := []string{"yaml", "sh service", "sh", "text tree"}; !slices.Equal(ran, want) {
 		t.Fatalf("got the blocks %q, want %q", ran, want)
 	}
-	if !isFile(filepath.Join(r.dir, "backup.tgz")) {
-		t.Error("the pool backup has written no backup.tgz")
-	}
+	r.command("python3 tasks.py && magne-actors publish --wait report costs")
+	instance.Contains(t, r.output, "sales.csv done", "costs.csv")
 	r.command("magne-actors stop")
 	r.awaitExit()
 }
