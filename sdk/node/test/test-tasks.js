@@ -151,3 +151,9 @@ test('a name that no job can have gets a warning', (t) => {
   assert.equal(warn.mock.callCount(), 1)
   assert.match(String(warn.mock.calls[0].arguments[0]), /^task "daily report": want a name of .*rename it$/)
 })
+
+test('an overlong task name is shortened in the error', async () => {
+  const fake = Jobs.fake({ queue: 'q' })
+  await fake.send('x'.repeat(255))
+  await assert.rejects(async () => fake.send('x'.repeat(256)), /task "x{79}: want a name of up to 255 /)
+})

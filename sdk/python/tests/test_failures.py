@@ -7,6 +7,12 @@ from magne_worker import _traceback
 
 
 class Failures(unittest.TestCase):
+    def test_an_overlong_task_name_is_shortened_in_the_error(self) -> None:
+        fake = Jobs.fake("q")
+        fake.send("x" * 255)
+        with self.assertRaisesRegex(ValueError, "^task 'x{79}: want a name of up to 255 "):
+            fake.send("x" * 256)
+
     def test_the_fake_gives_the_same_reason_as_an_instance(self) -> None:
         self.check_reason(Discard("no"), RetryPolicy(), "discarded")
         self.check_reason(IndexError("no"), RetryPolicy(discard_on=[LookupError]), "discarded")
