@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import ssl
 import time
 from typing import Any, AsyncContextManager, AsyncIterator, Callable, Dict, List, Optional, Sequence
@@ -94,6 +95,7 @@ class Connection:
         self._published = 0
         self._channel: Any = None
         self._closing = False
+        _hide_pika_info()
         self._pika = connect(
             parameters,
             on_open_callback=self._on_open,
@@ -255,6 +257,13 @@ class Connection:
         lost = error if isinstance(error, Lost) else Lost(f"the broker closed the channel: {error}")
         for pending in [*confirms, *self.replies.values(), self._unblocked]:
             pending.end(lost)
+
+
+def _hide_pika_info() -> None:
+    """pika logs over a dozen lines at INFO for each connection. Hide them, unless its logger has its own level."""
+    logger = logging.getLogger("pika")
+    if logger.level == logging.NOTSET and logger.getEffectiveLevel() == logging.INFO:
+        logger.setLevel(logging.WARNING)
 
 
 def _refused(confirms: List[Confirm], reason: str) -> List[Confirm]:

@@ -1,0 +1,74 @@
+"""Which connections a blocking sender keeps, and what pika logs about them."""
+
+import logging
+import unittest
+from typing import Any, List
+from unittest import mock
+
+try:
+    from magne_actors._amqp import connection, connection_pool
+except ImportError:
+    raise unittest.SkipTest("needs pika") from None
+
+from magne_actors import _url
+
+
+class FakeConnection:
+    def __init__(self, parameters: Any) -> None:
+        self.is_open = True
+
+    def alive(self) -> bool:
+        return self.is_open
+
+    def close(self) -> None:
+        self.is_open = False
+
+
+class IdleConnections(unittest.TestCase):
+    def setUp(self) -> None:
+        self.now = 0
+        clock = mock.Mock(monotonic=lambda: self.now)
+        patch = mock.patch.multiple(connection_pool, BlockingConnection=FakeConnection, time=clock)
+        patch.start()
+        self.addCleanup(patch.stop)
+        self.pool = connection_pool.BlockingPool(_url.parse("amqp://broker.invalid/"), 1)
+
+    def send_at_once(self, count: int) -> List[Any]:
+        used = [self.pool.take(0) for _ in range(count)]
+        for each in used:
+            self.pool.release(each)
+        return used
+
+    def test_the_connections_of_a_burst_are_closed(self) -> None:
+        burst = self.send_at_once(150)
+        for self.now, want in (0, 32), (29, 32), (30, 1):
+            self.send_at_once(1)
+            self.assertEqual(sum(each.is_open for each in burst), want)
+
+    def test_repeated_small_bursts_reuse_their_connections(self) -> None:
+        first = self.send_at_once(32)
+        for self.now in range(0, 100, 20):
+            self.assertCountEqual(self.send_at_once(32), first)
+
+    def test_many_busy_threads_keep_their_connections(self) -> None:
+        busy = [self.pool.take(0) for _ in range(64)]
+        for self.now, each in enumerate(busy):
+            self.pool.release(each)
+            self.assertIs(self.pool.take(0), each)
+
+
+class PikaLog(unittest.TestCase):
+    def test_only_an_inherited_level_of_info_is_raised(self) -> None:
+        pika = logging.getLogger("pika")
+        for logger in logging.root, pika:
+            self.addCleanup(logger.setLevel, logger.level)
+        for root, own, want in (
+            ("INFO", "NOTSET", logging.WARNING),
+            ("INFO", "INFO", logging.INFO),
+            ("DEBUG", "NOTSET", logging.DEBUG),
+            ("CRITICAL", "NOTSET", logging.CRITICAL),
+        ):
+            logging.root.setLevel(root)
+            pika.setLevel(own)
+            connection.Connection(mock.Mock(), None, None)
+            self.assertEqual(pika.getEffectiveLevel(), want, (root, own))
