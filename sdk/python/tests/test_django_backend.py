@@ -1,0 +1,33 @@
+"""The backend for django.tasks, in its own process because Django's settings are global."""
+
+import subprocess
+import unittest
+
+from .test_celery import python_with
+from .test_magne_worker import SDK_DIR
+
+WITHOUT_DECORATOR = """
+from django.conf import settings
+from django.tasks import Task, task
+from magne_actors import Status
+
+settings.configure(TASKS={"default": {"BACKEND": "magne_actors.django.backend.Backend"}})
+
+def send_invoice(n): pass
+def refuse(self): raise ValueError("as in Django 6.1, the function's path must name a Task")
+Task.__reduce__ = refuse
+
+invoice = task(send_invoice)
+backend = invoice.get_backend()
+with backend.jobs.use_fake() as fake:
+    result = invoice.enqueue(7)
+moved = backend.to_result(invoice, Status(result.id, "running", queue="other"))
+print(fake.sent[0].task, result.task == invoice, moved.task.queue_name, invoice.queue_name)
+"""
+
+
+class Backend(unittest.TestCase):
+    def test_a_task_can_have_another_name_than_its_function(self) -> None:
+        python = python_with("django.tasks", needed=False)
+        run = subprocess.run([python, "-B", "-c", WITHOUT_DECORATOR], cwd=SDK_DIR, capture_output=True, text=True)
+        self.assertEqual(run.stdout, "__main__.send_invoice True other default\n", run.stderr)
