@@ -229,6 +229,23 @@ class Tasks(CeleryCase):
             settled, head, _ = answer(s)
             self.assertEqual((settled, head["t"]), (name == "raises", want), what)
 
+    def test_celery_decides_what_a_final_rejection_stores(self):
+        s = self.worker("""
+            from celery.worker.request import Request
+            from kombu.exceptions import OperationalError
+            def on_failure(self, info, **_):  # as after Celery 5.6
+                self.task.backend.mark_as_failure(self.id, getattr(info.exception, "exc", info.exception))
+            Request.on_failure = on_failure
+        """)
+        for name, what, want in ("late", "exec('raise Reject()')", "error"), ("raises", "Reject()", "ok"):
+            task = send(s, name, what)
+            self.assertEqual(answer(s)[1]["t"], want)
+            self.assertEqual(self.result(task), ("FAILURE", "Reject"))
+        for arguments in "requeue=True", "OperationalError()":
+            task = send(s, "late", f"exec('raise Reject({arguments})')")
+            answer(s)
+            self.assertRaises(FileNotFoundError, self.result, task)
+
     def test_retry_and_chain(self):
         s = self.worker()
         task = send(s, "raises", "self.retry(countdown=5)")
@@ -260,6 +277,7 @@ class Tasks(CeleryCase):
         self.assertEqual(self.result(task), ("FAILURE", "NotRegistered"))
 
     def test_formats(self):
+        self.python = python_with("celery, yaml")
         s = self.worker("    app.conf.accept_content = ['json', 'yaml']")
         headers = {"task": "proj.add", "id": "x"}
         for properties, more, body in (
@@ -302,6 +320,7 @@ class Tasks(CeleryCase):
         self.assertIn("name a task", answer(s)[1]["msg"])
 
     def test_eta_that_only_celery_can_read(self):
+        self.python = python_with("celery, yaml")
         s = self.worker("    app.conf.accept_content = ['json', 'yaml']")
         for year, want in (2999, "retry"), (2020, "ok"):
             raw(
@@ -538,6 +557,7 @@ class Process(CeleryCase):
         self.assertEqual(self.notes(), ["handled"])
 
     def test_calls_of_the_companion(self):
+        self.python = python_with("celery, yaml")
         s = self.worker(
             """
             from celery.worker.control import inspect_command

@@ -181,6 +181,14 @@ def _broker_unreachable(error: BaseException) -> bool:
     return any(isinstance(cause, OperationalError) for cause in magne_worker._causes(error))
 
 
+def _is_final_rejection(info: Any) -> bool:
+    """Whether the task has raised Reject(requeue=False). After Celery 5.6, Request.on_failure then stores FAILURE.
+
+    Celery also raises it if a retry cannot be published. That does not count, because errbacks would need the broker.
+    """
+    return info.state == "REJECTED" and not info.retval.requeue and not isinstance(info.retval.reason, OperationalError)
+
+
 def _load_large(body: bytes) -> Any:
     """Decode JSON like kombu's decoder, which restores dates and registered types, but skip its slow scan of long
     strings.
@@ -368,7 +376,7 @@ class Worker:
 
     def _not_done(self, id: int, task: Task, request: Dict[str, Any], result: Any, info: Any) -> bytes:
         """Return the reply for a task that raised an exception, which Celery has already recorded."""
-        if task.task.Request != _REQUEST:
+        if task.task.Request != _REQUEST or _is_final_rejection(info):
             self._request(task, request).on_failure(result, return_ok=True)
         if info.state == "RETRY" and isinstance(info.retval, BaseException):
             body = traceback_body(str(getattr(result, "traceback", ""))) if self._records else b""
