@@ -22,13 +22,17 @@ import dramatiq
 from dramatiq.common import q_name
 from dramatiq.errors import ConnectionClosed
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
-from dramatiq.worker import _ConsumerThread, _WorkerThread
 
 import magne_worker
 from magne_actors._frameworks import declarations
 from magne_actors._frameworks.link import Link, done, failure, later, not_run, retried, traceback_body
 from magne_actors._frameworks.make_pool import make_pool
 from magne_actors._frameworks.pool import Pool, Readers, Serial
+
+try:
+    from dramatiq.worker import ConsumerThread, WorkerThread
+except ImportError:  # before Dramatiq 2.0
+    from dramatiq.worker import _ConsumerThread as ConsumerThread, _WorkerThread as WorkerThread
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -285,7 +289,7 @@ class Answers:
         )
 
 
-class Thread(_WorkerThread):
+class Thread(WorkerThread):
     """A worker thread of Dramatiq. It is never started: a thread or greenlet of the pool calls it."""
 
     def process_message(self, message: Any) -> None:
@@ -299,7 +303,7 @@ class Thread(_WorkerThread):
             _here.result = None
 
 
-class Consumers(Dict[str, _ConsumerThread]):
+class Consumers(Dict[str, ConsumerThread]):
     """Dramatiq's consumer threads by queue name. They are never started, and only dispatch messages
     and send replies.
 
@@ -310,9 +314,9 @@ class Consumers(Dict[str, _ConsumerThread]):
         super().__init__()
         self._worker = worker
 
-    def __missing__(self, queue: str) -> _ConsumerThread:
+    def __missing__(self, queue: str) -> ConsumerThread:
         worker = self._worker
-        consumer = _ConsumerThread(
+        consumer = ConsumerThread(
             broker=worker.broker,
             queue_name=queue,
             prefetch=1,
