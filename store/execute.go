@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/database/pooler"
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
 
 // This file runs statements. session.go has the connection on which SQLite's writes run.
@@ -39,7 +40,7 @@ func (s *Store) query(ctx context.Context, send sender, st statement) error {
 
 // queryError prefers the error of ctx, because each driver reports a timeout in its own way.
 func queryError(ctx context.Context, err error) error {
-	if errors.Is(err, pooler.ErrNoConnection) {
+	if errors.Is(err, pooler.ErrNoConnection) || sqlstate.Is(err, sqlstate.TooManyConnections) {
 		return err
 	}
 	return cmp.Or(ctx.Err(), err)

@@ -32,16 +32,18 @@ func Open(rawURL string, o Options) (*sql.DB, error) {
 		return nil, err
 	}
 	open := openPostgres
+	connections := postgresConnections(rawURL)
 	if u.Path != "" {
 		open = openSQLite
+		connections = maxConnections
 		rawURL = u.Path
 	}
 	db, err := open(rawURL, o)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", u, err)
 	}
-	db.SetMaxOpenConns(maxConnections)
-	db.SetMaxIdleConns(maxConnections)
+	db.SetMaxOpenConns(connections)
+	db.SetMaxIdleConns(connections)
 	db.SetConnMaxIdleTime(time.Minute)
 	return db, nil
 }

@@ -14,7 +14,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
+
+// postgresLifetime is the age at which a connection is closed. The regular checks keep it from ever being idle.
+const postgresLifetime = 5 * time.Minute
 
 func openPostgres(rawURL string, o Options) (*sql.DB, error) {
 	config, err := postgresConfig(rawURL)
@@ -35,9 +39,13 @@ func openPostgres(rawURL string, o Options) (*sql.DB, error) {
 		}
 		return err
 	})
-	db := sql.OpenDB(postgresConnector{Connector: stdlib.GetConnector(*config, reread), mayPrepare: !choosesMode(rawURL)})
-	db.SetConnMaxLifetime(5 * time.Minute) // the regular checks keep connections from ever being idle
-	return db, nil
+	return postgresPool(stdlib.GetConnector(*config, reread), !choosesMode(rawURL)), nil
+}
+
+func postgresPool(connector driver.Connector, mayPrepare bool) *sql.DB {
+	c := &postgresConnector{Connector: connector, mayPrepare: mayPrepare}
+	c.pool = sql.OpenDB(c)
+	return c.pool
 }
 
 func postgresConfig(rawURL string) (*pgx.ConnConfig, error) {
@@ -72,8 +80,10 @@ func postgresConfig(rawURL string) (*pgx.ConnConfig, error) {
 func choosesMode(rawURL string) bool { return strings.Contains(rawURL, "default_query_exec_mode=") }
 
 // postgresConnector shortens pgx's connection errors, which appear in warnings and in replies to clients.
+// It also sets the lifetime of the pool's connections.
 type postgresConnector struct {
 	driver.Connector
+	pool       *sql.DB
 	mayPrepare bool
 }
 
@@ -93,9 +103,13 @@ func (d postgresDriver) MayPrepare() bool { return d.mayPrepare }
 
 func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
+	if sqlstate.Is(err, sqlstate.TooManyConnections) {
+		c.pool.SetConnMaxLifetime(0) // another client would take the place of a connection that is closed
+	}
 	if err != nil {
 		return nil, connectError{err}
 	}
+	c.pool.SetConnMaxLifetime(postgresLifetime)
 	return conn, nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -40,4 +42,16 @@ func adaptParameters(config *pgx.ConnConfig) error {
 		delete(parameters, name)
 	}
 	return nil
+}
+
+// postgresConnections returns the size of the connection pool. The URL's pool_max_conns can only lower it, and an
+// invalid value is ignored, because the URL may have been written for an application's own pool.
+func postgresConnections(rawURL string) int {
+	_, query, _ := strings.Cut(rawURL, "?")
+	parameters, _ := url.ParseQuery(query) // it returns the valid parameters despite an error
+	n, err := strconv.Atoi(parameters.Get("pool_max_conns"))
+	if err != nil || n < 1 {
+		return maxConnections
+	}
+	return min(n, maxConnections)
 }

@@ -46,6 +46,7 @@ func TestPostgres(t *testing.T) {
 	t.Run("pq", func(t *testing.T) { testPQ(t, server.URL, admin) })
 	t.Run("synchronous_commit", func(t *testing.T) { testSynchronousCommit(t, server.URL, admin) })
 	t.Run("defaults", func(t *testing.T) { testPostgresDefaults(t, server.URL, admin) })
+	t.Run("connection limits", func(t *testing.T) { testConnectionLimits(t, server.URL, admin) })
 	t.Run("the encoding is not UTF-8", func(t *testing.T) {
 		exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
 		_, err := store.Open(t.Context(), open(t, server.URL+"&dbname=ascii"), store.Options{})

@@ -69,7 +69,7 @@ func (db *DB) Conn(ctx context.Context) (*sql.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	conn, err := db.DB.Conn(ctx)
+	conn, err := db.acquire(ctx)
 	if errors.Is(err, context.DeadlineExceeded) && !db.isConfigured() {
 		return nil, fmt.Errorf("%w: %w", ErrNoConnection, err)
 	}

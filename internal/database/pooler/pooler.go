@@ -21,6 +21,9 @@ type DB struct {
 	// unpreparedUntil is the Unix time until which QueryPrepared does not prepare its statements.
 	unpreparedUntil atomic.Int64
 	overrides       overrides
+
+	refused atomic.Pointer[refusal] // the latest one, or nil
+	turn    chan struct{}           // capacity 1; awaitIdle sends and receives, so that statements wait in order
 }
 
 // options go before the arguments of a statement. prepared is nil if no statement may be prepared.
@@ -31,7 +34,7 @@ type options struct{ plain, prepared []any }
 type Preparer interface{ MayPrepare() bool }
 
 // Wrap returns a DB. It does not connect.
-func Wrap(db *sql.DB) *DB { return &DB{DB: db} }
+func Wrap(db *sql.DB) *DB { return &DB{DB: db, turn: make(chan struct{}, 1)} }
 
 // ExecContext is like the method of sql.DB.
 func (db *DB) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {

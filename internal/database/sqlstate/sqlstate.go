@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// TooManyConnections is the code with which PostgreSQL refuses a connection above the limit of the server, the
+// database or the role.
+const TooManyConnections = "53300"
+
 // Is reports whether err is an error of PostgreSQL with this code, such as "42P01".
 func Is(err error, code string) bool {
 	if e, ok := errors.AsType[stateError](err); ok {

@@ -1,0 +1,58 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/outbox"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
+	// The limit does not apply to a superuser. A role uses the schema of its name by default.
+	limitedTo := func(t *testing.T, role string, connections int) string {
+		exec(t, admin, fmt.Sprintf("CREATE ROLE %s LOGIN CONNECTION LIMIT %d; CREATE SCHEMA AUTHORIZATION %[1]s", role, connections))
+		return url + "&user=" + role
+	}
+	t.Run("the server allows one connection", func(t *testing.T) {
+		testJobsOnOneConnection(t, open(t, limitedTo(t, "one", 1)))
+	})
+	t.Run("the server allows a Go program one connection", func(t *testing.T) {
+		testJobsOnOneConnection(t, openWith(t, "pgx", limitedTo(t, "one_for_go", 1)))
+	})
+	t.Run("the URL allows one connection", func(t *testing.T) {
+		testJobsOnOneConnection(t, open(t, url+newSchema(t, admin)+"&pool_max_conns=1"))
+		testOutbox(t, open(t, url+newSchema(t, admin)+"&pool_max_conns=1"), outbox.PostgresSchema)
+	})
+	t.Run("the server allows no connection", func(t *testing.T) {
+		_, err := store.Open(t.Context(), open(t, limitedTo(t, "zero", 0)), store.Options{})
+		wantError(t, err, "too many connections")
+		instance.Contains(t, dbfault.StoreRemedy(err), "max_connections")
+		_, remedy := outbox.Explain(err)
+		instance.Contains(t, remedy, "max_connections")
+	})
+}
+
+func testJobsOnOneConnection(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	var jobs sync.WaitGroup
+	for i := range 20 {
+		jobs.Go(func() {
+			c, _, err := s.Claim(t.Context(), store.Job{ID: fmt.Sprint(i), Key: fmt.Sprint(i)})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			_, err = s.RecordStep(t.Context(), c, store.StepKey{Name: "pay", Kind: store.StepFunction}, 1, []byte("1"))
+			want(t, "the step's error", err, nil)
+			want(t, "the outcome is written", finish(s, c, store.Outcome{State: store.Done}), true)
+		})
+	}
+	jobs.Wait()
+	want(t, "the outage", s.Outage(), nil)
+	want(t, "finished jobs", must(s.Count(t.Context(), store.Filter{}))(t)[store.Done], 20)
+}
