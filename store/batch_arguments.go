@@ -27,7 +27,12 @@ func (b *batchStatement) with(d *dialect, batch []*change) statement {
 
 // jsonRows returns a JSON array with an array of values for each change.
 func jsonRows(batch []*change, values []func(*change) any) string {
-	text := make([]byte, 0, len(batch)*256)
+	size := 0 // with arguments of 2 KB, a buffer that need not grow halves the allocated bytes
+	for _, c := range batch {
+		_, bytes := c.identity()
+		size += bytes + 256
+	}
+	text := make([]byte, 0, size)
 	text = append(text, '[')
 	for i, c := range batch {
 		if i > 0 {
