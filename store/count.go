@@ -74,7 +74,7 @@ func (s *Store) count(ctx context.Context, f Filter, states ...State) (map[State
 }
 
 // waitingKind returns the SQL expression that says why the job of the waiting record j waits: 'throttled',
-// 'suspended', 'retrying', 'scheduled' or 'queued'.
+// 'suspended', 'retrying', 'scheduled', 'signalled' or 'queued'.
 //
 // A durable job that has been resumed is queued, although its record has not changed. A record without a queue and
 // a task has no due time, because only a signal has arrived. A snooze has an error, but is scheduled.
@@ -91,6 +91,7 @@ func (s *Store) waitingKind() string {
   WHEN j.until - j.updated >= %d THEN CASE WHEN %s THEN 'queued' ELSE 'suspended' END
   WHEN j.until > {now} AND j.error IS NOT NULL AND NOT %s THEN 'retrying'
   WHEN j.until > {now} AND COALESCE(j.queue, j.task) IS NOT NULL THEN 'scheduled'
+  WHEN j.until > j.updated AND COALESCE(j.queue, j.task) IS NULL THEN 'signalled'
   ELSE 'queued' END`, inBacklog, suspendedFor.Milliseconds(), resumed, isSnooze)
 }
 

@@ -18,6 +18,7 @@ const (
 	WaitingSuspended WaitingKind = "suspended" // a durable job that sleeps or waits
 	WaitingRetrying  WaitingKind = "retrying"  // has an error that is no snooze, and is due later
 	WaitingScheduled WaitingKind = "scheduled" // is due later
+	WaitingSignalled WaitingKind = "signalled" // only a signal has arrived, so the job may not exist
 	WaitingQueued    WaitingKind = "queued"
 )
 

@@ -65,6 +65,9 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	}
 	replacement(t, s, "queued")
 	started("running")
+	for _, id := range []string{"only-signal", "queued"} {
+		must(s.Signal(t.Context(), id, "paid", []byte("1")))(t)
+	}
 	failure := &store.Failure{Message: `failed with "snoozed":true`}
 	snoozed := started("snoozed")
 	r.NoteSnooze(snoozed, true)
@@ -81,12 +84,12 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	kindOf := map[string]durable.WaitingKind{
 		"queued": durable.WaitingQueued, "resumed": durable.WaitingQueued, "retry-due": durable.WaitingQueued, "later": durable.WaitingScheduled,
 		"retry": durable.WaitingRetrying, "sleeping": durable.WaitingSuspended, "limited": durable.WaitingThrottled, "running": "", "unknown": "",
-		"snoozed": durable.WaitingScheduled,
+		"snoozed": durable.WaitingScheduled, "only-signal": durable.WaitingSignalled,
 	}
 	for id, kind := range kindOf {
 		want(t, "the kind of "+id, must(r.WaitingKind(t.Context(), id))(t), kind)
 	}
-	for f, total := range map[store.Filter]int64{{}: 8, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
+	for f, total := range map[store.Filter]int64{{}: 9, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
 		counts := durable.WaitingRecords{}
 		for _, kinds := range must(r.SplitWaiting(t.Context(), f))(t) {
 			for kind, n := range kinds {
