@@ -149,3 +149,12 @@ func TestUnanswered(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestOnlyTheDefaultLoginIsNotRedacted(t *testing.T) {
+	for name, want := range map[string]string{"guest": "user 'guest'", "shop": "user '[secret]'"} {
+		login := []amqp091.Authentication{&amqp091.PlainAuth{Username: name, Password: name}}
+		if got := withoutSecrets(errors.New("user '"+name+"'"), login).Error(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -56,13 +56,14 @@ func (e *secretError) Error() string { return e.text }
 func (e *secretError) Unwrap() error { return e.error }
 
 // withoutSecrets redacts the password from the text of err. It leaves this package's fixed messages
-// unchanged: if the password were one of their words, the redaction would reveal it.
+// unchanged: if the password were one of their words, the redaction would reveal it. The default login,
+// guest with the password guest, is no secret, and the broker's errors name that user.
 func withoutSecrets(err error, login []amqp091.Authentication) error {
 	if errors.Is(err, errLoginClosed) || errors.Is(err, errMechanism) {
 		return err
 	}
 	for _, a := range login {
-		if p, ok := a.(*amqp091.PlainAuth); ok && len(p.Password) >= 4 {
+		if p, ok := a.(*amqp091.PlainAuth); ok && len(p.Password) >= 4 && !isDefaultLogin(p) {
 			if text := err.Error(); strings.Contains(text, p.Password) {
 				err = &secretError{err, strings.ReplaceAll(text, p.Password, "[secret]")}
 			}
@@ -70,3 +71,5 @@ func withoutSecrets(err error, login []amqp091.Authentication) error {
 	}
 	return err
 }
+
+func isDefaultLogin(p *amqp091.PlainAuth) bool { return p.Username == "guest" && p.Password == "guest" }

@@ -86,8 +86,9 @@ func (r *Result) shrinkLog() string {
 func LimitWarning(err error) supervisor.Warning {
 	return supervisor.Warning{
 		Kind: ConnectionLimit, Name: "broker",
-		Cause:  "Jobs run, but the broker has no connection to spare for the health checks, so some faults raise no warning: " + strings.TrimPrefix(err.Error(), "amqp: ") + ".",
-		Remedy: "Raise the broker's limit on connections, or run fewer instances. With control.probe_interval: 0s, each instance needs one connection less.",
+		Cause: "Jobs run, but the broker has no connection to spare for the health checks, so some faults raise no warning: " + strings.TrimPrefix(err.Error(), "amqp: ") + ".",
+		Remedy: "Raise the broker's limit on connections (broker.embedded.limits.connections for the embedded broker), or run fewer senders or instances. " +
+			"With control.probe_interval: 0s, each instance needs one connection less.",
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/brokerlimit"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -25,6 +26,10 @@ func BadURL() error {
 // Unreachable adds an exit status and advice to a failure to connect to the broker of f. f is nil if
 // the broker was given with --url.
 func Unreachable(f *config.File, err error) error {
+	if brokerlimit.Connections(err) {
+		return exit.Failed(exit.CodeUnreachable, err, "the broker is running, but has too many connections: close some, or raise its limit\n"+
+			"  (broker.embedded.limits.connections for the embedded broker)")
+	}
 	if f == nil || !f.Broker.IsEmbedded() {
 		switch {
 		case errors.Is(err, broker.ErrVhost):

@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -24,6 +26,13 @@ func TestATimeoutSaysThatTheCommandDidNotFinish(t *testing.T) {
 	}
 	if err := Within(t.Context(), time.Minute, declare); exit.Status(err) != exit.CodeError {
 		t.Errorf("before the deadline: got status %d and %v, want status 1", exit.Status(err), err)
+	}
+}
+
+func TestTheConnectionLimitGetsAHint(t *testing.T) {
+	err := &broker.ReplyError{Code: 530, Text: "NOT_ALLOWED - connection limit (3) is reached"}
+	for _, f := range []*config.File{nil, {}} {
+		wantHint(t, Unreachable(f, err), "broker.embedded.limits.connections")
 	}
 }
 
