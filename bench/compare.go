@@ -63,7 +63,7 @@ func (c *comparison) parse(args []string, w io.Writer) error {
 			return nil
 		})
 		fs.IntVar(&c.otherRuns, "other-runs", 0, "how often to measure the secondary rows, to which -runs does not apply (default: 1 with -work or -only, otherwise 0)")
-		fs.DurationVar(&c.idle, "idle", 5*time.Second, "how long the workload idle counts wake-ups, after it has waited half as long")
+		fs.DurationVar(&c.idle, "idle", time.Minute, "how long the workload idle counts wake-ups")
 		fs.DurationVar(&c.bound, "bound", 90*time.Second, "time limit of one run; a run that exceeds it is not repeated")
 		fs.DurationVar(&c.time, "time", 0, "do not start new runs after this much time (default: no limit)")
 		fs.StringVar(&c.file, "results", defaultResults, "results `file` to append to; runs that it already contains are skipped")

@@ -101,6 +101,21 @@ func TestCompareRunsOneshotJobs(t *testing.T) {
 	}
 }
 
+func TestBusyLoopRunsUntilTheTrialEnds(t *testing.T) {
+	testenv.Program(t, "setsid")
+	var l trialRun
+	if err := l.keepCoreBusy(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the loop uses CPU time", func() bool {
+		used, _ := l.busyLoop.cpu()
+		return used > 20*time.Millisecond
+	})
+	if err := l.cleanups[0](); err != nil || l.busyLoop.check() == nil {
+		t.Errorf("got the error %v and the processes %v, want neither", err, l.busyLoop.pids())
+	}
+}
+
 func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only bare,asynq -work sleep -n 1000 -bound 5s")

@@ -30,6 +30,7 @@ func workloads() []workload {
 		{report.IO, 2000, []int{0}},
 		{report.IODefault, 2000, []int{0}},
 		{report.Distant, 2000, []int{0}},
+		{report.BusyCore, 2000, []int{0}},
 		{report.Latency, 16, []int{1500}},
 		{report.OneSend, 16, []int{1000}},
 		{report.Wait, 16, []int{500}},
@@ -45,7 +46,7 @@ func workloads() []workload {
 func (w workload) sleeps() bool { return w.name == report.Sleep }
 
 func (w workload) waitsForIO() bool {
-	return w.name == report.IO || w.name == report.IODefault || w.name == report.Distant
+	return slices.Contains([]string{report.IO, report.IODefault, report.Distant, report.BusyCore}, w.name)
 }
 
 // live reports whether the jobs are sent at full speed while they run.

@@ -58,7 +58,7 @@ func ratios() []report.Ratio {
 func summaryRatios() (all []report.Ratio) {
 	add := func(work string, m report.Metric, ours string, others ...string) {
 		all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
-		if work != report.IODefault && slices.Contains(claimAheadSystems(), ours) {
+		if measuresClaimAhead(work) && slices.Contains(claimAheadSystems(), ours) {
 			all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours + claimAheadSuffix, Others: others})
 		}
 	}
@@ -73,6 +73,8 @@ func summaryRatios() (all []report.Ratio) {
 	add(report.Distant, report.Rate(), "distant-node", "io-bullmq")
 	add(report.Distant, report.Rate(), "distant-go", "io-river")
 	add(report.Distant, report.Rate(), "io-go-postgres", "io-river")
+	add(report.BusyCore, report.Rate(), "io-python", "io-dramatiq")
+	add(report.BusyCore, report.Rate(), "io-node", "io-bullmq")
 	add(report.Sleep, report.Seconds(), "magne-python", "celery-gevent")
 	add(report.Sleep, report.Seconds(), "magne-python", "dramatiq-gevent")
 	add(report.Sleep, report.Seconds(), "magne-go", "river")

@@ -14,7 +14,7 @@ type setup struct {
 	processes, slots int
 }
 
-// ioTargets returns the targets of the workloads IO, IODefault and Distant.
+// ioTargets returns the targets of the workloads IO, IODefault, Distant and BusyCore.
 func ioTargets() (all []*target) {
 	for _, c := range slices.Concat(ioPythonTargets(), ioNodeTargets(), ioGoTargets()) {
 		if c.works == nil {
@@ -22,6 +22,9 @@ func ioTargets() (all []*target) {
 			if slices.Contains(distantSystems(), c.Name) {
 				c.works = append(c.works, report.Distant)
 			}
+		}
+		if slices.Contains(busyCoreSystems(), c.Name) {
+			c.works = append(c.works, report.BusyCore)
 		}
 		if c.defaults.line != "" {
 			c.works = append(c.works, report.IODefault)
@@ -43,13 +46,15 @@ func claimAheadSystems() []string {
 // claimAheadSuffix ends the name of a target with claim_ahead.
 const claimAheadSuffix = "-claim-ahead"
 
-// withClaimAhead returns the target with claim_ahead. That is not a default, so it does not run IODefault.
+func measuresClaimAhead(work string) bool { return work == report.IO || work == report.Distant }
+
+// withClaimAhead returns the target with claim_ahead.
 func withClaimAhead(c target) *target {
 	c.Target = report.Target{
 		Name: c.Name + claimAheadSuffix, Label: c.Label + ", claim_ahead", WithoutClaimAhead: c.Name,
 		About: "The same with `claim_ahead`.",
 	}
-	c.works = slices.DeleteFunc(slices.Clone(c.works), func(work string) bool { return work == report.IODefault })
+	c.works = slices.DeleteFunc(slices.Clone(c.works), func(work string) bool { return !measuresClaimAhead(work) })
 	switch line := c.tuned.line; {
 	case strings.Contains(line, "magne-actors run -c "):
 		c.tuned.line = "MAGNE_POOLS_WORK_CLAIM_AHEAD=true " + line
@@ -72,7 +77,7 @@ func andClaimAhead(names ...string) (all []string) {
 	return all
 }
 
-// setup returns how the target runs in the workload IO, IODefault or Distant.
+// setup returns how the target runs in the workload IO, IODefault, Distant or BusyCore.
 func (t *trial) setup() setup {
 	if t.work.name == report.IODefault {
 		return t.target.defaults
@@ -84,6 +89,9 @@ func (t *trial) setup() setup {
 func distantSystems() []string {
 	return []string{"distant-python", "distant-python-no-records", "io-dramatiq", "distant-node", "io-bullmq", "distant-go", "io-go-postgres", "io-river"}
 }
+
+// busyCoreSystems returns the targets of the workload BusyCore.
+func busyCoreSystems() []string { return []string{"io-python", "io-dramatiq", "io-node", "io-bullmq"} }
 
 // recordedStore returns a quorum queue whose jobs have ids, which their records need.
 func recordedStore() store {

@@ -209,7 +209,7 @@ func (l *trialRun) countWrites(ctx context.Context, first int) error {
 // which shows that the workers were still waiting for them.
 func (l *trialRun) countWakeUps(ctx context.Context, first int) error {
 	all := l.withServers()
-	if err := pause(ctx, l.idle/2); err != nil { // let the timers of the start and of the first job expire
+	if err := pause(ctx, min(l.idle/2, 10*time.Second)); err != nil { // let the timers of the start and of the first job expire
 		return err
 	}
 	before, err := all.contextSwitches()

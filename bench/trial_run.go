@@ -31,6 +31,7 @@ type trialRun struct {
 	collector *collector   // nil unless the target exports spans
 	commands  []*exec.Cmd
 	workers   processGroup
+	busyLoop  processGroup
 	servers   []*server // the broker and the database
 	cleanups  []func() error
 	began     time.Time // when the workers were started, or after warmUp, when the first timed job was due
@@ -55,6 +56,9 @@ func (v *environment) runTrial(ctx context.Context, t *trial) (report.Run, error
 	}
 	l := &trialRun{trial: t, run: t.record()}
 	err := l.prepare(ctx, v)
+	if err == nil && t.work.name == report.BusyCore {
+		err = l.keepCoreBusy()
+	}
 	if err == nil {
 		err = l.measure(ctx)
 	}
@@ -65,6 +69,16 @@ func (v *environment) runTrial(ctx context.Context, t *trial) (report.Run, error
 		err = errors.Join(err, cleanup())
 	}
 	return l.run, err
+}
+
+// keepCoreBusy runs an endless loop until the trial or the benchmark ends. Like an unrelated program, the loop has
+// its own Unix session, because Linux may divide CPU time equally among sessions.
+func (l *trialRun) keepCoreBusy() error {
+	l.cleanups = append(l.cleanups, func() error {
+		defer l.busyLoop.kill()
+		return l.busyLoop.check() // the result is invalid if the loop has ended early
+	})
+	return l.busyLoop.start(exec.Command("setsid", "sh", "-c", "while kill -0 $PPID; do :; done"))
 }
 
 // prepare does the untimed setup: it starts the server, builds the commands and fills the queue.
@@ -400,7 +414,7 @@ func evaluate(r *report.Run, done []int64, began int64) {
 	r.Seconds = time.Duration(last - began).Seconds()
 	switch r.Work {
 	case report.Sleep, report.OneSend, report.Wait, report.Call, report.SendOptions, report.BatchOptions, report.Disk, report.Idle:
-	case report.IO, report.IODefault, report.Distant:
+	case report.IO, report.IODefault, report.Distant, report.BusyCore:
 		evaluateIO(r, done)
 	case report.Live, report.LiveSingle: // from the first send on, because the sender runs ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds

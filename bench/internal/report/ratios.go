@@ -108,6 +108,8 @@ func (s series) question() string {
 		return "jobs of 5 to 50 ms per second"
 	case Distant:
 		return "jobs of 5 to 50 ms per second, servers 5 ms away"
+	case BusyCore:
+		return "jobs of 5 to 50 ms per second, beside a busy core"
 	case IODefault:
 		return "default settings, " + s.metric.name
 	case LiveSingle:

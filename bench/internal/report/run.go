@@ -23,6 +23,7 @@ const (
 	IO         = "io"          // tasks that wait 5 to 50 ms and have a 2 KB argument, at equal concurrency
 	IODefault  = "io-default"  // the same, with each target's default settings
 	Distant    = "distant"     // like IO, with the broker and the database 5 ms away
+	BusyCore   = "busy-core"   // like IO, beside a program that keeps one core busy
 	LiveSingle = "live-single" // like Live, but 64 goroutines send one task in each call
 
 	Nested      = "nested"       // empty tasks with 100 KB of nested JSON
@@ -65,10 +66,10 @@ type Run struct {
 	SenderMicros float64 `json:"sender_cpu_us_per_task,omitempty"` // only if the workload times the sender's operations
 	PSSMiB       float64 `json:"pss_mib,omitempty"`                // peak memory of all the target's processes together
 
-	// Utilization is the rate of IO, IODefault or Distant, as a share of the rate that the concurrency allows.
+	// Utilization is the rate of IO or a workload like it, as a share of the rate that the concurrency allows.
 	Utilization float64 `json:"utilization,omitempty"`
 
-	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency, IO, IODefault and Distant: PSSMiB plus the broker and the database
+	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency, IO and the workloads like it: PSSMiB plus the broker and the database
 	WrittenKB   float64 `json:"written_kb_per_task,omitempty"`
 	WakeUpsPerS float64 `json:"wake_ups_per_s,omitempty"`
 

@@ -62,6 +62,7 @@ func (r *Report) sections() []section {
 		plain("Jobs of 5 to 50 ms, equal concurrency", "Python runs 16 jobs at a time, and Node.js and Go run 100.", IO, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
 		plain("Jobs of 5 to 50 ms, default settings", "", IODefault, 0, Rate(), utilization(), totalMemory(), Memory()),
 		plain("Jobs of 5 to 50 ms, servers 5 ms away", "A proxy adds 5 ms to each round trip between the workers and their broker or database.", Distant, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
+		plain("Jobs of 5 to 50 ms, beside a busy core", "Another program runs an endless loop meanwhile.", BusyCore, 0, Rate(), utilization(), CPU(), serverCPU()),
 		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), CPU(), Memory(), serverCPU()),
 		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), CPU(), Memory()),
 		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), CPU(), serverCPU(), Memory(), offered()),
