@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -26,8 +28,26 @@ func Stub[A, R any](r *Recorder, f magne.Func[A, R], do func(context.Context, A)
 	h := task.FuncResult(do)
 	if f.Durable {
 		h = r.durableStub(f.Name, h, f.Retry)
+	} else {
+		h = limitChildren(h)
 	}
 	r.stubs[stubKey{cmp.Or(f.Queue, f.Name), f.Name}] = h
+}
+
+// limitChildren applies the limit on child jobs to each run of h. Recorder.Context cannot do that,
+// because a test may use one context for many runs.
+func limitChildren(h task.Handler) task.HandlerFunc {
+	return func(ctx context.Context, m *task.Message) error {
+		to, _ := ctx.Value(task.SendKey{}).(task.Sender)
+		var sent atomic.Int64
+		limited := sender(func(j task.Job) (string, error) {
+			if sent.Add(1) > durable.MaxChildren {
+				return "", durable.ErrTooManyChildren
+			}
+			return to.Send(j)
+		})
+		return h.Handle(context.WithValue(ctx, task.SendKey{}, limited), m)
+	}
 }
 
 // Call implements magne.Caller. It records the job like Send, and runs its [Stub] once, without a

@@ -45,6 +45,7 @@ type durableJob struct {
 	waited   map[string]int         // by wait or backoff, the run that it suspends
 	sent     map[string]durable.Row // by the id of a child job
 	children []task.Job             // those of this run
+	unsent   int                    // how many of them no earlier run has sent
 }
 
 // durableStub returns a handler that runs h until its job has ended.
@@ -89,6 +90,12 @@ func (j *durableJob) begin(start durable.Start) {
 func (j *durableJob) Send(child task.Job) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if _, sent := j.sent[child.ID]; !sent {
+		if j.unsent == durable.MaxChildren {
+			return "", durable.ErrTooManyChildren
+		}
+		j.unsent++
+	}
 	j.children = append(j.children, child)
 	return child.ID, nil
 }
@@ -128,6 +135,7 @@ func (j *durableJob) RunStep(r task.StepRequest) (json.RawMessage, error) {
 		}
 		j.run++
 		j.children = nil
+		j.unsent = 0
 		j.start.Children = len(j.sent) > 0
 		j.used.Clear()
 		return json.Marshal(j.start)
@@ -214,8 +222,7 @@ func (j *durableJob) failed(r task.StepRequest) (json.RawMessage, error) {
 	counts[r.Name]++
 	j.used.Delete(string(task.StepBegin) + " " + r.Name)
 	if retried && counts[r.Name] <= retries {
-		unsent := slices.ContainsFunc(j.children, func(child task.Job) bool { return j.sent[child.ID].Name == "" })
-		backoff := durable.Backoff{Delay: cmp.Or(r.Timeout, j.backoff(own, counts[r.Name])), Earlier: earlier, MaxAttempts: attempts, UnsentJobs: unsent}
+		backoff := durable.Backoff{Delay: cmp.Or(r.Timeout, j.backoff(own, counts[r.Name])), Earlier: earlier, MaxAttempts: attempts, UnsentJobs: j.unsent > 0}
 		if !backoff.KeepsRun(hold) {
 			j.waited[durable.Operation(task.StepBegin, r.Name)] = j.run
 		}

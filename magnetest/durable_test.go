@@ -75,3 +75,31 @@ func TestDurableWaitsFollowTheClockOfSynctest(t *testing.T) {
 		}
 	})
 }
+
+func TestAStubMaySend1000NewChildJobsInEachRun(t *testing.T) {
+	for isDurable, want := range map[bool]int{false: 1000, true: 1002} {
+		fan := magne.Func[int, int]{Name: "fan", Durable: isDurable}
+		var r magnetest.Recorder
+		magnetest.Stub(&r, fan, func(ctx context.Context, count int) (int, error) {
+			for i := range count {
+				if _, err := task.Send(ctx, task.Job{Name: "child"}); err != nil {
+					return 0, fmt.Errorf("after %d jobs: %w", i, err)
+				}
+				if i != 1 {
+					continue
+				}
+				if err := task.Sleep(ctx, "pause", time.Hour); err != nil {
+					return 0, err
+				}
+			}
+			return count, nil
+		})
+		_, err := fan.Call(t.Context(), &r, want+1)
+		if text := fmt.Sprintf(`after %d jobs: task: send "child": a task may send`, want); !strings.Contains(fmt.Sprint(err), text) {
+			t.Errorf("durable %v: got %v, want an error with %q", isDurable, err, text)
+		}
+		if _, err := fan.Call(t.Context(), &r, want); err != nil {
+			t.Errorf("durable %v: got %v for %d jobs, want no error", isDurable, err, want)
+		}
+	}
+}

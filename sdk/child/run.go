@@ -198,7 +198,9 @@ type current struct {
 	pipeClosed <-chan struct{} // closed by the server when no more frames arrive
 	progress   progress
 	result     atomic.Pointer[result]
-	sent       atomic.Int64 // the number of child jobs sent so far
+	sent       atomic.Int64 // numbers the child jobs, including those whose send has failed
+	handedOver atomic.Int64 // the number of child jobs that the supervisor has got
+	isDurable  atomic.Bool
 	ended      atomic.Bool
 }
 

@@ -23,5 +23,13 @@ func (c *current) Send(j task.Job) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return j.ID, c.link.send(&mwp.Frame{Type: mwp.Send, ID: c.id, Body: body})
+	if err := c.link.send(&mwp.Frame{Type: mwp.Send, ID: c.id, Body: body}); err != nil {
+		return "", err
+	}
+	// The supervisor has got the job, so it fails the task even if the task ignores this error.
+	// For a durable task, only the supervisor knows which jobs are new.
+	if c.handedOver.Add(1) > durable.MaxChildren && !c.isDurable.Load() {
+		return "", task.Discard(durable.ErrTooManyChildren)
+	}
+	return j.ID, nil
 }

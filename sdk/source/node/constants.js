@@ -12,6 +12,7 @@ const HEADERS = 128 // the most headers that a job may have
 const DEFINITION = Symbol.for('magne-actors.definition') // marks what define() returns
 const TASKS = Symbol.for('magne-actors.tasks') // how Jobs.fake reaches the tasks of a Worker
 const QUEUE = Symbol.for('magne-actors.queue') // how a Worker reads the default queue and the limits of a Jobs
+const MAX_CHILDREN = 1000 // the new child jobs that an instance accepts from one run
 const HOOK = ':on_failure' // ends the task name of a failure hook
 const MEMBER = Symbol.for('magne-actors.member') // how gather reads what job() returns
 const ENDED = Symbol.for('magne-actors.ended') // how current() asks a Context whether its task has ended
@@ -41,6 +42,7 @@ module.exports = {
   HEADERS,
   HOOK,
   LONGEST,
+  MAX_CHILDREN,
   MEMBER,
   OPENTELEMETRY,
   OPTIONS,

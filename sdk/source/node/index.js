@@ -43,7 +43,7 @@ try {
     .createRequire(process.argv[1] ?? process.execPath)
 }
 const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION, shared } = require('./constants')
-const { Context, current, currentContext, storage } = require('./context')
+const { Context, checkChildCount, current, currentContext, storage } = require('./context')
 const { AFTER } = require('./durable')
 const { argument, encode } = require('./encoding')
 const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
@@ -78,6 +78,7 @@ const internal = {
   UNCONFIRMED,
   VERSION,
   argument,
+  checkChildCount,
   checkInput,
   checkOptions,
   checkText,

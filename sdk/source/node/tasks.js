@@ -167,7 +167,9 @@ function lostDate(sent, received, path) {
 /** @param {unknown} task */
 function checkName(task) {
   if (typeof task !== 'string' || !/^[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}$/.test(task)) {
-    throw new RangeError(`task ${JSON.stringify(task)?.slice(0, 80)}: want a name of up to 255 letters, digits and _.:/-<>`)
+    throw new RangeError(
+      `task ${JSON.stringify(task)?.slice(0, 80)}: want a name of up to 255 letters, digits and _.:/-<>`,
+    )
   }
 }
 
