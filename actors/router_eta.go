@@ -215,7 +215,7 @@ func (r *router) restorePrefetch() {
 		return
 	}
 	credit := r.pool.prefetchCount()
-	room := credit - (from.open - from.excluded) - len(from.consumer.Deliveries())
+	room := credit - (from.open - from.excluded) - int(from.buffered.Load()) - len(from.consumer.Deliveries())
 	if room <= 0 {
 		return
 	}

@@ -31,6 +31,7 @@ type subscriptionCase struct {
 	throttle Throttle
 	policy   task.Policy
 	waves    []wave // each is published when the one before has finished
+	backlog  bool   // all waves are published at once
 }
 
 // subscriptionResult is what the pool has done to finish all events.
@@ -45,7 +46,7 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := &throttled{T: t}
-		b, err := embedded.Open(embedded.Options{})
+		b, err := embedded.Open(embedded.Options{ConsumerTimeout: 30 * minute})
 		f.check(err)
 		defer b.Close()
 		session, err := amqp.Local(b.Dial).Dial(t.Context())
@@ -89,13 +90,18 @@ func (c subscriptionCase) run(t *testing.T, change func(*broker.Queue)) (r subsc
 
 		began := time.Now()
 		n := 0
-		for _, w := range c.waves {
+		unfinished := 0
+		for i, w := range c.waves {
 			for range w.events {
 				body := `{"N":` + strconv.Itoa(n) + `,"Takes":` + strconv.FormatInt(int64(w.takes), 10) + `}`
 				f.check(broker.PublishAndWait(ctx, session, &broker.Publication{RoutingKey: "work", Body: []byte(body)}))
 				n++
 			}
-			for range w.events {
+			unfinished += w.events
+			if c.backlog && i < len(c.waves)-1 {
+				continue
+			}
+			for ; unfinished > 0; unfinished-- {
 				<-finished
 			}
 		}
@@ -118,7 +124,6 @@ func TestAHealthyPoolKeepsItsSubscription(t *testing.T) {
 		"a limit of running":   {pool: Pool{Slots: 50}, throttle: Throttle{Running: 3}, waves: mixed},
 		"a task's limit":       {pool: Pool{Slots: 4}, policy: task.Policy{MaxRunning: 3}, waves: mixed},
 		"fair queuing":         {pool: Pool{Slots: 4, Fair: "task"}, waves: mixed},
-		"tasks of minutes":     {pool: Pool{Slots: 2}, waves: []wave{{9, 5 * minute}}},
 		"a rare long task":     {pool: Pool{Slots: 2}, waves: []wave{{1, 26 * minute}}},
 	}
 	queues := map[string]func(*broker.Queue){
@@ -165,12 +170,76 @@ func TestAFixedPrefetchKeepsTheOrder(t *testing.T) {
 	}
 }
 
-// The number of subscriptions varies, because the pump overestimates the age of a delivery that arrives just as
-// its pause ends. The durations in the other tests leave room for that.
 func TestLongTasksLowerAFixedPrefetch(t *testing.T) {
 	r := subscriptionCase{pool: Pool{Slots: 2}, waves: []wave{{12, 14 * minute}}}.run(t, asExisting)
-	if r.stats.High != 2 || len(r.order) != 12 {
-		t.Errorf("got high %d and %d runs, want 2 and 12", r.stats.High, len(r.order))
+	if r.subscriptions != 2 || r.stats.High != 2 || len(r.order) != 12 {
+		t.Errorf("got %d subscriptions, high %d and %d runs, want 2, 2 and 12", r.subscriptions, r.stats.High, len(r.order))
+	}
+}
+
+// backlogOf returns a pool with two slots, and a backlog of events that take those numbers of minutes.
+func backlogOf(minutes ...time.Duration) subscriptionCase {
+	c := subscriptionCase{pool: Pool{Slots: 2}, backlog: true}
+	for _, n := range minutes {
+		c.waves = append(c.waves, wave{1, n * minute})
+	}
+	return c
+}
+
+func asOwn(*broker.Queue) {}
+
+func withOneReturn(q *broker.Queue) {
+	asExisting(q)
+	q.Args["x-delivery-limit"] = int64(1)
+}
+
+func TestJobsOfUpTo25MinutesRunOnce(t *testing.T) {
+	for name, c := range map[string]subscriptionCase{
+		"13 and 19 minutes":  backlogOf(13, 13, 19, 19, 12, 12, 19, 19),
+		"25 minutes":         backlogOf(25, 25, 25, 25, 25, 25),
+		"at different times": backlogOf(25, 3, 22, 25, 16, 25, 25),
+	} {
+		for kind, change := range map[string]func(*broker.Queue){"own queue": asOwn, "delivery limit of 1": withOneReturn} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				r := c.run(t, change)
+				if want := len(c.waves); len(r.order) != want || r.stats.Acked != int64(want) || r.stats.Lost != 0 {
+					t.Errorf("got the runs %v, %d acks and %d timeouts, want one run and ack of each event", r.order, r.stats.Acked, r.stats.Lost)
+				}
+			})
+		}
+	}
+}
+
+func TestEventsOfUpTo9MinutesAreNotReturned(t *testing.T) {
+	for name, c := range map[string]subscriptionCase{
+		"5 minutes":          backlogOf(5, 5, 5, 5, 5, 5, 5, 5),
+		"9 minutes":          backlogOf(9, 9, 9, 9, 9, 9, 9, 9),
+		"at different times": backlogOf(8, 9, 9, 9, 9, 9, 9, 9),
+	} {
+		t.Run(name, func(t *testing.T) {
+			if r := c.run(t, withOneReturn); r.subscriptions != 1 || r.stats.Delivered != 8 {
+				t.Errorf("got %d subscriptions and %d deliveries, want 1 and 8", r.subscriptions, r.stats.Delivered)
+			}
+		})
+	}
+}
+
+func TestEarlyReturnsEndAfterALongJob(t *testing.T) {
+	subscriptions := func(events int) int {
+		c := backlogOf(20, 1)
+		c.waves = append(c.waves, wave{events, 7 * minute})
+		return c.run(t, asOwn).subscriptions
+	}
+	if few, many := subscriptions(12), subscriptions(24); many > few+1 { // a check may coincide with the end of a job
+		t.Errorf("got %d subscriptions for 12 later events and %d for 24, want no more", few, many)
+	}
+}
+
+func TestJobsThatAlwaysWaitAreNotReturnedEarly(t *testing.T) {
+	c := backlogOf(26, 0, 0)
+	c.pool = Pool{Slots: 1, High: 2}
+	if r := c.run(t, asOwn); r.subscriptions != 2 {
+		t.Errorf("got %d subscriptions, want 2", r.subscriptions)
 	}
 }
 

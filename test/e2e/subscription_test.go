@@ -132,3 +132,30 @@ func TestPausesLoseNoPrefetchedEventToAnUnknownDeliveryLimit(t *testing.T) {
 		a.Stop()
 	})
 }
+
+func TestEventsThatWaitBehindLongJobsSurviveADeliveryLimit(t *testing.T) {
+	t.Parallel()
+	_, address := testenv.SharedNode(t).VirtualHost(t)
+	r := instance.Dial(t, address)
+	r.Declare("work", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": int32(1)})
+	const events = 4
+	for i := range events {
+		r.Publish("work", amqp091.Publishing{Body: []byte(strconv.Itoa(i))})
+	}
+	e := instance.NewEndpoint(t)
+	e.Hold()
+	pools := instance.Hook("work", e.URL, "declare: existing\nevents: hook\nworkers: 2")
+	a := instance.Start(t, instance.Setup{URL: r.URL, Pools: pools, Env: []string{"MAGNE_BROKER_ACK_TIMEOUT=6s"}})
+	testenv.Eventually(t, "the waiting events have returned four times", func() (bool, any) {
+		log := a.Stderr.String()
+		return strings.Count(log, `"msg":"consuming"`) > 4, log
+	})
+	e.Release()
+	e.HasDone(t, events)
+	a.Stop()
+	for key, runs := range e.BegunRuns() {
+		if runs != 1 {
+			t.Errorf("got %d runs of the event %s, want 1", runs, key)
+		}
+	}
+}

@@ -139,10 +139,9 @@ func TestWatermarkNeverExceedsHighNorSleepsForEver(t *testing.T) {
 					}
 				})
 			}
-			never := make(chan struct{})
 			for range 20_000 {
-				if !w.Wait(never, never) {
-					t.Fatal("Wait gave up")
+				for w.Paused() {
+					<-w.Resumed()
 				}
 				w.Add()
 				flights <- struct{}{}
@@ -154,28 +153,6 @@ func TestWatermarkNeverExceedsHighNorSleepsForEver(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestWatermarkWaitEnds checks both ways out of a pause that is not over.
-func TestWatermarkWaitEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, stopped := range []bool{true, false} {
-			w := credit.NewWatermark(1, 0)
-			w.Add()
-			stop, dead := make(chan struct{}), make(chan struct{})
-			result := make(chan bool)
-			go func() { result <- w.Wait(stop, dead) }()
-			synctest.Wait()
-			if stopped {
-				close(stop)
-			} else {
-				close(dead)
-			}
-			if <-result {
-				t.Error("Wait = true while paused")
-			}
-		}
-	})
 }
 
 // TestBalancerModel compares the balancer with a scan over all workers.

@@ -8,7 +8,7 @@ import (
 // Watermark counts deliveries in flight with hysteresis: it pauses at High, and resumes when the
 // count has fallen to Low.
 //
-// One goroutine receives deliveries and raises the count (Wait, Add). Any goroutine may lower it
+// One goroutine receives deliveries and raises the count (Resumed, Add). Any goroutine may lower it
 // (Done). Counting before a delivery is passed on makes High exact. When the router did the counting,
 // the depth reached 21,000 to 85,000 with a High of 1000.
 //
@@ -22,7 +22,7 @@ type Watermark struct {
 	pauses    atomic.Int64
 	began     time.Time
 	pausedAt  atomic.Int64  // start of the latest pause in nanoseconds after began, which is immune to clock changes
-	wake      chan struct{} // capacity 1; Done sends, Wait receives; never closed
+	wake      chan struct{} // capacity 1; Done sends, the caller of Resumed receives; never closed
 }
 
 const pausedBit = 1
@@ -76,7 +76,7 @@ func (w *Watermark) step(old, depth, bit int64) bool {
 }
 
 // Add counts one delivery and reports whether that paused the intake. Only one
-// goroutine may call it, after Wait or while Add keeps returning false.
+// goroutine may call it, and only while the intake is not paused.
 func (w *Watermark) Add() (paused bool) {
 	for {
 		old := w.state.Load()
@@ -120,20 +120,9 @@ func (w *Watermark) Done(n int) {
 	}
 }
 
-// Wait blocks while the intake is paused. It returns false when one of the two
-// channels was closed first.
-func (w *Watermark) Wait(stop, dead <-chan struct{}) bool {
-	for w.Paused() {
-		select {
-		case <-w.wake: // may be left over from an earlier pause, so check again
-		case <-stop:
-			return false
-		case <-dead:
-			return false
-		}
-	}
-	return true
-}
+// Resumed returns a channel that has a value when a pause has ended. The value may be left over from an earlier
+// pause, so the receiver must check Paused again.
+func (w *Watermark) Resumed() <-chan struct{} { return w.wake }
 
 // Depth is the number of deliveries in flight.
 func (w *Watermark) Depth() int64 { return w.state.Load() >> 1 }
