@@ -84,3 +84,71 @@ func TestAFullPoolKeepsBufferedDeliveriesOnlyIfItOrdersJobs(t *testing.T) {
 		}
 	}
 }
+
+// stalledConsumer passes on the first three deliveries at once, and the others only when release is closed.
+type stalledConsumer struct {
+	broker.Consumer
+	out chan *broker.Delivery
+}
+
+func (c stalledConsumer) Deliveries() <-chan *broker.Delivery { return c.out }
+
+type stalledSession struct {
+	broker.Session
+	release chan struct{}
+}
+
+func (s stalledSession) Consume(ctx context.Context, src broker.Source) (broker.Consumer, error) {
+	c, err := s.Session.Consume(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	out := make(chan *broker.Delivery, src.Credit)
+	go func() {
+		defer close(out)
+		n := 0
+		for d := range c.Deliveries() {
+			n++
+			if n > 3 {
+				<-s.release
+			}
+			out <- d
+		}
+	}()
+	return stalledConsumer{c, out}, nil
+}
+
+func TestLateDeliveriesRunUnlessAPauseHasRequeuedEarlierOnes(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit, pause bool
+		requeued     int
+	}{
+		"a pause":                          {pause: true, requeued: 4},
+		"a new prefetch count":             {limit: true},
+		"a new prefetch count and a pause": {limit: true, pause: true, requeued: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				release := make(chan struct{})
+				r := start(t, Pool{Slots: 1, High: 8, Low: 7, Mux: naps(time.Minute)}, func(o *Options) {
+					o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return stalledSession{s, release} }}
+				})
+				r.put(5, "nap")
+				wait(time.Second)
+				if c.limit {
+					r.expect(r.system.Limit(t.Context(), "work", 9, 8))
+				}
+				if c.pause {
+					r.expect(r.system.Pause(t.Context(), "work"))
+					r.expect(r.system.Resume(t.Context(), "work"))
+				}
+				close(release)
+				wait(6 * time.Minute)
+				if got := r.broker.Settled(broker.Requeue); got != c.requeued || r.broker.Acked() != 5 {
+					t.Errorf("got %d requeued and %d acked, want %d and 5", got, r.broker.Acked(), c.requeued)
+				}
+				r.expect(r.finish())
+			})
+		})
+	}
+}
