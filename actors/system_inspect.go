@@ -269,7 +269,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	n.Queued = &queued
 	n.Queue = &supervisor.Queue{Name: p.Queue.Name, Messages: p.health.length.Load(), Prefetched: p.prefetched()}
 	n.Settled = &settled
-	if dead := p.counters.dead.Load(); dead > 0 {
+	if dead := p.counters.dead.Load() + p.counters.undelivered.Load(); dead > 0 {
 		n.Dead = &dead
 	}
 	var running, abandoned int64
@@ -291,6 +291,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 		n.CrashSignal = c.Signal
 	}
 	p.outcomes.interruptions.inspect(p.Name, n)
+	p.outcomes.unreached.inspect(n)
 	p.scaling.added.inspect(p.Name, n)
 	p.inspectIntake(n, paused)
 	n.Warnings = mergeWarnings(n.Warnings)

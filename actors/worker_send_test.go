@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -199,6 +200,36 @@ func TestUndeliverableChildJobsBecomeDeadLetters(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("reasons, and where a replay goes (-want +got):\n%s", diff)
 		}
+		r.expect(r.finish())
+	})
+}
+
+func TestUndeliveredChildJobsRaiseAWarningThatEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b choosy
+		b.errs.Store("to.gone", broker.ErrUnroutable)
+		r := start(t, fanning(succeed), b.install)
+		check := func(step, queues string, want ...string) {
+			t.Helper()
+			r.call(step, `{"task":"fan","args":[`+queues+`]}`)
+			wait(time.Minute)
+			text := fmt.Sprint(find(r.system.Tree(), "router:work").Warnings)
+			lacksOne := slices.ContainsFunc(want, func(queue string) bool { return !strings.Contains(text, `to the queue "`+queue) })
+			if lacksOne || strings.Count(text, "have become dead letters") != len(want) {
+				t.Errorf("%s: got %s, want warnings about %q", step, text, want)
+			}
+		}
+		check("healthy", `"to.a"`)
+		check("two queues", `"foreign","to.gone","foreign"`, "foreign", "to.gone")
+		check("another queue is reached", `"to.a"`, "foreign", "to.gone")
+		if diff := cmp.Diff(new(int64(3)), find(r.system.Tree(), "router:work").Dead); diff != "" {
+			t.Errorf("dead letters (-want +got):\n%s", diff)
+		}
+		b.errs.Delete("to.gone")
+		check("the queue is created", `"to.gone"`, "foreign")
+		wait(unreachedLasts)
+		check("later", `"to.a"`)
+		check("many queues", `"1","2","3","4","5","6"`, "2", "3", "4", "5", "6")
 		r.expect(r.finish())
 	})
 }

@@ -447,6 +447,7 @@ components:
         stored: {type: integer, description: Jobs that waited for a limit in the job store at its end.}
         errors: {type: integer, description: "Attempts that failed, whether retried or not."}
         crashes: {type: integer, description: Of workers.}
+        undelivered: {type: integer, description: Child jobs that reached no queue and became dead letters. They are not in finished.}
     Change:
       type: object
       required: [pool, action, keys, text]

@@ -22,7 +22,7 @@ type Node struct {
 	Paused    *bool      `json:"paused,omitempty"`
 	Pauses    *int64     `json:"pauses,omitempty"`
 	Settled   *int64     `json:"settled,omitempty"`
-	Dead      *int64     `json:"dead_lettered,omitempty"` // how many of Settled became dead letters
+	Dead      *int64     `json:"dead_lettered,omitempty"` // how many of Settled, and of their child jobs, became dead letters
 	Abandoned *int64     `json:"abandoned,omitempty"`
 	Mailbox   *int64     `json:"mailbox,omitempty"`    // messages waiting in the actor's mailbox
 	Handled   *int64     `json:"handled,omitempty"`    // messages that the actor has handled

@@ -51,6 +51,12 @@ var healthyWorkloads = map[string]func(*scene){
 		s.send(40, "limited", filepath.Join(s.t.TempDir(), "lock"))
 		s.staysHealthy(14 * time.Second)
 	},
+	"child jobs reach their queue": func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.send(4, "forward", "work")
+		s.attempted("quick", "succeeded", 4)
+		s.staysHealthy(time.Second)
+	},
 	"a debounced task": func(s *scene) {
 		s.run(watchful, "timeout: 0s")
 		for range 7 {

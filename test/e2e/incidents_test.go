@@ -266,6 +266,25 @@ var incidents = []incident{
 		s.Look(0, "cancel", "export-1")
 		s.cleared()
 	}},
+	{"child jobs go to a queue without a pool", func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.send(4, "forward", "push")
+		s.Settled("work", 4)
+	}, "jobs_undelivered", []string{`the queue "push"`, "send_to"}, func(s *scene) {
+		instance.Contains(s.t, s.command("status").Stdout, "4 dead letters", "dlq replay work --reason undelivered")
+		readPage := signInToUI(s.t, s.App)
+		testenv.Eventually(s.t, "the web UI counts the dead letters", func() (bool, any) {
+			page := textOf(readPage(""))
+			return strings.Contains(page, "moved 4 jobs"), page
+		})
+		s.Rewrite("work: {", "push: {tasks: {quick: {builtin: echo}}}\n  work: {")
+		s.Look(0, "reload")
+		s.send(1, "forward", "push")
+		s.Settled("push", 1)
+		s.cleared()
+		s.Look(0, "dlq", "replay", "work", "--reason", "undelivered")
+		s.Settled("push", 5)
+	}},
 	{"a replica keeps crashing", func(s *scene) {
 		s.launch(instance.Setup{Top: "processes: 2"}, "tasks: {quick: {builtin: echo}}")
 		for i := range 3 {

@@ -114,6 +114,8 @@ type Minute struct {
 
 	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
 	Crashes int64 `json:"crashes,omitempty"` // worker crashes
+
+	Undelivered int64 `json:"undelivered,omitempty"` // child jobs that became dead letters; they are not in Finished
 }
 
 // Condition is the answer to "does this pool do its work?".

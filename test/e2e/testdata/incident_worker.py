@@ -66,6 +66,11 @@ def debounced(*args):
 
 
 @worker.task
+def forward(queue: str) -> None:
+    current().options(queue=queue).send("quick")
+
+
+@worker.task
 def die(*args):
     os.kill(os.getpid(), signal.SIGKILL)
 

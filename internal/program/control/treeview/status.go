@@ -25,7 +25,7 @@ func deadLetters(n int64) string {
 	if n == 0 {
 		return ""
 	}
-	return ", including " + display.Count(n, "dead letter") + " (`magne-actors dlq list`)"
+	return ", " + display.Count(n, "dead letter") + " (`magne-actors dlq list`)"
 }
 
 // poolSummary returns the name and condition of a pool on one line.

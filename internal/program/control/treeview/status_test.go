@@ -34,7 +34,7 @@ func TestStatusDoesNotCountRequestsToTheJobStore(t *testing.T) {
 	}
 	root := &supervisor.Node{Children: []*supervisor.Node{pool(store.Queue+"@1", 2), pool("work@1", 1), pool(store.Queue+"@2", 4)}}
 	s := control.StatusOf(fleet.Identity{}, root)
-	const want = "\n1 job running, 1 delivery in flight, 1 settled, including 1 dead letter "
+	const want = "\n1 job running, 1 delivery in flight, 1 settled, 1 dead letter "
 	if got := Status(&s, time.Time{}, Options{}); !strings.Contains(got, want) {
 		t.Errorf("got:\n%s\nwant %q", got, want)
 	}

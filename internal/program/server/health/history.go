@@ -62,6 +62,7 @@ type sample struct {
 	finished, failed, retried, runs int64
 	errors, crashes, deferred       int64
 	snoozes, early, notFailed       int64
+	undelivered                     int64
 	// progress counts the events that show that the pool is not hung. Tasks cancelled by an operator
 	// do not count.
 	progress int64
@@ -71,7 +72,7 @@ func sampleOf(s *actors.PoolStats, now time.Time) sample {
 	m := sample{
 		at: now, finished: s.Acked + s.Suspensions + s.Expired + s.DeadLettered, failed: s.DeadLettered - s.NotFailed, retried: s.Retried,
 		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
-		snoozes: s.Outcomes.SnoozedInARow, early: s.Early, notFailed: s.NotFailed,
+		snoozes: s.Outcomes.SnoozedInARow, early: s.Early, notFailed: s.NotFailed, undelivered: s.Undelivered,
 	}
 	for _, n := range s.Durations.Counts {
 		m.runs += n
@@ -103,6 +104,7 @@ func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Tim
 	minute.Retried += max(0, m.retried-h.last.retried)
 	minute.Errors += max(0, m.errors-h.last.errors)
 	minute.Crashes += max(0, m.crashes-h.last.crashes)
+	minute.Undelivered += max(0, m.undelivered-h.last.undelivered)
 	minute.Waiting = waiting
 	minute.Messages = messages
 	if s.Records != nil {

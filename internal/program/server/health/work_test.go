@@ -150,6 +150,7 @@ func TestConditions(t *testing.T) {
 		{"cancelled jobs", 1, func(d *day) { d.DeadLettered += 12; d.NotFailed += 12 }, "Works. No job has to wait."},
 		{"failures among cancelled jobs", 1, func(d *day) { d.DeadLettered += 14; d.NotFailed += 12 }, "Failing. All of its jobs have failed since 12:00."},
 		{"only cancelled jobs are left after a replay", 1, replaysBesideCancelled, "Works. No job has to wait."},
+		{"undelivered child jobs, which have their own warning", 1, func(d *day) { d.Undelivered += 40 }, "Works. No job has to wait."},
 		{"one dead letter", 1, func(d *day) { d.DeadLettered = 1 }, "Works. No job has to wait."},
 		{"quick tasks hang", 14, hangs(time.Second), "Stuck. Nothing has finished for 14 minutes."},
 		{"slow ones have their time", 49, hangs(5 * time.Minute), "Busy. All 4 workers have work."},

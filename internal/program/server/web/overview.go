@@ -201,8 +201,8 @@ func deadNoticeOf(row poolRow) deadNotice {
 		if n.Letters == 0 {
 			n.From = m.Start
 		}
-		n.Letters += m.Failed
-		if m.Failed > 0 {
+		n.Letters += m.Failed + m.Undelivered
+		if m.Failed+m.Undelivered > 0 {
 			n.To = m.Start
 		}
 	}
@@ -213,7 +213,8 @@ func deadNoticeOf(row poolRow) deadNotice {
 // message has to be read.
 func (p *Page) lastDeadLetter(pool string) string {
 	for _, e := range slices.Backward(p.o.Source.Logs.After(0)) {
-		if e.Message != "dead-lettering a message" || !slices.Contains(e.Attrs, control.Attr{Key: "pool", Value: pool}) {
+		isDeadLetter := e.Message == "dead-lettering a message" || e.Message == "dead-lettering a job that a task has sent"
+		if !isDeadLetter || !slices.Contains(e.Attrs, control.Attr{Key: "pool", Value: pool}) {
 			continue
 		}
 		if slices.ContainsFunc(e.Attrs, func(a control.Attr) bool { return a.Key == "reason" && !job.IsFailure(fmt.Sprint(a.Value)) }) {
