@@ -93,7 +93,7 @@ func (v *jobsView) tabLinks(q url.Values, records recordCounts) []tabLink {
 			link.Count += "+"
 		}
 		if t.kind == durable.WaitingScheduled && link.Count == "0" { // there may be delayed jobs without a record
-			link.Count = ""
+			link.Count = "?"
 		}
 		if n > 0 {
 			link.Tone = t.tone()

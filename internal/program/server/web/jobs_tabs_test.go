@@ -2,10 +2,12 @@ package web
 
 import (
 	"context"
+	"net/http/httptest"
 	"slices"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -18,7 +20,7 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	p := s.page(t)
 	const queued, delayed = "in thumbnails", "See all delayed jobs"
 	for query, c := range map[string]struct{ has, lacks []string }{
-		"":                 {has: []string{"All Queued 1,637 Scheduled 10 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Queue "}},
+		"":                 {has: []string{"All Queued 1,637 Scheduled 10 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Filters "}},
 		"state=queued":     {[]string{"Cancel 103 queued jobs", "1,148 queued jobs in thumbnails", "386 queued jobs in invoices"}, []string{delayed}},
 		"state=scheduled":  {[]string{"Cancel 10 scheduled jobs", delayed}, []string{queued}},
 		"state=retrying":   {[]string{"Cancel 2 retrying jobs", "receipt-4711"}, []string{queued, delayed, "export-17"}},
@@ -38,7 +40,7 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	s.jobs.waiting = nil
 	instance.Contains(t, text(p, "jobs"), "Queued ? Scheduled ? Running 0 Retrying ?", "Throttled ?")
 	s.Options.Source.Jobs = nil
-	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled 1,248 queued jobs in thumbnails", delayed)
+	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled ? 1,248 queued jobs in thumbnails", delayed)
 }
 
 func TestCancelTakesOnlyTheJobsOfItsTab(t *testing.T) {
@@ -58,5 +60,29 @@ func TestScheduledCountsOnlyRecords(t *testing.T) {
 	s := newShop() // its delay queues have 29 messages, and only 2 retries have a waiting record
 	s.jobs.counts[store.Cancelled] = 27
 	got := text(s.page(t), "jobs?state=scheduled")
-	instance.Contains(t, got, "Scheduled Running 0 Retrying 2", "Cancelled 27", "See all delayed jobs", "without a record are not counted")
+	instance.Contains(t, got, "Scheduled ? Running 0 Retrying 2", "Cancelled 27", "See all delayed jobs", "without a record are not counted")
+}
+
+func TestLayoutOfTheJobViews(t *testing.T) {
+	b := browser.Start(t)
+	s := newShop()
+	s.jobs.addOrder()
+	server := httptest.NewServer(s.page(t))
+	defer server.Close()
+	const showsFilters = `document.querySelector("#filters").checkVisibility()`
+	for _, c := range []struct {
+		width           int
+		view, condition string
+	}{
+		{390, "jobs", `document.querySelector(".jobs tbody tr").getBoundingClientRect().bottom < innerHeight`},
+		{390, "jobs?queue=invoices", showsFilters},
+		{1200, "jobs", showsFilters},
+		{1200, "job?id=order-17", `document.querySelector("#record :is(h2, h3)").tagName === "H2"`},
+	} {
+		b.Screen(c.width, 844, "light")
+		b.Open(server.URL + root + c.view)
+		if got := b.Eval(c.condition); got != "true" {
+			t.Errorf("%s at %d pixels: got %s for %s, want true", c.view, c.width, got, c.condition)
+		}
+	}
 }

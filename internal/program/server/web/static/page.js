@@ -146,7 +146,7 @@ function toggleQuestion(button) {
   button.ariaExpanded = 'true'
   question.hidden = false
   // Focus the form, not its submit button, so that pressing Enter twice deletes nothing.
-  const heading = question.querySelector('h3') ?? question
+  const heading = question.querySelector('h2, h3') ?? question
   heading.tabIndex = -1
   heading.focus()
   question.scrollIntoView({ block: 'nearest' })
@@ -228,6 +228,9 @@ function copy(button) {
     () => tell('The browser does not let the page copy. Select the text instead.'),
   )
 }
+
+// On a phone, unused filters would push the first job off the screen.
+if (matchMedia('(max-width: 599.9px)').matches) document.querySelector('[data-unfiltered]')?.removeAttribute('open')
 
 document.addEventListener('click', (event) => {
   const target = event.target instanceof Element && event.target.closest('button, a[href]')
