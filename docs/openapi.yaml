@@ -558,7 +558,7 @@ components:
         paused: {type: boolean, description: in_flight has reached high and is not yet down to low.}
         pauses: {type: integer, description: How often that has happened.}
         settled: {type: integer, description: Deliveries that the router has settled since it started.}
-        dead_lettered: {type: integer, description: Of settled.}
+        dead_lettered: {type: integer, description: Settled deliveries and undelivered child jobs that became dead letters.}
         abandoned: {type: integer, description: Tasks that were given up after their timeout and still run.}
         mailbox: {type: integer, description: Messages that wait for the actor.}
         mailbox_fill: {type: integer, description: "Jobs assigned to a worker, waiting or running."}
@@ -753,7 +753,7 @@ components:
         in_flight: {type: integer, description: Sum over the pools.}
         running: {type: integer, description: Sum over the workers.}
         settled: {type: integer, description: Sum over the pools.}
-        dead_lettered: {type: integer, description: Of settled.}
+        dead_lettered: {type: integer, description: Settled deliveries and undelivered child jobs that became dead letters.}
         restarts: {type: integer, description: Sum over the nodes.}
         store_requests:
           type: object

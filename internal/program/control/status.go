@@ -23,7 +23,7 @@ type Status struct {
 	InFlight int64 `json:"in_flight"`               // accepted and not settled, sum over the routers
 	Running  int64 `json:"running"`                 // tasks that run, sum over the workers and slots
 	Settled  int64 `json:"settled"`                 // sum over the routers
-	Dead     int64 `json:"dead_lettered,omitempty"` // how many of Settled became dead letters
+	Dead     int64 `json:"dead_lettered,omitempty"` // how many of Settled, and of their child jobs, became dead letters
 	Restarts int64 `json:"restarts"`                // sum over all nodes
 
 	// StoreRequests is the part of those sums that belongs to the built-in pool that answers requests about jobs.
