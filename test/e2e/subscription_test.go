@@ -159,3 +159,16 @@ func TestEventsThatWaitBehindLongJobsSurviveADeliveryLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogNamesTheDeadLetterOfAnEvent(t *testing.T) {
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: sleepers(t, "work", "workers: 1, retry: {max_attempts: 2, initial: 10ms}", "{}")})
+		r.Publish("work", amqp091.Publishing{Body: []byte("-1"), Headers: amqp091.Table{"tenant": "acme"}})
+		r.Holds("magne.v1.dead.work", 1)
+		a.Says(`"dead_letter_id":"sha:`)
+		_, id, _ := strings.Cut(a.Stderr.String(), `"dead_letter_id":"`)
+		id, _, _ = strings.Cut(id, `"`)
+		instance.Contains(t, a.Look(0, "dlq", "show", "p", "-o", "json"), id)
+		a.Stop()
+	})
+}
