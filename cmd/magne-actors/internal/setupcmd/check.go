@@ -156,6 +156,11 @@ func summary(file string, f *config.File) string {
 		t.Row(p.Name, p.Queue, p.Codec, p.Mode, workers, p.Slots, p.High, p.Low, timeout, tasks)
 	}
 	text := []string{head, t.String()}
+	for _, p := range f.Pools {
+		if s := p.Size; s != nil && s.Running > 0 {
+			text = append(text, fmt.Sprintf("%s: size.running limits the pools that share %q to %s at once\n", p.Name, s.Share, display.Count(s.Running, "job")))
+		}
+	}
 	for _, note := range f.Notes() {
 		text = append(text, note, "\n")
 	}
