@@ -160,6 +160,22 @@ func TestUnreadDeliveriesAreRequeuedBeforeTheAckTimeout(t *testing.T) {
 	})
 }
 
+func TestEarlyReturnsEndBehindAJobThatTakesHours(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var events eventLog
+		r := start(t, Pool{Slots: 1, Mux: naps(2 * time.Hour)}, func(o *Options) { o.Observe = events.add })
+		r.put(2, "nap")
+		wait(50 * time.Minute)
+		early := events.count("router:work", EventIsolated)
+		wait(time.Hour)
+		if later := events.count("router:work", EventIsolated) - early; early < 8 || later > 4 {
+			t.Errorf("got %d returns in 50 minutes and %d in the next hour, want at least 8 and at most 4", early, later)
+		}
+		wait(3 * time.Hour)
+		r.expect(r.finish())
+	})
+}
+
 // The broker's reports about a queue are recorded, and each change causes an event.
 func TestProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -137,6 +137,7 @@ func TestLateDeliveriesRunUnlessAPauseHasRequeuedEarlierOnes(t *testing.T) {
 				wait(time.Second)
 				if c.limit {
 					r.expect(r.system.Limit(t.Context(), "work", 9, 8))
+					synctest.Wait() // until the broker has the cancellation
 				}
 				if c.pause {
 					r.expect(r.system.Pause(t.Context(), "work"))

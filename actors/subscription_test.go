@@ -196,6 +196,7 @@ func withOneReturn(q *broker.Queue) {
 func TestJobsOfUpTo25MinutesRunOnce(t *testing.T) {
 	for name, c := range map[string]subscriptionCase{
 		"13 and 19 minutes":  backlogOf(13, 13, 19, 19, 12, 12, 19, 19),
+		"14 and 25 minutes":  backlogOf(14, 14, 25, 25),
 		"25 minutes":         backlogOf(25, 25, 25, 25, 25, 25),
 		"at different times": backlogOf(25, 3, 22, 25, 16, 25, 25),
 	} {
@@ -221,17 +222,6 @@ func TestEventsOfUpTo9MinutesAreNotReturned(t *testing.T) {
 				t.Errorf("got %d subscriptions and %d deliveries, want 1 and 8", r.subscriptions, r.stats.Delivered)
 			}
 		})
-	}
-}
-
-func TestEarlyReturnsEndAfterALongJob(t *testing.T) {
-	subscriptions := func(events int) int {
-		c := backlogOf(20, 1)
-		c.waves = append(c.waves, wave{events, 7 * minute})
-		return c.run(t, asOwn).subscriptions
-	}
-	if few, many := subscriptions(12), subscriptions(24); many > few+1 { // a check may coincide with the end of a job
-		t.Errorf("got %d subscriptions for 12 later events and %d for 24, want no more", few, many)
 	}
 }
 
