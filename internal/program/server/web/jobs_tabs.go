@@ -32,7 +32,7 @@ func mainTabs() []tab {
 // allTabs returns the main tabs, and then the others. Each record is under one of them.
 func allTabs() []tab {
 	return append(mainTabs(),
-		tab{store.Waiting, durable.WaitingThrottled}, tab{store.Waiting, durable.WaitingSuspended},
+		tab{store.Waiting, durable.WaitingThrottled}, tab{store.Waiting, durable.WaitingSuspended}, tab{store.Waiting, durable.WaitingSignalled},
 		tab{state: store.Cancelled}, tab{state: store.Expired}, tab{state: store.Dropped})
 }
 
