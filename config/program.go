@@ -107,6 +107,8 @@ type programCommand struct {
 }
 
 // commandOf finds a program's command only once for all its pools, because that may start node.
+//
+//nolint:contextcheck // Parse takes no context
 func (r *reader) commandOf(program workerprogram.Program) programCommand {
 	key := fmt.Sprintf("%q", program)
 	found, known := r.commands[key]
