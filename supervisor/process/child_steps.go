@@ -4,11 +4,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
+
+// opRestart is the kind of request with which a durable task starts again.
+const opRestart task.StepOp = "restart"
 
 // onRequestFrame also ends the queueing of tasks in the worker's pipe, where they would be ahead of the
 // responses. A worker that has read such a task already declines it.
@@ -60,6 +64,10 @@ func (c *child) request(e effRequest) {
 		}
 		if !e.stopped.Allows(r) {
 			respond(nil, fmt.Errorf("%s %q is refused, because the task is cancelled (%s)", r.Op, r.Name, e.stopped))
+		} else if unsent := e.call.unsendable.Load(); unsent != nil && r.Op == opRestart {
+			// After a wait, the next run sends the refused child jobs again. After a restart, no run does.
+			_, cause, _ := strings.Cut(unsent.Message, ": ") // the first part is about a task that has returned
+			respond(nil, task.StepError(fmt.Errorf("restart is refused, because a child job cannot be sent: %s", cause)))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(orderedRunner); ok {
 			respond(runner.RunNthStep(r, sequence))
 		} else if runner, ok := e.call.ctx.Value(task.StepsKey{}).(task.StepRunner); ok {

@@ -16,10 +16,17 @@ function setUp() {
       }
     }
   }
+  /** @param {...number} counts */
+  async function sendAndRestart(...counts) {
+    if (!counts.length) return
+    await sendBatches(...counts)
+    await current().restart()
+  }
   const worker = new Worker()
   worker.task('child', () => {})
   worker.task('plain', sendBatches)
   worker.task('durable', sendBatches, { durable: true })
+  worker.task('restarts', sendAndRestart, { durable: true })
   worker.task('ignores', () => sendBatches(1001).catch(() => {}))
   const fake = Jobs.fake({ queue: 'q', worker })
   return { fake, accepted: () => accepted, children: () => fake.sent.filter(({ task }) => task === 'child').length }
@@ -44,4 +51,13 @@ test('only the new child jobs of a durable task count', async () => {
   await fake.call('durable', 2, 1000)
   assert.equal(children(), 1002)
   await assert.rejects(fake.call('durable', 2, 1001), /may send 1000 child jobs/)
+})
+
+test('a restart is refused after too many new child jobs', async () => {
+  const { fake, children } = setUp()
+  await assert.rejects(fake.call('restarts', 1001), /restart is refused.*may send 1000/)
+  assert.equal(children(), 0)
+  await fake.call('restarts', 1000)
+  await fake.call('restarts', 1200, 0)
+  assert.equal(children(), 2200)
 })

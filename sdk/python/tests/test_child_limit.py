@@ -13,6 +13,7 @@ class ChildLimit(unittest.TestCase):
         worker.task(name="plain")(lambda *counts: self.send_batches(*counts))
         worker.task(name="durable", durable=True)(lambda *counts: self.send_batches(*counts))
         worker.task(name="ignores")(self.ignore_the_error)
+        worker.task(name="restarts", durable=True)(self.send_and_restart)
         self.fake = Jobs.fake("q", worker=worker)
         self.fake.results["child"] = None
 
@@ -22,6 +23,11 @@ class ChildLimit(unittest.TestCase):
             for _ in range(count):
                 current().send("child")
                 self.accepted += 1
+
+    def send_and_restart(self, *counts: int) -> None:
+        if counts:
+            self.send_batches(*counts)
+            current().restart()
 
     def ignore_the_error(self) -> None:
         with contextlib.suppress(Discard):
@@ -48,3 +54,10 @@ class ChildLimit(unittest.TestCase):
         self.fake.call("durable", 2, 1000)
         self.assertEqual(self.children(), 1002)
         self.assertRaisesRegex(JobFailed, "may send 1000", self.fake.call, "durable", 2, 1001)
+
+    def test_a_restart_is_refused_after_too_many_new_jobs(self) -> None:
+        self.assertRaisesRegex(JobFailed, "restart is refused.*may send 1000", self.fake.call, "restarts", 1001)
+        self.assertEqual(self.children(), 0)
+        self.fake.call("restarts", 1000)
+        self.fake.call("restarts", 1200, 0)
+        self.assertEqual(self.children(), 2200)

@@ -10,7 +10,7 @@ import math
 import threading
 from typing import Any, Callable, Dict, List, Optional, Set, Tuple
 
-from magne_worker import _AFTER, _LONGEST, _STOPPED_STEP, Frame, _sent_id
+from magne_worker import _AFTER, _LONGEST, _MAX_CHILDREN, _STOPPED_STEP, Frame, _sent_id
 
 from .._status import _UNFINISHED, Record
 
@@ -89,6 +89,7 @@ class DurableJob:
         self.start: Dict[str, Any] = {"durable": True, "round": -1}
         self.restart: Any = None  # the arguments for the next round
         self.has_unsent_jobs = False
+        self.new_children = 0  # the child jobs of this run that no earlier run has sent
         self.lock = threading.Lock()
         self.next_round()
 
@@ -166,6 +167,8 @@ class DurableJob:
             if kind == "idle":
                 return _ok(0) if self.skip_backoffs() else _NOTHING
             if kind == "restart":
+                if self.new_children > _MAX_CHILDREN:
+                    return _refused(f"restart is refused: a run may send {_MAX_CHILDREN} child jobs, so restart sooner")
                 self.restart = value
                 self.waits = {}
             return _NOTHING
@@ -179,6 +182,7 @@ class DurableJob:
             wait.steps = -1
         self.waits = {}
         self.has_unsent_jobs = False
+        self.new_children = 0
         return _ok({**self.start, "children": bool(self.sent)})
 
     def reach(self, kind: str, name: str, timeout: float, value: Any, polled: bool) -> Frame:
