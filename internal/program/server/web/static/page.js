@@ -146,7 +146,7 @@ function toggleQuestion(button) {
   button.ariaExpanded = 'true'
   question.hidden = false
   // Focus the form, not its submit button, so that pressing Enter twice deletes nothing.
-  const heading = question.querySelector('h2, h3') ?? question
+  const heading = question.querySelector('h2') ?? question.querySelector('h3') ?? question
   heading.tabIndex = -1
   heading.focus()
   question.scrollIntoView({ block: 'nearest' })
