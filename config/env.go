@@ -90,13 +90,12 @@ func (r *reader) checkUnknownVariables(known []string, serviceLinks map[string]s
 		if near != "" {
 			hint = ": did you mean " + near + "?"
 		}
-		isTypo := near != "" && levenshtein.Distance(name, near, nil) <= 2
 		switch {
-		case !isTypo && r.isForAnotherPool(name): // several configurations may share one env file
-			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used, because the file has no such pool"})
+		case r.isForAnotherPool(name): // several configurations may share one env file
+			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used, because the file has no such pool" + hint})
 		case r.ours(name):
 			r.errs = append(r.errs, &FieldError{Source: name, Message: "this environment variable matches no configuration key" + hint})
-		case isTypo:
+		case near != "" && levenshtein.Distance(name, near, nil) <= 2:
 			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used" + hint})
 		}
 	}

@@ -108,7 +108,7 @@ type programCommand struct {
 
 // commandOf finds a program's command only once for all its pools, because that may start node.
 //
-//nolint:contextcheck // Parse takes no context
+//nolint:contextcheck,nolintlint // Parse takes no context, and contextcheck reads this line for the callers
 func (r *reader) commandOf(program workerprogram.Program) programCommand {
 	key := fmt.Sprintf("%q", program)
 	found, known := r.commands[key]

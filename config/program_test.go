@@ -116,7 +116,7 @@ func TestAVariableForAnotherPoolIsOnlyAWarning(t *testing.T) {
 	if got := validPool(t, pool, "MAGNE_POOLS_SLOW_WORKERS=2").Warnings(); len(got) != 1 {
 		t.Errorf("got the warnings %v, want one", got)
 	}
-	for _, name := range []string{"MAGNE_POOLS_FSAT_WORKERS", "MAGNE_POOLS_FAST_RETRY_NONSENSE", "MAGNE_POOLS_SLOW_NONSENSE", "MAGNE_POOLS_WORKERS"} {
+	for _, name := range []string{"MAGNE_POOLS_FAST_RETRY_NONSENSE", "MAGNE_POOLS_SLOW_NONSENSE", "MAGNE_POOLS_WORKERS"} {
 		if _, err := parsePool("magne.yaml", pool, name+"=2"); err == nil {
 			t.Errorf("%s: got no error, want one", name)
 		}

@@ -269,6 +269,10 @@ func DiffSchedules(old, next *File) []Change {
 		switch {
 		case reflect.DeepEqual(was, is):
 			continue
+		case fleet.OnlyDisables(is.named(name)):
+			parts = append(parts, name+" is disabled")
+		case !has && fleet.OnlyDisables(was.named(name)):
+			parts = append(parts, name+" is no longer disabled")
 		case !had:
 			parts = append(parts, name+" is new")
 		case !has:

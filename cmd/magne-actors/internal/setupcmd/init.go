@@ -26,7 +26,7 @@ func NewInitCmd(e *term.Env) *cobra.Command {
 		Long: "init writes a short configuration with one pool of example workers, which runs as it is.\n" +
 			"FILE is ./magne.yaml by default. A file that exists is not changed without --force.\n" +
 			"`init -` prints the long form, which shows every key with its default and what it means.\n" +
-			"If you already have a worker, use `magne-actors run tasks:worker --print >magne.yaml` instead.\n\n" +
+			"If you already have a worker, name it in a pool, as in `work: {program: \"tasks:worker\"}`.\n\n" +
 			"With a language flag it writes an app into FOLDER (default: .): a short magne.yaml, a worker with\n" +
 			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.\n" +
 			"--python uses the package magne_actors if python3 can import it. Otherwise it copies magne_worker.py,\n" +
