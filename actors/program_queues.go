@@ -11,37 +11,48 @@ import (
 
 // This file chooses between the queues of a worker program that runs in several pools.
 
-// withQueues returns the schedules that the program of p declares, each with a queue. One that names none goes to
-// the queue of its task if that queue's pool runs the same program, and otherwise to p.
+// withQueues returns the schedules that the program of p declares, each with a queue.
 func withQueues(p *pool, program *declarations, pools []*pool) []task.Schedule {
 	list := slices.Clone(program.Schedules)
 	for i, s := range list {
-		usual := program.QueueOf(s.Task)
-		takesIt := func(other *pool) bool { return other.Queue.Name == usual && other.canRunScheduleOf(p, s) }
-		if !slices.ContainsFunc(pools, takesIt) {
-			usual = p.Queue.Name
-		}
-		list[i].Queue = cmp.Or(s.Queue, usual)
+		list[i].Queue, _ = queueOfSchedule(s, p, program, pools)
 	}
 	return list
 }
 
-// canRunScheduleOf reports whether p runs the program in which the workers of another pool have declared s.
-func (p *pool) canRunScheduleOf(other *pool, s task.Schedule) bool {
-	own := p.processes.program.Load()
-	if own == nil { // its workers are still starting
-		return p.startsLike(other)
+// queueOfSchedule returns the queue of a schedule that the program of p declares. One that names none goes to the
+// queue of its task if the workers of that queue declare it too, and otherwise to p. The result is not certain while
+// those workers are starting.
+func queueOfSchedule(s task.Schedule, p *pool, program *declarations, pools []*pool) (queue string, certain bool) {
+	usual := program.QueueOf(s.Task)
+	if s.Queue != "" || usual == p.Queue.Name {
+		return cmp.Or(s.Queue, usual), true
 	}
-	// The commands of one program differ if they have arguments for each pool, and while a reload changes them.
-	declaresIt := slices.ContainsFunc(own.Schedules, func(o task.Schedule) bool { return o.Name == s.Name && o.Task == s.Task })
-	return declaresIt || p.startsLike(other) && slices.Contains(own.tasks, s.Task)
+	isSame := func(other task.Schedule) bool { return other.Name == s.Name && other.Task == s.Task }
+	starting := false
+	for _, other := range pools {
+		switch theirs := other.processes.program.Load(); {
+		case other.Queue.Name != usual || other.removing.Load():
+		case theirs == nil:
+			starting = starting || other.expectsProgram() && other.hasCommandOf(p)
+		case slices.ContainsFunc(theirs.Schedules, isSame):
+			return usual, true
+		}
+	}
+	if starting {
+		return usual, false
+	}
+	return p.Queue.Name, true
 }
 
-// startsLike reports whether two pools start their workers with the same command, directory and environment.
-func (p *pool) startsLike(other *pool) bool {
+// expectsProgram reports whether the pool has worker processes that announce their program.
+func (p *pool) expectsProgram() bool { return p.Mode == Process && p.ProcessOf == "" }
+
+// hasCommandOf reports whether two pools start their workers with the same command in the same directory.
+func (p *pool) hasCommandOf(other *pool) bool {
 	a := p.processes.options.Load()
 	b := other.processes.options.Load()
-	return a != nil && b != nil && a.Spec.Dir == b.Spec.Dir && slices.Equal(a.Spec.Command, b.Spec.Command) && slices.Equal(a.Spec.Env, b.Spec.Env)
+	return a != nil && b != nil && a.Spec.Dir == b.Spec.Dir && slices.Equal(a.Spec.Command, b.Spec.Command)
 }
 
 // queuesOfProgram returns the queues that the tasks of a program name, and those of the pools that run it.
@@ -73,19 +84,19 @@ func (f *Fleet) warnOfUniqueTasks(p *pool, program *declarations) {
 		if _, logged := f.warnedUnique.LoadOrStore(name, true); !logged {
 			f.system.log.Warn("a unique task names no queue, so two of its jobs with the same key can run at the same time", "task", name, "queues", queues,
 				"cause", "a unique key applies to one queue, and a child job without a queue stays in its parent's queue",
-				"do", "name one of these queues in the task's definition")
+				"do", "name the queue of one of the pools in the task's definition")
 		}
 	}
 }
 
 // TaskQueues returns the queue of each task that worker processes have announced. It leaves out a task that
-// several queues may have, unless the task's code chooses one of them. Only the runtime can call it.
+// several queues may have, unless the task's code chooses a queue. Only the runtime can call it.
 func (s *System) TaskQueues(durable.Access) map[string]string { return taskQueues(s.pools.all()) }
 
 func taskQueues(pools []*pool) map[string]string {
 	var starting []string // queues whose workers may have any task
 	for _, p := range pools {
-		if p.Mode == Process && p.ProcessOf == "" && p.processes.program.Load() == nil {
+		if p.expectsProgram() && p.processes.program.Load() == nil {
 			starting = append(starting, p.Queue.Name)
 		}
 	}
@@ -95,7 +106,7 @@ func taskQueues(pools []*pool) map[string]string {
 		program := cmp.Or(p.processes.program.Load(), new(declarations))
 		for _, name := range program.tasks {
 			possible[name] = append(possible[name], p.Queue.Name)
-			if usual := program.QueueOf(name); usual == p.Queue.Name || slices.Contains(starting, usual) {
+			if usual := program.QueueOf(name); program.Queues[name] != "" || usual == p.Queue.Name || slices.Contains(starting, usual) {
 				chosen[name] = append(chosen[name], usual)
 			}
 		}

@@ -97,7 +97,11 @@ func (s *System) nameTaken(name string) error {
 // and requeues the jobs that have not started. Running tasks get Options.Shutdown to finish, and are
 // then cancelled and requeued. If ctx ends, they are cancelled immediately.
 func (s *System) RemovePool(ctx context.Context, name string) error {
-	return s.changePool(ctx, name, func(p *pool) error { return s.remove(ctx, p) })
+	return s.changePool(ctx, name, func(p *pool) error {
+		p.removing.Store(true)
+		s.fleet.member.Changed() // other pools take over the schedules of its program
+		return s.remove(ctx, p)
+	})
 }
 
 func (s *System) remove(ctx context.Context, p *pool) error {

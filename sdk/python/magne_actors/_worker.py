@@ -98,8 +98,9 @@ class Worker(magne_worker.Worker):
         self._register(kind(function, name or function.__name__, queue, timeout, policy))
         return function
 
-    def _default_queue(self) -> Optional[str]:
-        return None if self.jobs is None else self.jobs._options.queue or self.jobs._queue
+    def _default_queue(self) -> str:
+        own = None if self.jobs is None else self.jobs._options.queue or self.jobs._queue
+        return own or super()._default_queue()
 
     def _description(self) -> Dict[str, Any]:
         jobs = self.jobs
