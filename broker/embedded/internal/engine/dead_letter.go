@@ -31,13 +31,16 @@ type deadLetters struct {
 }
 
 // deadLetter is a message waiting to be dead-lettered. Its entry stays in the source queue until the
-// dead letter is in the destination queues, so a crash cannot lose both.
+// dead letter has been stored, so a crash cannot lose both.
 type deadLetter struct {
 	pq      *priorityQueue // nil if the queue was full and never accepted the message
 	seq     uint64
 	msg     *message
 	reason  deadletter.Reason
 	expires int64 // see entry.expires
+
+	onDisk      bool
+	transferred bool // see original.transferred
 }
 
 // discard removes a ready or unacked message from the queue. If the queue has a dead-letter exchange,
@@ -58,7 +61,9 @@ func (q *Queue) discard(pq *priorityQueue, seq uint64, ent *entry, reason deadle
 		q.finish(pq, seq, ent, to)
 	}
 	if to == stateDead && msg != nil { // a message that cannot be read stays on disk
-		q.dead.waiting = append(q.dead.waiting, deadLetter{pq, seq, msg, reason, ent.expires})
+		q.dead.waiting = append(q.dead.waiting, deadLetter{
+			pq: pq, seq: seq, msg: msg, reason: reason, expires: ent.expires, onDisk: ent.onDisk(),
+		})
 	}
 }
 
@@ -190,7 +195,15 @@ func (d *deadLetters) sent(m *deadLetter, safe bool) {
 	if m.pq == nil {
 		return
 	}
-	if ent := m.pq.at(m.seq); safe || !ent.onDisk() {
+	ent := m.pq.at(m.seq)
+	if m.transferred { // the store removes the entry, and may have done so already
+		d.q.onDisk--
+		if ent != nil {
+			d.q.releaseMessage(ent)
+		}
+		return
+	}
+	if safe || !ent.onDisk() {
 		d.q.remove(m.pq, m.seq, ent)
 	} else {
 		d.q.releaseMessage(ent)
@@ -198,7 +211,7 @@ func (d *deadLetters) sent(m *deadLetter, safe bool) {
 }
 
 // publish sends one message to the dead-letter exchange and reports whether the original may be
-// removed. It returns false only if the dead letter could not be written to disk. A dead letter that
+// removed. It returns false only if the store has refused the dead letter. A dead letter that
 // matches no queue counts as sent.
 func (d *deadLetters) publish(dead *deadLetter) bool {
 	q, e, m := d.q, d.q.e, dead.msg
@@ -225,9 +238,13 @@ func (d *deadLetters) publish(dead *deadLetter) bool {
 	queues = slices.DeleteFunc(queues, func(to *Queue) bool { return letter.Cycle(to.name) })
 	in.arrival.msg = &message{exchange: letter.Exchange, key: letter.Key, props: letter.Props, body: m.body}
 	in.late = lateness(dead, q, queues, in.now)
+	if dead.onDisk {
+		in.original = &original{queueRef: queueRef{q, dead.pq}, seq: dead.seq, letter: in.msg}
+	}
 	_, err = e.enqueue(&in, queues, nil, true)
 	if err != nil {
 		e.log.Warn("cannot write a dead letter to disk; it is kept in memory only", "queue", q.name, "err", err)
 	}
+	dead.transferred = dead.onDisk && in.original.transferred
 	return err == nil
 }

@@ -17,7 +17,7 @@ const (
 	stateGone    state = iota // removed, or an unused slot
 	stateReady                // waiting to be delivered
 	stateUnacked              // delivered and not yet settled
-	stateDead                 // waiting to be sent to the dead-letter exchange
+	stateDead                 // waiting to be dead-lettered, or for its dead letter to be stored
 
 	stateBits = 2
 	stateMask = 1<<stateBits - 1

@@ -20,8 +20,9 @@ type pending struct {
 	buf     []byte // space for the group's mark record, followed by message records
 	waiters []Waiter
 
-	runs   []ackRun
-	counts []deliveryCount
+	runs      []ackRun
+	counts    []deliveryCount
+	transfers []*transfer
 
 	journal []metaOp
 	syncs   []chan error
@@ -43,6 +44,10 @@ func (p *pending) lazy() bool { return len(p.runs) > 0 || len(p.counts) > 0 }
 // If Append itself returns an error (ErrFull, ErrMissing, ErrBacklog, ErrTooBig, ErrClosed, or the
 // error that made the store fail), nothing is stored and w is not called.
 func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
+	return s.appendRecord(m, refs, w, nil)
+}
+
+func (s *Store) appendRecord(m *Record, refs []Ref, w Waiter, t *transfer) (Loc, error) {
 	n := messageBytes(m, len(refs), refBytes)
 	if len(m.Exchange) > maxName || len(m.Key) > maxName || n > maxRecord {
 		return Loc{}, fmt.Errorf("%w: %d bytes", ErrTooBig, n)
@@ -63,6 +68,9 @@ func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 	p.buf = appendMessage(p.buf, p.salt, m, refs, nil)
 	if w != nil {
 		p.waiters = append(p.waiters, w)
+	}
+	if t != nil {
+		p.transfers = append(p.transfers, t)
 	}
 	s.segs.appended(loc.Segment, len(refs), n)
 	s.wakeLocked(true)

@@ -26,6 +26,8 @@ type committer struct {
 	// neededFrom is the oldest segment that had live messages when the last group was taken. A message that has been
 	// acked since may have moved to another queue, and its new record is then not written yet.
 	neededFrom uint32
+
+	unwritten map[Ref]*transfer // the abandoned transfers, by each unacked ref of their new records
 }
 
 // group is a batch of records that are written and synced together.
@@ -133,6 +135,7 @@ func (c *committer) step(now time.Time) error {
 func (c *committer) commit(now time.Time, moves []move) error {
 	g := c.take(moves)
 	c.ackDue = time.Time{}
+	c.ackUnwrittenRuns(g.runs) // even if these acks do not fit, because it may free a segment
 	err := c.write(g, now)
 	if isFull(err) {
 		if err = c.rollBack(); err == nil {
@@ -180,6 +183,7 @@ func (c *committer) take(moves []move) *group {
 	}
 	g.buf = appendCounts(g.buf, g.salt, g.counts)
 	g.buf = appendRuns(g.buf, g.salt, g.runs)
+	g.buf = appendRuns(g.buf, g.salt, g.transferAcks())
 	c.writing = g
 	c.begin(g.segment, g.salt, g.base+uint32(len(g.buf)))
 	return g
@@ -258,6 +262,7 @@ func (c *committer) complete(g *group, err error) {
 		done <- err
 	}
 	if err == nil {
+		c.finishTransfers(g.transfers)
 		c.compactor.moved(g.moves)
 	}
 }

@@ -23,6 +23,8 @@
 //   - Acks and delivery counts are written with the next group, and wait at most AckDelay if nothing
 //     else is written. A crash loses those not yet written, so the message is delivered again. Those
 //     on disk are never undone.
+//   - Transfer writes a new record and the ack of its original in one group. If that group cannot be
+//     written, the original stays in the log until the new record has been acked in all its queues.
 //   - Stored(err) means that the record is not guaranteed to be stored. After ErrFull it is not in
 //     the log. After any other error it may be there at the next Open.
 //

@@ -103,7 +103,7 @@ func (sp *space) allocateReserve() error {
 
 // abandon rejects the messages and journal puts in a group that cannot be written, and those pending
 // behind it. Acks, delivery counts and journal deletions are kept, and retried as a group of their
-// own.
+// own. The originals of rejected transfers stay live.
 func (c *committer) abandon(g *group, why error) {
 	refused := &group{}
 	c.mu.Lock()
@@ -127,6 +127,7 @@ func (c *committer) abandon(g *group, why error) {
 	}
 	c.space.stalled = g.onlyRemovals()
 	c.mu.Unlock()
+	c.keepOriginals(append(g.transfers, next.transfers...))
 	c.complete(refused, why)
 }
 

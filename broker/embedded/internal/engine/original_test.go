@@ -1,0 +1,156 @@
+package engine_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+)
+
+// deadLetterDisk is an engine whose disk can fill up. Its queue "source" dead-letters to "a" and "b",
+// and "a" dead-letters to "last".
+type deadLetterDisk struct {
+	*client
+	dir  string
+	full atomic.Bool
+}
+
+// withDeadLetterDisk runs test with one confirmed message in "source". No message is cached. The clock
+// of synctest keeps the store from noticing a fault before the dead letter is appended.
+func withDeadLetterDisk(t *testing.T, body string, test func(d *deadLetterDisk)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		d := &deadLetterDisk{dir: filepath.Join(t.TempDir(), "data")}
+		o := engine.Options{Dir: d.dir, BodyMemory: -1, SegmentBytes: store.MinSegmentBytes, Fault: d.fault}
+		d.client = connect(t, open(t, o))
+		d.must(d.e.DeclareExchange(engine.ExchangeSpec{Name: "x", Type: "fanout", Durable: true}, false))
+		d.declare("source", wire.Table{"x-dead-letter-exchange": "x"})
+		d.declare("a", wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "last"})
+		d.declare("b", nil)
+		d.declare("last", nil)
+		d.must(d.e.BindQueue(d.owner, "a", "x", "", nil))
+		d.must(d.e.BindQueue(d.owner, "b", "x", "", nil))
+		d.publish("source", body)
+		d.confirmed()
+		settled(t, d.e, d.owner)
+		d.drain("settled")
+		d.awaitProbe()
+		test(d)
+	})
+}
+
+// fault simulates a disk that stays full until a segment is deleted.
+func (d *deadLetterDisk) fault(op store.Op, file string) error {
+	if op == store.OpRemove && strings.HasSuffix(file, ".seg") {
+		d.full.Store(false)
+	}
+	if d.full.Load() && (op == store.OpWrite || op == store.OpAllocate) {
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
+func (d *deadLetterDisk) awaitProbe() {
+	<-time.After(3 * store.ProbeInterval)
+	synctest.Wait()
+}
+
+func (d *deadLetterDisk) reject(queue string) {
+	_, err := d.ch.Get(queue, false, d.Deliver)
+	d.must(err)
+	d.must(d.ch.Nack(0, true, false))
+}
+
+// rejectOnFullDisk dead-letters the message while the disk is full, and then frees space.
+func (d *deadLetterDisk) rejectOnFullDisk() {
+	d.full.Store(true)
+	d.reject("source")
+	d.awaitProbe()
+	d.full.Store(false)
+	d.awaitProbe()
+}
+
+func (d *deadLetterDisk) restart() {
+	d.close()
+	d.must(d.e.Close())
+	d.client = connect(d.t, open(d.t, engine.Options{Dir: d.dir}))
+}
+
+func TestOriginalSurvivesAFullDisk(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectOnFullDisk()
+		d.restart()
+		d.expectQueue("a")
+		d.expectQueue("source", "job")
+	})
+}
+
+func TestOriginalSurvivesAMissingDirectory(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.must(os.Rename(d.dir, d.dir+".aside"))
+		d.reject("source")
+		d.awaitProbe()
+		d.must(os.Rename(d.dir+".aside", d.dir))
+		d.restart()
+		d.expectQueue("a")
+		d.expectQueue("source", "job")
+	})
+}
+
+func TestOriginalStaysWhileOneQueueHoldsTheUnwrittenDeadLetter(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectOnFullDisk()
+		d.expectQueue("a", "job")
+		d.restart()
+		d.expectQueue("source", "job")
+	})
+}
+
+func TestOriginalIsRemovedWhenTheUnwrittenDeadLetterHasLeftItsQueues(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectOnFullDisk()
+		d.expectQueue("b", "job")
+		d.reject("a")
+		d.restart()
+		d.expectQueue("source")
+		d.expectQueue("last", "job")
+	})
+}
+
+func TestOriginalDoesNotKeepTheDiskFull(t *testing.T) {
+	withDeadLetterDisk(t, strings.Repeat("x", store.MinSegmentBytes), func(d *deadLetterDisk) {
+		d.consume("a", "a", func(s *engine.ConsumeSpec) { s.NoAck = true }) // acks before the write fails
+		d.full.Store(true)
+		d.reject("source")
+		d.awaitProbe()
+		if d.e.Stats().Blocked == "" {
+			d.t.Error("the segment of the original was deleted while a queue held the dead letter")
+		}
+		d.drain("b")
+		d.awaitProbe()
+		if got := d.e.Stats().Blocked; got != "" {
+			d.t.Errorf("got %q with empty queues, want publishers to be unblocked", got)
+		}
+	})
+}
+
+func TestOriginalIsAckedInTheSameWriteAsTheDeadLetter(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.reject("source")
+		synctest.Wait() // store.AckDelay does not pass
+		if got := info(d.t, d.e, "source").Persistent; got != 0 {
+			d.t.Errorf("got %d stored messages in the source queue, want 0", got)
+		}
+		c := connect(d.t, crash(d.t.(*testing.T), d.dir, engine.Options{}))
+		c.expectQueue("source")
+		c.expectQueue("a", "job")
+	})
+}
