@@ -76,13 +76,16 @@ func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
 
 func TestAScheduleLeavesAPoolThatIsBeingRemoved(t *testing.T) {
 	shop := shopProgram("fast", nil)
-	pools := []*pool{programPool("fast", "shop", shop), programPool("slow", "shop", shop)}
-	var s schedules
-	for _, want := range []string{"fast", "slow"} {
-		if got := offeredSweep(t, s.merge(pools)).Queue; got != want {
-			t.Errorf("got the queue %q, want %q", got, want)
+	fast := programPool("fast", "shop", shop)
+	slow := programPool("slow", "shop", shop)
+	for _, pools := range [][]*pool{{fast, slow}, {slow, fast}} {
+		var s schedules
+		for _, want := range []string{"fast", "slow"} {
+			fast.removing.Store(want == "slow")
+			if got := offeredSweep(t, s.merge(pools)).Queue; got != want {
+				t.Errorf("with %s first: got the queue %q, want %q", pools[0].Name, got, want)
+			}
 		}
-		pools[0].removing.Store(true)
 	}
 }
 
