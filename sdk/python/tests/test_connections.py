@@ -50,11 +50,13 @@ class IdleConnections(unittest.TestCase):
         for self.now in range(0, 100, 20):
             self.assertCountEqual(self.send_at_once(32), first)
 
-    def test_many_busy_threads_keep_their_connections(self) -> None:
-        busy = [self.pool.take(0) for _ in range(64)]
-        for self.now, each in enumerate(busy):
-            self.pool.release(each)
-            self.assertIs(self.pool.take(0), each)
+    def test_large_bursts_keep_their_connections_only_while_they_repeat(self) -> None:
+        self.send_at_once(64)
+        second = self.send_at_once(64)
+        for self.now in range(0, 100, 20):
+            self.assertCountEqual(self.send_at_once(64), second)
+        self.now += 30
+        self.assertEqual(sum(each.is_open for each in second + self.send_at_once(64)), 32)
 
 
 class PikaLog(unittest.TestCase):
