@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
@@ -50,10 +51,11 @@ func (db *DB) acquire(ctx context.Context) (conn *sql.Conn, err error) {
 func (db *DB) awaitIdle(ctx context.Context, last *refusal) (*sql.Conn, error) {
 	select {
 	case db.turn <- struct{}{}:
-		defer func() { <-db.turn }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ctx.Err(), last.err)
 	}
+	endTurn := sync.OnceFunc(func() { <-db.turn })
+	defer endTurn()
 	for began := time.Now(); db.refused.Load() != nil && time.Since(began) < longestWait; {
 		stats := db.Stats()
 		if stats.Idle > 0 {
@@ -68,6 +70,7 @@ func (db *DB) awaitIdle(ctx context.Context, last *refusal) (*sql.Conn, error) {
 			return nil, fmt.Errorf("%w: %w", ctx.Err(), last.err)
 		}
 	}
+	endTurn() // connecting may take long, and other statements can use a connection that becomes idle meanwhile
 	conn, err := db.DB.Conn(ctx)
 	if err == nil { // the server may have room for more
 		db.refused.Store(nil)
