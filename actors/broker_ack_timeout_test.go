@@ -176,6 +176,28 @@ func TestEarlyReturnsEndBehindAJobThatTakesHours(t *testing.T) {
 	})
 }
 
+func TestJobsAreNotReturnedEarlyIfThatCouldDropOrReorderThem(t *testing.T) {
+	passive := broker.Queue{Name: "work", Declare: broker.DeclarePassive}
+	for name, c := range map[string]struct {
+		pool Pool
+		want bool
+	}{
+		"the delivery limit is unknown": {Pool{Slots: 2, Queue: passive}, false},
+		"it is configured":              {Pool{Slots: 2, Queue: passive, DeliveryLimit: 1}, true},
+		"one slot and a low limit":      {Pool{Slots: 1, Queue: passive, DeliveryLimit: 1}, false},
+		"one slot and the usual limit":  {Pool{Slots: 1, Queue: passive, DeliveryLimit: 20}, true},
+	} {
+		p := &pool{poolConfig: poolConfig{Pool: c.pool.withDefaults()}}
+		p.size.Store(1)
+		p.limits.pool = p
+		p.policies.current.Store(new(policySet))
+		p.watermarks.Store(&watermarks{high: p.Slots})
+		if got := p.mayReturnEarly(); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
 // The broker's reports about a queue are recorded, and each change causes an event.
 func TestProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
