@@ -44,6 +44,7 @@ func (p *pool) initFeatures() {
 	p.scaling.jobsWait = make(chan struct{}, 1)
 	p.scaling.groups = new(credit.SizeGroups)
 	p.processes.options.Store(p.Process)
+	p.processes.since = time.Now()
 
 	p.delays.routes = delayqueue.Routable(nextQueue(p)) == nil
 	p.delays.declarer = new(delayqueue.Declarer)

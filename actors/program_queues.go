@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/task"
@@ -11,38 +12,51 @@ import (
 
 // This file chooses between the queues of a worker program that runs in several pools.
 
-// withQueues returns the schedules that the program of p declares, each with a queue.
-func withQueues(p *pool, program *declarations, pools []*pool) []task.Schedule {
-	list := slices.Clone(program.Schedules)
-	for i, s := range list {
-		list[i].Queue, _ = queueOfSchedule(s, p, program, pools)
-	}
-	return list
+// scheduleWait limits how long a schedule waits for the first worker of its queue. It is below calendar.Grace, so
+// the wait drops no run.
+const scheduleWait = 30 * time.Second
+
+// scheduleSource is what the choice of a schedule's queue needs to know about a pool.
+type scheduleSource struct {
+	pool     *pool
+	declared *scheduleSet // nil until a worker has started
+	starting bool         // its first worker is expected within scheduleWait
+	removing bool
 }
 
-// queueOfSchedule returns the queue of a schedule that the program of p declares. One that names none goes to the
-// queue of its task if the workers of that queue declare it too, and otherwise to p. The result is not certain while
-// those workers are starting.
-func queueOfSchedule(s task.Schedule, p *pool, program *declarations, pools []*pool) (queue string, certain bool) {
-	usual := program.QueueOf(s.Task)
-	if s.Queue != "" || usual == p.Queue.Name {
-		return cmp.Or(s.Queue, usual), true
+func (p *pool) scheduleSource() scheduleSource {
+	declared := p.processes.schedules.Load()
+	starting := declared == nil && p.expectsProgram() && time.Since(p.processes.since) < scheduleWait
+	return scheduleSource{p, declared, starting, p.removing.Load()}
+}
+
+// queueOf returns the queue of a schedule that the pool's workers declare. One that names none goes to the queue of
+// its task if the same program declares it there too, and otherwise stays in the pool. The result is "" while the
+// workers of that queue are starting.
+func (own scheduleSource) queueOf(s task.Schedule, all []scheduleSource) string {
+	usual := own.declared.program.QueueOf(s.Task)
+	queue := own.pool.Queue.Name
+	if s.Queue != "" || usual == queue {
+		return cmp.Or(s.Queue, queue)
 	}
-	isSame := func(other task.Schedule) bool { return other.Name == s.Name && other.Task == s.Task }
-	starting := false
-	for _, other := range pools {
-		switch theirs := other.processes.program.Load(); {
-		case other.Queue.Name != usual || other.removing.Load():
-		case theirs == nil:
-			starting = starting || other.expectsProgram() && other.hasCommandOf(p)
-		case slices.ContainsFunc(theirs.Schedules, isSame):
-			return usual, true
+	for _, other := range all {
+		switch {
+		case other.pool.Queue.Name != usual || other.removing:
+		case other.starting && other.pool.hasCommandOf(own.pool):
+			queue = ""
+		case other.declared != nil && own.shares(s, other):
+			return usual
 		}
 	}
-	if starting {
-		return usual, false
-	}
-	return p.Queue.Name, true
+	return queue
+}
+
+// shares reports whether another pool runs the same program, and declares s too. The commands of one program may have
+// different arguments, and its tasks differ during a deployment.
+func (own scheduleSource) shares(s task.Schedule, other scheduleSource) bool {
+	theirs := other.declared.program
+	sameProgram := other.pool.hasCommandOf(own.pool) || slices.Equal(theirs.tasks, own.declared.program.tasks)
+	return sameProgram && slices.ContainsFunc(theirs.Schedules, func(o task.Schedule) bool { return o.Name == s.Name && o.Task == s.Task })
 }
 
 // expectsProgram reports whether the pool has worker processes that announce their program.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -21,10 +23,11 @@ import (
 func programPool(queue, command string, program *declarations) *pool {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Name: queue, Mode: Process, Queue: broker.Queue{Name: queue}, Codec: codec.JSON{}}}}
 	p.processes.options.Store(&process.Options{Spec: osproc.Spec{Command: []string{command}}})
+	p.processes.since = time.Now()
 	if program != nil {
 		p.processes.program.Store(program)
 		p.policies.current.Store(&policySet{declared: program.Policies})
-		alone, _ := schedulesOfProgram(p, program, []*pool{p}, nil)
+		alone, _ := schedulesOfProgram(p, program, []*pool{p})
 		p.processes.schedules.Store(alone)
 	}
 	return p
@@ -58,11 +61,10 @@ func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
 		want  string
 	}{
 		"the same program":           {[]*pool{programPool("fast", "shop", shop), slow}, "fast"},
-		"it is still starting":       {[]*pool{programPool("fast", "shop", nil), slow}, ""},
 		"it has other arguments":     {[]*pool{programPool("fast", "shop -x", shop), slow}, "fast"},
 		"no pool has that queue":     {[]*pool{slow}, "slow"},
 		"another program starts":     {[]*pool{programPool("fast", "blog", nil), slow}, "slow"},
-		"another program has a task": {[]*pool{programPool("fast", "blog", &declarations{tasks: []string{"sweep"}}), slow}, "slow"},
+		"another program has it too": {[]*pool{programPool("fast", "blog", &declarations{[]string{"sweep"}, shop.Declarations}), slow}, "slow"},
 		"only one pool declares it":  {[]*pool{programPool("fast", "shop", &declarations{tasks: shop.tasks}), slow}, "slow"},
 		"an earlier SDK":             {[]*pool{programPool("fast", "shop", earlierSDK), programPool("slow", "shop", earlierSDK)}, "slow"},
 		"the schedule names a queue": {[]*pool{programPool("fast", "shop", named), programPool("slow", "shop", named)}, "elsewhere"},
@@ -72,6 +74,19 @@ func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
 			t.Errorf("%s: got the queue %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestAScheduleWaitsOnlyBrieflyForAPoolThatIsStarting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pools := []*pool{programPool("fast", "shop", nil), programPool("slow", "shop", shopProgram("fast", nil))}
+		var s schedules
+		for _, want := range []string{"", "slow"} {
+			if got := offeredSweep(t, s.merge(pools)).Queue; got != want {
+				t.Errorf("got the queue %q, want %q", got, want)
+			}
+			wait(scheduleWait)
+		}
+	})
 }
 
 func TestAScheduleLeavesAPoolThatIsBeingRemoved(t *testing.T) {

@@ -21,6 +21,7 @@ type poolProcesses struct {
 	options   atomic.Pointer[process.Options] // for the next worker process
 	companion atomic.Pointer[process.Slot]    // the sidecar process, or nil
 	shared    *sharedProcesses                // nil unless some of its workers use shared processes; set before the pool starts
+	since     time.Time                       // when the pool was created
 
 	// What the processes have announced.
 	concurrency atomic.Int64                 // 0 unless they choose it; written by the router

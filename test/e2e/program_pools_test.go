@@ -26,7 +26,7 @@ def resize():
 def sweep():
     return os.environ["MAGNE_POOL"]
 
-@worker.task(queue="slow", timeout=1, retry=1)
+@worker.task(queue="slow", timeout=1, retry=5)
 def hang():
     try:
         while True:
