@@ -304,7 +304,7 @@ func outboxBadInput(t *testing.T, s *shop) {
 	instance.Contains(t, metrics, `magne_outbox_failed_rows{outbox="shop"} 3`, `magne_outbox_published_total{outbox="shop"} 2`, `magne_outbox_oldest_seconds{outbox="shop"} 6`)
 
 	s.exec("ALTER USER relay CONNECTION LIMIT 0; SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'relay'")
-	warned("outbox_failing", "the database is unavailable")
+	warned("outbox_failing", "the database has too many connections")
 	s.exec(`UPDATE magne_outbox SET due = 0, job = '{"queue": "orders", "task": "hook", "args": [' || seq + 10 || ']}'; ALTER USER relay CONNECTION LIMIT -1`)
 	e.HasDone(t, 5)
 	a.UntilNode("outbox:shop", "no warning", func(n *supervisor.Node) bool { return len(n.Warnings) == 0 && n.Outbox.Rows == 0 && *n.Restarts == 0 })

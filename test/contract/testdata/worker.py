@@ -9,6 +9,8 @@ import time
 from magne_worker import Cancelled, Worker, current
 
 worker = Worker(concurrency=int(sys.argv[2]))
+if sys.argv[1] == "threads":  # it must use threads even in the cases that run one job at a time
+    os.environ.pop("MAGNE_MAX_CONCURRENCY", None)
 
 
 def note(path, line):
