@@ -11,8 +11,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/program/server/library"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/library"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 )
 
 // Options are the optional settings of [Serve] and [New].

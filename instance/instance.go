@@ -21,9 +21,9 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/logtap"
-	"github.com/magne-actors/magne-actors/internal/program/server/library"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/library"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
 )

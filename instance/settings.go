@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/statedir"
 	"github.com/magne-actors/magne-actors/internal/version"
 )

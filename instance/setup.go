@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/startup"
 )
 

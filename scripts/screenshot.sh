@@ -8,6 +8,6 @@ cd "$(dirname "$0")/.."
 out=$PWD/.build/screenshots
 mkdir -p "$out"
 export CI=true # a missing browser is then an error
-go test -vet=off -count=1 ./internal/program/server/web -run TestScreenshots -screenshots "$out"
+go test -vet=off -count=1 ./internal/program/web -run TestScreenshots -screenshots "$out"
 go -C test test -vet=off -count=1 ./e2e -run TestPageScreenshot -screenshot "$PWD/docs/page.png"
 echo "wrote docs/page.png and $out"

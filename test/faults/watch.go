@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 )
 
 // watch polls an instance and records the changes in its /readyz status and in the output of

@@ -19,8 +19,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/health"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/store"
 )
 

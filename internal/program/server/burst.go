@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/health"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/supervisor"

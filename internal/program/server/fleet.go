@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/program/multiproc"
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -37,7 +37,7 @@ type instance struct {
 	changes   <-chan struct{}                                  // of the file; nil without --watch
 	summarize func(context.Context, func() []actors.PoolStats) // nil without a terminal
 	signals   Signals
-	app       *framework.App               // nil if no Celery or Dramatiq application has been inspected
+	app       *appconfig.App               // nil if no Celery or Dramatiq application has been inspected
 	derive    func() (*config.File, error) // see Options.Derive
 	standby   *Standby                     // may be nil
 	ofProgram func() []supervisor.Warning  // see Options.Warnings
@@ -46,7 +46,7 @@ type instance struct {
 	outboxes  *outboxes
 	forks     map[string]*actors.Companion // the sidecar processes of Dramatiq applications, by their command
 
-	declarations framework.Declarations // how the applications declare their queues
+	declarations appconfig.Declarations // how the applications declare their queues
 
 	system  *actors.System // set before it runs
 	reloads *reloader

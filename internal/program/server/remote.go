@@ -14,8 +14,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
-	"github.com/magne-actors/magne-actors/internal/program/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
+	"github.com/magne-actors/magne-actors/internal/program/multiproc"
 	"github.com/magne-actors/magne-actors/internal/program/server/pidbox"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -153,7 +153,7 @@ func (in *instance) attach(pools []actors.Pool) {
 		p.Queue = in.declarations.Apply(p.Queue, p.Codec.Name())
 		isDramatiq := p.Codec == codec.Dramatiq{App: true}
 		if p.Queue.Topology == nil && (isDramatiq || runsCelery(p)) { // a reload has added it, or its application could not be imported
-			p.Queue = framework.AcceptExisting(p.Queue, p.Codec.Name())
+			p.Queue = appconfig.AcceptExisting(p.Queue, p.Codec.Name())
 		}
 		if isDramatiq && in.app != nil && p.Process != nil {
 			p.Process.Spec.Env = append(slices.Clip(p.Process.Spec.Env), in.app.QueuesVariable())
@@ -223,7 +223,7 @@ func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) 
 	app := in.app
 	if app == nil {
 		var err error
-		if app, err = in.declarations.AskPool(ctx, stderr, p, in.options.Pools); errors.Is(err, framework.ErrOtherUser) {
+		if app, err = in.declarations.AskPool(ctx, stderr, p, in.options.Pools); errors.Is(err, appconfig.ErrOtherUser) {
 			in.log.Warn("Celery's remote control will not reach this pool: its workers run as another user", "pool", p.Name,
 				"effect", withoutNode, "do", "run magne-actors itself as that user, without process.user and process.group")
 		} else if err != nil {
@@ -296,7 +296,7 @@ func (r *remote) sharesSoloProcess(p, first *actors.Pool) bool {
 		return false
 	}
 	oneAtATime := *p.Size == *first.Size && p.Size.Share != "" && p.Size.Max == 1 && p.Size.Running == 1
-	return oneAtATime && framework.SameApp(p, first) && slices.Equal(p.Process.Spec.Env, first.Process.Spec.Env) && p.Process.Timeout == first.Process.Timeout
+	return oneAtATime && appconfig.SameApp(p, first) && slices.Equal(p.Process.Spec.Env, first.Process.Spec.Env) && p.Process.Timeout == first.Process.Timeout
 }
 
 // attach lets each node observe the tasks of its pools, tells the workers their concurrency, and gives

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/server/pidbox"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -33,7 +33,7 @@ func TestPoolsOfAReload(t *testing.T) {
 	pool := func(name, command string) actors.Pool {
 		return actors.Pool{Name: name, Mode: actors.Process, Codec: codec.Celery{App: true}, Process: &process.Options{Spec: process.Spec{Command: []string{command}}}}
 	}
-	app := &remote{command: []string{"app"}, pools: []string{"old"}, node: pidbox.New(new(framework.App), nil), companion: new(actors.Companion)}
+	app := &remote{command: []string{"app"}, pools: []string{"old"}, node: pidbox.New(new(appconfig.App), nil), companion: new(actors.Companion)}
 	pools := []actors.Pool{pool("another", "other"), pool("new", "app"), pool("old", "app -c 4")}
 	remotes{app}.attach(pools)
 	for i, want := range []struct{ seen, companion bool }{{false, false}, {true, true}, {true, false}} {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/program/server/sources"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

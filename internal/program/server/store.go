@@ -16,7 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/store"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/server/monitor"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/monitor"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 )
 
 // webID is the node that serves the web UI if that has its own address.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 )
 
 func NewStatusCmd(e *term.Env) *cobra.Command {

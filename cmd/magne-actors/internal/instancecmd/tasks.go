@@ -10,8 +10,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 )
 
 func NewTasksCmd(e *term.Env) *cobra.Command {

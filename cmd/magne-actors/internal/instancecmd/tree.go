@@ -9,7 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 )
 
 func NewTreeCmd(e *term.Env) *cobra.Command {

@@ -23,8 +23,8 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
@@ -182,7 +182,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		return nil, err
 	}
 	q := pool.BrokerQueue()
-	if pool.App != "" && framework.LeftToApp(&q, pool.Codec) { // only the application knows its exchange and priorities
+	if pool.App != "" && appconfig.LeftToApp(&q, pool.Codec) { // only the application knows its exchange and priorities
 		q.Exchange = ""
 		q.Priorities = math.MaxUint8
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 )
 
 func NewCeleryCmd(e *term.Env) *cobra.Command {
@@ -44,7 +44,7 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 	}
 	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		f.refused = readOptions(cmd.Flags(), framework.Options("celery"), os.Getenv)
+		f.refused = readOptions(cmd.Flags(), appconfig.Options("celery"), os.Getenv)
 		f.check()
 		if f.name == "" {
 			return f.refuse(nil, exit.UsageError(errors.New("-A is missing: which application?"), "-A proj is proj.py, or the package proj with celery.py in it"))
@@ -110,7 +110,7 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	for _, name := range []string{"uid", "gid", "pidfile", "logfile", "schedule-filename", "scheduler", "statedb"} {
 		term.MayBeEmpty(cmd, name) // --pidfile= is the usual way to ask for none
 	}
-	addOptions(cmd, framework.Options("celery"))
+	addOptions(cmd, appconfig.Options("celery"))
 	f.addFlags(cmd)
 }
 
@@ -132,7 +132,7 @@ func (f *celeryFlags) addPassedOn(all *pflag.FlagSet) {
 }
 
 // pidFileOf returns the path of the pid file, with Celery's placeholders replaced.
-func (f *celeryFlags) pidFileOf(app *framework.App) string {
+func (f *celeryFlags) pidFileOf(app *appconfig.App) string {
 	name, host, _ := strings.Cut(app.Remote.Node, "@")
 	_, domain, _ := strings.Cut(host, ".")
 	path := strings.NewReplacer("%%", "%", "%p", app.Remote.Node, "%n", name, "%h", host, "%d", domain, "%i", "0", "%I", "").Replace(f.pidPath)
@@ -146,7 +146,7 @@ func (f *celeryFlags) pidFileOf(app *framework.App) string {
 // inspected for further refusals. The adapter checks the pool, which the application may set too.
 func (f *celeryFlags) check() {
 	refuse := func(flag string, value any, want string) {
-		f.refused = append(f.refused, framework.RefusalError{What: fmt.Sprint(flag, " ", value), Do: "want " + want})
+		f.refused = append(f.refused, appconfig.RefusalError{What: fmt.Sprint(flag, " ", value), Do: "want " + want})
 	}
 	if f.wishes.Processes < 0 {
 		refuse("--processes", f.wishes.Processes, "the number of processes")

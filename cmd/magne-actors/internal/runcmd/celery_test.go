@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 )
 
 // TestEveryOptionIsAFlag: the commands accept each name in their tables, with or without a value as
@@ -18,7 +18,7 @@ func TestEveryOptionIsAFlag(t *testing.T) {
 	for name, add := range map[string]func(*cobra.Command){"celery": new(celeryFlags).add, "dramatiq": new(dramatiqFlags).add} {
 		cmd := new(cobra.Command)
 		add(cmd)
-		for _, o := range framework.Options(name) {
+		for _, o := range appconfig.Options(name) {
 			for spelling := range strings.FieldsSeq(o.Names) {
 				args := []string{spelling, "1"}
 				if o.Switch {
@@ -42,7 +42,7 @@ func TestCeleryVariables(t *testing.T) {
 	if err := cmd.ParseFlags([]string{"-c", "2", "--schedule", "state", "--statedb="}); err != nil {
 		t.Fatal(err)
 	}
-	refused := readOptions(cmd.Flags(), framework.Options("celery"), func(name string) string { return env[name] })
+	refused := readOptions(cmd.Flags(), appconfig.Options("celery"), func(name string) string { return env[name] })
 	if len(refused) != 2 || !strings.HasPrefix(refused[0].What, "CELERY_WORKER_TIME_LIMIT ") || !strings.HasPrefix(refused[1].What, "CELERY_WORKER_DETACH ") {
 		t.Errorf("got %v, want the time limit and the detaching refused", refused)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 )
 
 func NewDramatiqCmd(e *term.Env) *cobra.Command {
@@ -42,7 +42,7 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
 		f.gevent = cmd.CalledAs() == "dramatiq-gevent"
-		f.refused = readOptions(cmd.Flags(), framework.Options("dramatiq"), os.Getenv)
+		f.refused = readOptions(cmd.Flags(), appconfig.Options("dramatiq"), os.Getenv)
 		modules := f.modules(words, cmd.ArgsLenAtDash())
 		if modules == nil {
 			modules = []string{"django_dramatiq.setup"} // the adapter finds the other modules
@@ -77,7 +77,7 @@ func inDjangoProject() bool {
 func (f *dramatiqFlags) useDjangoVariables(fs *pflag.FlagSet) {
 	for _, v := range [][2]string{{"processes", "DRAMATIQ_NPROCS"}, {"threads", "DRAMATIQ_NTHREADS"}} {
 		if value := os.Getenv(v[1]); value != "" && !fs.Changed(v[0]) && fs.Set(v[0], value) != nil {
-			f.refused = append(f.refused, framework.RefusalError{What: v[1] + "=" + value, Do: "want a number"})
+			f.refused = append(f.refused, appconfig.RefusalError{What: v[1] + "=" + value, Do: "want a number"})
 		}
 	}
 }
@@ -127,10 +127,10 @@ func (f *dramatiqFlags) add(cmd *cobra.Command) {
 	fs.StringArrayVarP(&f.forks, "fork-function", "f", nil, "also run this `module:function` in a process of its own")
 	fs.StringVar(&f.pidPath, "pid-file", "", "write the PID to this `file`")
 	fs.StringVar(&f.logPath, "log-file", "", "append the log to this `file`, in place of stderr")
-	f.pidFile = func(*framework.App) string { return f.pidPath }
+	f.pidFile = func(*appconfig.App) string { return f.pidPath }
 	term.MayBeEmpty(cmd, "pid-file")
 	term.MayBeEmpty(cmd, "log-file")
-	addOptions(cmd, framework.Options("dramatiq"))
+	addOptions(cmd, appconfig.Options("dramatiq"))
 	f.addFlags(cmd)
 	lists := map[string]*[]string{"queues": &w.Queues, "path": &f.paths}
 	fs.VisitAll(func(flag *pflag.Flag) {

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
 	"github.com/magne-actors/magne-actors/internal/redact"
 )
 
@@ -22,11 +22,11 @@ type foreign struct {
 	module string   // our Python adapter for the framework
 	app    []string // the adapter's arguments, which name the application
 	env    []string // additional environment variables for the adapter
-	wishes framework.Wishes
+	wishes appconfig.Wishes
 	print  bool
 
-	refused framework.RefusalErrors     // the flags and variables that keep the worker from starting
-	pidFile func(*framework.App) string // returns the path of the pid file, or ""
+	refused appconfig.RefusalErrors     // the flags and variables that keep the worker from starting
+	pidFile func(*appconfig.App) string // returns the path of the pid file, or ""
 }
 
 // addFlags adds the flags that the framework's own command does not have.
@@ -41,15 +41,15 @@ func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error 
 	signals := server.CatchHangups()
 	f.wishes.Listen = os.Getenv("MAGNE_BROKER_EMBEDDED_LISTEN")
 	f.wishes.Records = f.wishes.Store != "" || os.Getenv("MAGNE_STORE_URL") != ""
-	app, err := framework.Ask(ctx, e.Stderr, f.env, f.module, f.app...)
+	app, err := appconfig.Ask(ctx, e.Stderr, f.env, f.module, f.app...)
 	if err = f.refuse(app, err); err != nil {
 		return err
 	}
-	text, err := framework.Document(app, f.wishes)
+	text, err := appconfig.Document(app, f.wishes)
 	if err != nil {
 		return exit.UsageError(err, "--print shows the configuration")
 	}
-	for _, warning := range framework.Warnings(app, f.wishes) {
+	for _, warning := range appconfig.Warnings(app, f.wishes) {
 		fmt.Fprintln(e.Stderr, warning, "(warning)")
 	}
 	if f.print {
@@ -66,11 +66,11 @@ func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error 
 
 // refuse returns one error with everything that keeps the worker from starting, or nil. app is nil if
 // nothing is known about the application, and failure is the error of an earlier step.
-func (f *foreign) refuse(app *framework.App, failure error) error {
+func (f *foreign) refuse(app *appconfig.App, failure error) error {
 	all := f.refused
 	if app != nil {
 		all = append(all, app.Refused(os.Getenv)...)
-		if broker, refused := errors.AsType[framework.RefusalError](framework.CheckBroker(app, f.wishes)); refused {
+		if broker, refused := errors.AsType[appconfig.RefusalError](appconfig.CheckBroker(app, f.wishes)); refused {
 			all = append(all, broker)
 		}
 	}
@@ -78,7 +78,7 @@ func (f *foreign) refuse(app *framework.App, failure error) error {
 		return failure
 	}
 	if failure != nil {
-		r := framework.RefusalError{What: failure.Error(), Do: "correct that too"}
+		r := appconfig.RefusalError{What: failure.Error(), Do: "correct that too"}
 		if status, ok := errors.AsType[*exit.StatusError](failure); ok {
 			r.Do = status.Hint
 		}

@@ -9,14 +9,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 )
 
 // This file applies a framework's table of options to the flags of its command.
 
 // addOptions defines the flags that are irrelevant or refused, and the further names of all flags. The
 // command has already defined those that it honours.
-func addOptions(cmd *cobra.Command, options []framework.Option) {
+func addOptions(cmd *cobra.Command, options []appconfig.Option) {
 	fs := cmd.Flags()
 	aliases := map[string]string{}
 	for _, o := range options {
@@ -32,7 +32,7 @@ func addOptions(cmd *cobra.Command, options []framework.Option) {
 				short = other[1:]
 			}
 		}
-		if o.Handling == framework.Honoured {
+		if o.Handling == appconfig.Honoured {
 			continue
 		}
 		if o.Switch {
@@ -53,7 +53,7 @@ func addOptions(cmd *cobra.Command, options []framework.Option) {
 
 // readOptions sets the flags that were not given from their environment variables. It returns the
 // refused flags, and the variables whose values are invalid.
-func readOptions(fs *pflag.FlagSet, options []framework.Option, getenv func(string) string) (refused framework.RefusalErrors) {
+func readOptions(fs *pflag.FlagSet, options []appconfig.Option, getenv func(string) string) (refused appconfig.RefusalErrors) {
 	for _, o := range options {
 		if !o.IsFlag() {
 			continue
@@ -68,11 +68,11 @@ func readOptions(fs *pflag.FlagSet, options []framework.Option, getenv func(stri
 				value = strconv.FormatBool(!slices.Contains([]string{"0", "false", "f", "no", "n", "off"}, strings.ToLower(strings.TrimSpace(value))))
 			}
 			if flag.Value.Set(value) != nil { // the error would quote the value, which may be secret
-				refused = append(refused, framework.RefusalError{What: source + " is not a valid value for " + o.Name(), Do: "correct it or unset it"})
+				refused = append(refused, appconfig.RefusalError{What: source + " is not a valid value for " + o.Name(), Do: "correct it or unset it"})
 			}
 		}
-		if o.Handling == framework.Refused && flag.Value.String() != flag.DefValue {
-			refused = append(refused, framework.RefusalError{What: source + " is not supported", Do: o.Note})
+		if o.Handling == appconfig.Refused && flag.Value.String() != flag.DefValue {
+			refused = append(refused, appconfig.RefusalError{What: source + " is not supported", Do: o.Note})
 		}
 	}
 	return refused

@@ -21,11 +21,11 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/server"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
-	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/workerprogram"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -62,7 +62,7 @@ type Program struct {
 	cmd      *cobra.Command
 	settings string // of Django
 	command  []string
-	layout   framework.Layout
+	layout   appconfig.Layout
 	latest   atomic.Pointer[derived] // which other commands ask for
 }
 
@@ -104,7 +104,7 @@ func (p *Program) prepare(ctx context.Context) (err error) {
 	}
 	p.layout.Web = web.LocalAddress(web.FirstPort)
 	p.layout.Environ = os.Environ()
-	p.layout.Outbox = os.Getenv(framework.OutboxVariable) != ""
+	p.layout.Outbox = os.Getenv(appconfig.OutboxVariable) != ""
 	return p.readWorkers()
 }
 
@@ -131,7 +131,7 @@ func (p *Program) print(ctx context.Context) error {
 		return err
 	}
 	f, _ := parse(text, os.Environ()) // the file may be meant for another machine, where it is valid
-	if text, err = framework.WithOverrides(text, f.Overrides()); err != nil {
+	if text, err = appconfig.WithOverrides(text, f.Overrides()); err != nil {
 		return err
 	}
 	return printDocument(p.env, string(text))
@@ -175,8 +175,8 @@ func provisionalConfig() (*config.File, error) {
 	environ := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		return strings.HasPrefix(entry, "MAGNE_POOLS_") || strings.HasPrefix(entry, "MAGNE_OUTBOXES_")
 	})
-	placeholder := framework.Program{Command: []string{"worker"}, Queues: []string{""}}
-	text, err := placeholder.Document(&framework.Layout{Web: web.LocalAddress(web.FirstPort)})
+	placeholder := appconfig.Program{Command: []string{"worker"}, Queues: []string{""}}
+	text, err := placeholder.Document(&appconfig.Layout{Web: web.LocalAddress(web.FirstPort)})
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +202,7 @@ func (p *Program) deriveFile(ctx context.Context) (*config.File, error) {
 
 // derive loads the program and returns its configuration.
 func (p *Program) derive(ctx context.Context) ([]byte, error) {
-	described, err := framework.Describe(ctx, p.env.Stderr, p.command)
+	described, err := appconfig.Describe(ctx, p.env.Stderr, p.command)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/multiproc"
 	"github.com/magne-actors/magne-actors/internal/program/server"
-	"github.com/magne-actors/magne-actors/internal/program/server/multiproc"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 )
 

@@ -3,7 +3,7 @@ package pidbox
 import (
 	"slices"
 
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 )
 
 // This file applies the application's accept_content to the messages that the node reads itself.
@@ -18,7 +18,7 @@ const (
 )
 
 // trustIn returns the trust that an application has in messages of a content type.
-func trustIn(app *framework.Remote, contentType string) trust {
+func trustIn(app *appconfig.Remote, contentType string) trust {
 	switch {
 	case slices.Contains(app.PlainTypes, contentType):
 		return accepted

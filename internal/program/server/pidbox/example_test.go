@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/server/pidbox"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 func Example() {
-	app := &framework.App{Name: "proj", ControlExchange: "celery", Remote: framework.Remote{Node: "celery@host"}}
+	app := &appconfig.App{Name: "proj", ControlExchange: "celery", Remote: appconfig.Remote{Node: "celery@host"}}
 	node := pidbox.New(app, slog.Default())
 	node.Add("mail")
 	node.Add("video")

@@ -15,7 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -34,7 +34,7 @@ type System interface {
 
 // Node presents all pools of one application to Celery's tools as one worker.
 type Node struct {
-	App       *framework.App
+	App       *appconfig.App
 	System    System    // must be set before the node is used
 	Companion Companion // nil if the application needs no sidecar process
 	Stop      func()    // starts a graceful shutdown; nil in a replica, which cannot stop on its own
@@ -62,7 +62,7 @@ type Node struct {
 }
 
 // New returns the Node for an application.
-func New(app *framework.App, log *slog.Logger) *Node {
+func New(app *appconfig.App, log *slog.Logger) *Node {
 	n := &Node{
 		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), pendingEvents: make(chan object, maxPendingEvents),
 		total: map[string]int64{}, scheduled: map[string]scheduled{}, limits: map[string][2]any{}, rateTexts: map[string]string{},

@@ -15,7 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/program/server/framework"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -78,7 +78,7 @@ func (s *tasks) Scale(ctx context.Context, pool string, n int) error {
 }
 
 func node() (*Node, *tasks) {
-	n := New(&framework.App{ControlExchange: "celery", Remote: framework.Remote{
+	n := New(&appconfig.App{ControlExchange: "celery", Remote: appconfig.Remote{
 		Node: "celery@host", QueueTTL: 300, QueueExpires: 10, Report: "software", Conf: json.RawMessage(`{"enable_utc":true}`),
 		Tasks:  map[string]map[string]string{"proj.add": {"name": "proj.add", "rate_limit": "5/s"}, "celery.chain": {}},
 		Queues: []map[string]any{{"name": "celery"}}, PlainTypes: []string{jsonType},

@@ -10,7 +10,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
