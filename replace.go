@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/queued"
 )
 
@@ -42,7 +42,7 @@ func (s *sending) replace(ctx context.Context, to Sender) error {
 	if !ok || m.ID == "" {
 		return errCannotReplace
 	}
-	var next durable.Reservation
+	var next jobrecord.Reservation
 	if err := request(ctx, caller, &next, map[string]bool{"unless_pending": s.unlessPending}, job.TaskRevision, m.ID, s.queue); err != nil {
 		return errors.Join(errors.New(err.Error()), ctx.Err()) // without broker.ErrUnknown, which would mean that the job may have arrived
 	}
@@ -53,7 +53,7 @@ func (s *sending) replace(ctx context.Context, to Sender) error {
 	if err := to.Send(ctx, s.queue, m, s.options...); err != nil || next.Pending {
 		return err
 	}
-	options := durable.ReplacementOptions{Shares: next.Shares}
+	options := jobrecord.ReplacementOptions{Shares: next.Shares}
 	if s.unlessPending || s.recordQueued {
 		options.Args = queued.Arguments(m)
 	}
@@ -63,7 +63,7 @@ func (s *sending) replace(ctx context.Context, to Sender) error {
 	return nil
 }
 
-func (s *sending) setRevision(next durable.Reservation) {
+func (s *sending) setRevision(next jobrecord.Reservation) {
 	s.message.Headers = maps.Clone(s.message.Headers) // a Chain may be sent again
 	Header(job.HeaderRevision, strconv.FormatInt(next.Revision, 10))(s)
 	if next.Shares != nil {

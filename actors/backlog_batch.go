@@ -9,26 +9,27 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 )
 
 // backlogBatch is one exchange with the store about a pool's backlog. It runs on a goroutine of its own, and then
 // returns to the router as a message.
 type backlogBatch struct {
 	from           *subscription
-	held           []durable.Lease
+	held           []jobrecord.Lease
 	adds           []backlogAdd
 	backlogChanges // those that are written are removed
 	backlogQuestions
 
 	err        error
 	added      bool
-	found      []durable.Partition
+	found      []jobrecord.Partition
 	searchTook time.Duration
 	invalid    map[string]bool // the keys of the leases whose jobs must not keep waiting in the pool
 	endedRuns  []*run
-	pages      map[durable.Partition]leasedPage
+	pages      map[jobrecord.Partition]leasedPage
 }
 
 type backlogAdd struct {
@@ -36,14 +37,14 @@ type backlogAdd struct {
 	partition namedPartition
 	message   *broker.Publication
 	arrived   int64
-	leasedAs  string // see durable.NewBacklogJob
+	leasedAs  string // see jobrecord.NewBacklogJob
 	err       error  // wraps errNotStorable
 }
 
 // backlogChanges are the settlements of leases.
 type backlogChanges struct {
 	deleted, notEnded []string
-	released          []durable.Lease
+	released          []jobrecord.Lease
 	replaced          []*lease
 }
 
@@ -59,7 +60,7 @@ func (c *backlogChanges) merge(other backlogChanges) {
 type backlogQuestions struct {
 	renew, check, search bool
 	ended                int // how many ended jobs to lease
-	reads                []durable.BacklogRead
+	reads                []jobrecord.BacklogRead
 }
 
 func (q *backlogQuestions) empty() bool {
@@ -84,10 +85,10 @@ func (b *backlogBatch) run(ctx context.Context) error {
 }
 
 func (b *backlogBatch) add(ctx context.Context, p *pool) error {
-	var jobs []durable.NewBacklogJob
+	var jobs []jobrecord.NewBacklogJob
 	for i := range b.adds {
 		a := &b.adds[i]
-		var j durable.NewBacklogJob
+		var j jobrecord.NewBacklogJob
 		if j, a.err = a.encode(p); a.err == nil {
 			jobs = append(jobs, j)
 		}
@@ -102,7 +103,7 @@ func (b *backlogBatch) add(ctx context.Context, p *pool) error {
 		jobs = append(jobs, j)
 	}
 	if len(jobs) > 0 {
-		if err := p.records.Runtime(durable.Access{}).AddToBacklog(ctx, p.Queue.Name, jobs); err != nil {
+		if err := p.records.Runtime(private.Access{}).AddToBacklog(ctx, p.Queue.Name, jobs); err != nil {
 			return err
 		}
 	}
@@ -114,11 +115,11 @@ func (b *backlogBatch) add(ctx context.Context, p *pool) error {
 	return nil
 }
 
-func (a *backlogAdd) encode(p *pool) (j durable.NewBacklogJob, err error) {
+func (a *backlogAdd) encode(p *pool) (j jobrecord.NewBacklogJob, err error) {
 	d := &broker.Delivery{Properties: a.message.Properties, Body: a.message.Body}
 	m := peek(p, d)
 	described := job.Describe(d, m, p.Queue.Name, attemptOf(d))
-	j = durable.NewBacklogJob{
+	j = jobrecord.NewBacklogJob{
 		Partition: a.partition.name, Limit: a.partition.limit, Arrived: a.arrived, ID: described.ID, Task: described.Task, Revision: described.Revision,
 	}
 	j.LeasedAs = a.leasedAs
@@ -136,7 +137,7 @@ func (a *backlogAdd) encode(p *pool) (j durable.NewBacklogJob, err error) {
 }
 
 func (b *backlogBatch) settle(ctx context.Context, p *pool) error {
-	records := p.records.Runtime(durable.Access{})
+	records := p.records.Runtime(private.Access{})
 	if len(b.deleted) > 0 {
 		if _, err := records.DeleteFromBacklog(ctx, b.deleted, false); err != nil {
 			return err
@@ -156,7 +157,7 @@ func (b *backlogBatch) settle(ctx context.Context, p *pool) error {
 }
 
 func (b *backlogBatch) examine(ctx context.Context, p *pool) (err error) {
-	records := p.records.Runtime(durable.Access{})
+	records := p.records.Runtime(private.Access{})
 	if b.check {
 		valid, err := records.StillWaiting(ctx, b.held)
 		if err != nil {
@@ -184,7 +185,7 @@ func (b *backlogBatch) heldKeys() map[string]bool {
 }
 
 func (b *backlogBatch) read(ctx context.Context, p *pool) error {
-	records := p.records.Runtime(durable.Access{})
+	records := p.records.Runtime(private.Access{})
 	held := b.heldKeys()
 	if b.ended > 0 {
 		jobs, err := records.LeaseEnded(ctx, p.Queue.Name, b.ended)
@@ -197,7 +198,7 @@ func (b *backlogBatch) read(ctx context.Context, p *pool) error {
 		}
 	}
 	pages, err := records.ReadBacklog(ctx, b.reads, func(key string) bool { return held[key] })
-	b.pages = map[durable.Partition]leasedPage{}
+	b.pages = map[jobrecord.Partition]leasedPage{}
 	for name, page := range pages {
 		leased := leasedPage{last: page.Last && err == nil}
 		for _, j := range page.Jobs {

@@ -6,7 +6,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file keeps an interrupted job of an ordered key ahead of the later ones. The rule is that a key's current
@@ -48,7 +48,7 @@ func (b *storedBacklog) isBehindCurrent(x *run) bool {
 }
 
 // storeCurrent moves the current job of a partition to the store, if there is one.
-func (b *storedBacklog) storeCurrent(name durable.Partition) {
+func (b *storedBacklog) storeCurrent(name jobrecord.Partition) {
 	if x := b.current[name]; x != nil && (x.location == assigned || x.location == waiting) {
 		b.storeLeased(x)
 	}
@@ -70,7 +70,7 @@ func (b *storedBacklog) storeLeased(x *run) {
 	}
 	r := b.router
 	l := &lease{partition: x.partition.name, arrived: x.arrived, limit: x.partition.limit}
-	l.Lease = durable.Lease{Key: durable.NewBacklogKey(l.partition, l.arrived), Number: 1}
+	l.Lease = jobrecord.Lease{Key: jobrecord.NewBacklogKey(l.partition, l.arrived), Number: 1}
 
 	writer := &run{message: x.message, generation: x.generation}
 	writer.disposition = noDisposition

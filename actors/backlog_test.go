@@ -17,8 +17,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -475,9 +476,9 @@ func TestBacklogQuotaHoldsWhenItsPoolGetsRecords(t *testing.T) {
 func TestBacklogIgnoresASuspendedJobWithASimilarID(t *testing.T) {
 	sleeps := func(ctx context.Context, _ *task.Message) error { return task.Sleep(ctx, "nap", time.Hour) }
 	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"sleeps": sleeps}, func(r *stepsRig) {
-		r.send(durable.BacklogPrefix("work")+"x", "sleeps")
+		r.send(jobrecord.BacklogPrefix("work")+"x", "sleeps")
 		r.within(time.Minute, "it is suspended", func() bool { return r.rows("magne_suspended") == 1 })
-		if found, err := r.records.Runtime(durable.Access{}).Partitions(r.t.Context(), "work"); len(found) > 0 || err != nil {
+		if found, err := r.records.Runtime(private.Access{}).Partitions(r.t.Context(), "work"); len(found) > 0 || err != nil {
 			t.Errorf("got the partitions %q and the error %v, want neither", found, err)
 		}
 	})

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -43,18 +44,18 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	case !out.HasStore:
 		err = errors.New("this instance does not have the fleet's job store")
 	case r.List != nil:
-		out.Listing, err = j.Runtime(durable.Access{}).ListBacklog(ctx, *r.List)
+		out.Listing, err = j.Runtime(private.Access{}).ListBacklog(ctx, *r.List)
 		for i := range out.Listing.Jobs {
 			shortenListed(&out.Listing.Jobs[i], r.List.Omit)
 		}
 	default:
-		out.Deleted, err = j.Runtime(durable.Access{}).DeleteListed(ctx, r.Delete)
+		out.Deleted, err = j.Runtime(private.Access{}).DeleteListed(ctx, r.Delete)
 	}
 	return out, err
 }
 
 // shortenListed removes the part of a message that the command does not need, and a body that is too large for a reply.
-func shortenListed(j *durable.ListedJob, omit durable.Omission) {
+func shortenListed(j *jobrecord.ListedJob, omit jobrecord.Omission) {
 	if omit == "" && len(j.Encoded) <= maxListedBytes {
 		return
 	}
@@ -64,7 +65,7 @@ func shortenListed(j *durable.ListedJob, omit durable.Omission) {
 		return
 	}
 	j.Described = new(dlq.Describe(d, j.Queue))
-	if omit == durable.OmitMessage {
+	if omit == jobrecord.OmitMessage {
 		return
 	}
 	d.RoutingKey = j.Queue // as in the command, because a job without an id is known by a hash of this and its body

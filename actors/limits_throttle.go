@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -68,7 +68,7 @@ func (f *Fleet) resetThrottle(ctx context.Context, name string) (starts int, err
 	}
 	defer f.resets.Add(1)
 	if j := f.system.records; j != nil {
-		stored, err := j.Runtime(durable.Access{}).ResetQuota(ctx, name)
+		stored, err := j.Runtime(private.Access{}).ResetQuota(ctx, name)
 		return max(starts, stored), err
 	}
 	return starts, nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -105,7 +105,7 @@ func (f *Fleet) warnOfUniqueTasks(p *pool, program *declarations) {
 
 // TaskQueues returns the queue of each task that worker processes have announced. It leaves out a task that
 // several queues may have, unless the task's code chooses a queue. Only the runtime can call it.
-func (s *System) TaskQueues(durable.Access) map[string]string { return taskQueues(s.pools.all()) }
+func (s *System) TaskQueues(private.Access) map[string]string { return taskQueues(s.pools.all()) }
 
 func taskQueues(pools []*pool) map[string]string {
 	var starting []string // queues whose workers may have any task

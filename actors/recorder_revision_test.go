@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -15,7 +15,7 @@ func TestTaskGetsOnlyItsOwnRevisionInAPoolWithoutRecords(t *testing.T) {
 		revisions := make(chan string, 1)
 		mux := task.NewMux()
 		mux.Handle("note", task.HandlerFunc(func(_ context.Context, m *task.Message) error {
-			revisions <- m.Headers[durable.HeaderRevision]
+			revisions <- m.Headers[jobrecord.HeaderRevision]
 			return nil
 		}))
 		r := start(t, Pool{Mux: mux})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file lists and deletes the jobs that wait in the routers, for `delayed` and the web UI.
@@ -74,7 +74,7 @@ func (s *System) askRouters(ctx context.Context, remove map[string]bool) (all []
 }
 
 // listETAJobs returns a page of jobs, the earliest first. Of the filters, it applies only the queues.
-func (s *System) listETAJobs(ctx context.Context, q *durable.BacklogQuery) (page durable.BacklogListing, err error) {
+func (s *System) listETAJobs(ctx context.Context, q *jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
 	jobs, err := s.askRouters(ctx, nil)
 	jobs = slices.DeleteFunc(jobs, func(j etaJob) bool {
 		otherQueue := len(q.Queues) > 0 && !slices.Contains(q.Queues, j.queue)
@@ -83,12 +83,12 @@ func (s *System) listETAJobs(ctx context.Context, q *durable.BacklogQuery) (page
 	slices.SortFunc(jobs, func(a, b etaJob) int { return a.compare(b.cursor()) })
 	size := 0
 	for i, j := range jobs {
-		if i == durable.BacklogBatch || size > maxListedBytes {
+		if i == jobrecord.BacklogBatch || size > maxListedBytes {
 			page.Next = new(jobs[i-1].cursor())
 			page.Next.End = q.After.End
 			break
 		}
-		listed := durable.ListedJob{Key: j.key, Queue: j.queue, Due: j.due}
+		listed := jobrecord.ListedJob{Key: j.key, Queue: j.queue, Due: j.due}
 		listed.Encoded, _ = dlq.Encode(j.message) // otherwise the command shows a damaged message
 		shortenListed(&listed, "")                // the kind of a Dramatiq job is in its body
 		size += len(listed.Encoded)
@@ -97,11 +97,11 @@ func (s *System) listETAJobs(ctx context.Context, q *durable.BacklogQuery) (page
 	return page, err
 }
 
-func (j *etaJob) cursor() durable.BacklogCursor {
-	return durable.BacklogCursor{Due: j.due.UnixMilli(), Key: j.key}
+func (j *etaJob) cursor() jobrecord.BacklogCursor {
+	return jobrecord.BacklogCursor{Due: j.due.UnixMilli(), Key: j.key}
 }
 
-func (j *etaJob) compare(c durable.BacklogCursor) int {
+func (j *etaJob) compare(c jobrecord.BacklogCursor) int {
 	return cmp.Or(cmp.Compare(j.due.UnixMilli(), c.Due), cmp.Compare(j.key, c.Key))
 }
 

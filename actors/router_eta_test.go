@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -268,7 +268,7 @@ func TestAnUrgentMessageIsForwardedDirectlyAfterALongDelay(t *testing.T) {
 
 func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const jobs = durable.BacklogBatch + 2
+		const jobs = jobrecord.BacklogBatch + 2
 		r := startScheduling(t, Pool{})
 		for i := range jobs {
 			r.send("note", fmt.Sprint(i), time.Minute)
@@ -278,8 +278,8 @@ func TestScheduledJobsAreCountedListedAndDeleted(t *testing.T) {
 			t.Errorf("got %d scheduled jobs, want %d", got, jobs)
 		}
 		var keys []string
-		for next := new(durable.BacklogCursor); next != nil; {
-			page, err := r.system.listETAJobs(t.Context(), &durable.BacklogQuery{After: *next})
+		for next := new(jobrecord.BacklogCursor); next != nil; {
+			page, err := r.system.listETAJobs(t.Context(), &jobrecord.BacklogQuery{After: *next})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -156,7 +157,7 @@ func (cr *claimRecorder) writeSuspension(x *run) {
 	r := x.completion.record
 	u := x.disposition.suspension
 	if u.retry != nil {
-		records := cr.store.Runtime(durable.Access{})
+		records := cr.store.Runtime(private.Access{})
 		records.NoteSnooze(r.claim, u.retry.Snooze)
 		records.NoteProgress(r.claim, x.context.steps.Load().Progressed())
 	}

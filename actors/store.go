@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/waitingjobs"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -39,7 +39,7 @@ type jobStore struct {
 
 func newJobStore(s *System) *jobStore {
 	records := s.opts.Store
-	runtime := records.Runtime(durable.Access{})
+	runtime := records.Runtime(private.Access{})
 	pools := &s.pools
 	member := s.fleet.member
 
@@ -123,7 +123,7 @@ func (j *jobStore) run(ctx context.Context) error {
 // repeatWithPolls calls f immediately and then at each interval, together with the store's other polls, until
 // ctx ends.
 func repeatWithPolls(ctx context.Context, s *store.Store, interval time.Duration, f func()) {
-	repeat(ctx, func() time.Duration { return s.Runtime(durable.Access{}).UntilPoll(interval) }, f)
+	repeat(ctx, func() time.Duration { return s.Runtime(private.Access{}).UntilPoll(interval) }, f)
 }
 
 // repeat calls f until ctx ends. untilNext returns the time from the start of one call to that of the next.
@@ -162,6 +162,6 @@ func (j *jobStore) inspect(n *supervisor.Node) {
 		n.Warnings = append(n.Warnings, j.warnings(h)...)
 	case len(damage) > 0:
 		n.State = "damaged"
-		n.LastError = errorText(j.Runtime(durable.Access{}).Damage())
+		n.LastError = errorText(j.Runtime(private.Access{}).Damage())
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 func TestDuplicatesOfADelayedJobRarelyPassThroughThePool(t *testing.T) {
-	for d, want := range map[durable.Details]time.Duration{
+	for d, want := range map[jobrecord.Details]time.Duration{
 		{NotBefore: 24 * time.Hour}:                time.Minute,
 		{NotBefore: 24 * time.Hour, Shares: true}:  30 * time.Minute,
 		{NotBefore: 5 * time.Minute, Shares: true}: 5 * time.Minute,

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -75,8 +76,8 @@ func TestOutageBetweenTwoChecksStopsThePoolsImmediately(t *testing.T) {
 	withIdlePool(t, func(r *stepsRig) {
 		wait(idleFor)
 		r.exec("ALTER TABLE magne_job RENAME TO moved")
-		observed := []durable.Observation{{ID: "a", State: string(store.Done), At: time.Now()}}
-		r.want("the write has failed", r.records.Runtime(durable.Access{}).Observe(r.t.Context(), observed) != nil, true)
+		observed := []jobrecord.Observation{{ID: "a", State: string(store.Done), At: time.Now()}}
+		r.want("the write has failed", r.records.Runtime(private.Access{}).Observe(r.t.Context(), observed) != nil, true)
 		synctest.Wait()
 		r.want("held", r.system.records.hold.Load() != nil, true)
 	})

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/align"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -75,7 +75,7 @@ func (m *storeMonitor) watch(ctx context.Context) {
 		}
 		select {
 		case <-align.Next(interval):
-		case <-m.store.Runtime(durable.Access{}).Changed():
+		case <-m.store.Runtime(private.Access{}).Changed():
 		case <-m.changed:
 		case <-ctx.Done():
 		}
@@ -131,7 +131,7 @@ func (m *storeMonitor) warnings(h *storeHold) (all []supervisor.Warning) {
 
 // damageWarnings returns a warning if SQLite has ever reported damage to this instance.
 func (m *storeMonitor) damageWarnings() []supervisor.Warning {
-	err := m.store.Runtime(durable.Access{}).Damage()
+	err := m.store.Runtime(private.Access{}).Damage()
 	if err == nil {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/clip"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -39,7 +39,7 @@ type observingRecorder struct {
 }
 
 // describe returns what the message of x says about its job. The id is empty if it cannot be read.
-func (p *pool) describe(x *run) durable.Observation {
+func (p *pool) describe(x *run) jobrecord.Observation {
 	read := describeDramatiq
 	if p.Codec.Name() == "celery" {
 		read = describeCelery
@@ -51,12 +51,12 @@ func (p *pool) describe(x *run) durable.Observation {
 	return o
 }
 
-func describeCelery(d *broker.Delivery) durable.Observation {
+func describeCelery(d *broker.Delivery) jobrecord.Observation {
 	header := func(name string) string {
 		text, _ := d.Headers[name].(string)
 		return text
 	}
-	o := durable.Observation{
+	o := jobrecord.Observation{
 		Task: cmp.Or(header("shadow"), header("task"), "celery"), Attempt: retriesOf(d.Headers["retries"]) + 1,
 	}
 	isJSON := d.ContentType == "application/json" && header("compression") == ""
@@ -94,10 +94,10 @@ func retriesOf(header any) int {
 	return count(header, 0)
 }
 
-func describeDramatiq(d *broker.Delivery) durable.Observation {
+func describeDramatiq(d *broker.Delivery) jobrecord.Observation {
 	body := rawjson.Fields(d.Body, "actor_name", "args", "kwargs", "options")
 	retries := rawjson.Fields(body[3], "retries")[0]
-	return durable.Observation{Task: job.JSONText(body[0]), Args: shownArguments(body[1], body[2]), Attempt: count(string(retries), 0) + 1}
+	return jobrecord.Observation{Task: job.JSONText(body[0]), Args: shownArguments(body[1], body[2]), Attempt: count(string(retries), 0) + 1}
 }
 
 func shownArguments(args, kwargs []byte) string {
@@ -132,11 +132,11 @@ func (or *observingRecorder) onEnded(x *run, v disposition, started bool) {
 }
 
 // dependentsOf describes the jobs that Celery fails together with a job, without ever sending them.
-func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []durable.Observation) {
+func dependentsOf(failed *jobrecord.Observation, w job.CeleryWorkflow) (all []jobrecord.Observation) {
 	add := func(s *job.CelerySignature, kind, message string) {
-		all = append(all, durable.Observation{
+		all = append(all, jobrecord.Observation{
 			ID: s.Options.ID, Task: s.Task, Queue: cmp.Or(s.Options.Queue, failed.Queue), State: failed.State, At: failed.At,
-			Kind: kind, Message: message, Reason: durable.ReasonDependency,
+			Kind: kind, Message: message, Reason: jobrecord.ReasonDependency,
 		})
 	}
 	remedy := "replay that job to continue the chain"
@@ -154,7 +154,7 @@ func dependentsOf(failed *durable.Observation, w job.CeleryWorkflow) (all []dura
 
 // setOutcome adds to o the state that follows from a disposition. own is the retry that the framework has
 // published, or nil, and body is that of the worker's ok frame.
-func setOutcome(o *durable.Observation, v *disposition, own *ownRetry, body []byte) {
+func setOutcome(o *jobrecord.Observation, v *disposition, own *ownRetry, body []byte) {
 	o.State = string(store.Waiting)
 	ackedWithError := v.action == ackIt && v.err != nil
 	switch {
@@ -185,12 +185,12 @@ func setOutcome(o *durable.Observation, v *disposition, own *ownRetry, body []by
 	}
 }
 
-func setRevoked(o *durable.Observation) {
+func setRevoked(o *jobrecord.Observation) {
 	o.State = string(store.Cancelled)
 	setError(o, new(deadLetter(o.Attempt, reasonCancelled, errors.New("the job was revoked"))))
 }
 
-func setError(o *durable.Observation, v *disposition) {
+func setError(o *jobrecord.Observation, v *disposition) {
 	f := failureOf(v)
 	o.Kind = cmp.Or(f.Kind, "error")
 	o.Message = f.Message

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -36,19 +37,19 @@ type observer struct {
 	needed  chan struct{} // closed by startIfNeeded
 
 	mu        sync.Mutex // Mutex: guards the fields below, and is held only to change them
-	unwritten []durable.Observation
+	unwritten []jobrecord.Observation
 	bytes     int
 	dropped   int64
 	droppedAt time.Time
 }
 
-func sizeOf(o *durable.Observation) int {
+func sizeOf(o *jobrecord.Observation) int {
 	const fixed = 400 // the struct, and its short strings
 	return fixed + len(o.ID) + len(o.Task) + len(o.Args) + len(o.Result) + len(o.Message) + len(o.Traceback)
 }
 
 // add queues an observation, or drops it if the buffer is full. It does not block.
-func (b *observer) add(o durable.Observation) {
+func (b *observer) add(o jobrecord.Observation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.bytes+sizeOf(&o) > maxUnwritten {
@@ -61,14 +62,14 @@ func (b *observer) add(o durable.Observation) {
 }
 
 // oldest returns the next batch, which stays in the buffer.
-func (b *observer) oldest() []durable.Observation {
+func (b *observer) oldest() []jobrecord.Observation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clip(b.unwritten[:min(len(b.unwritten), observeBatch)])
 }
 
 // written removes the batch that oldest has returned.
-func (b *observer) written(batch []durable.Observation) {
+func (b *observer) written(batch []jobrecord.Observation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range batch {
@@ -150,7 +151,7 @@ func (b *observer) addRevoked(since time.Time) {
 		}
 		asked[app] = true
 		for _, id := range app.RevokedSince(since) {
-			o := durable.Observation{ID: id, At: time.Now(), OnlyIfWaiting: true}
+			o := jobrecord.Observation{ID: id, At: time.Now(), OnlyIfWaiting: true}
 			setRevoked(&o)
 			b.add(o)
 		}
@@ -161,7 +162,7 @@ func (b *observer) addRevoked(since time.Time) {
 func (b *observer) flush(ctx context.Context) {
 	for b.store.Outage() == nil && b.store.ID() != "" {
 		batch := b.oldest()
-		if len(batch) == 0 || b.store.Runtime(durable.Access{}).Observe(ctx, batch) != nil { // the store reports its outage
+		if len(batch) == 0 || b.store.Runtime(private.Access{}).Observe(ctx, batch) != nil { // the store reports its outage
 			return
 		}
 		b.written(batch)

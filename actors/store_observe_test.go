@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestObservationsAreDroppedOnlyWhileTheBufferIsFull(t *testing.T) {
 	b := &observer{store: new(store.Store)}
-	large := durable.Observation{Args: strings.Repeat("x", maxUnwritten/3)}
+	large := jobrecord.Observation{Args: strings.Repeat("x", maxUnwritten/3)}
 	b.add(large)
 	b.add(large)
 	if got := b.warnings(time.Now()); got != nil {

@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -27,14 +27,14 @@ func replaced(attempt int) disposition {
 func showRevision(m *task.Message, revision int64) {
 	delete(m.Headers, job.HeaderRevision)
 	delete(m.Headers, job.HeaderUnlessPending)
-	delete(m.Headers, durable.HeaderRevision)
+	delete(m.Headers, jobrecord.HeaderRevision)
 	if revision == 0 {
 		return
 	}
 	if m.Headers == nil {
 		m.Headers = map[string]string{}
 	}
-	m.Headers[durable.HeaderRevision] = strconv.FormatInt(revision, 10)
+	m.Headers[jobrecord.HeaderRevision] = strconv.FormatInt(revision, 10)
 }
 
 // withRevision returns a JSON body with another revision. The other bytes stay, so that the job keeps its digest.

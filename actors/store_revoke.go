@@ -7,8 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -48,7 +49,7 @@ func (r *revoker) poll(ctx context.Context, records *store.Store, all []*pool) {
 	if !r.read.IsZero() {
 		since = r.read.Add(-revokeOverlap)
 	}
-	changes, now, err := records.Runtime(durable.Access{}).Cancellations(ctx, since)
+	changes, now, err := records.Runtime(private.Access{}).Cancellations(ctx, since)
 	if err != nil { // the store notices an outage by itself
 		return
 	}
@@ -67,12 +68,12 @@ func (r *revoker) poll(ctx context.Context, records *store.Store, all []*pool) {
 }
 
 // update applies changes to the pending cancellations, and returns the ids that are new.
-func (r *revoker) update(changes []durable.Cancellation) (added []string) {
+func (r *revoker) update(changes []jobrecord.Cancellation) (added []string) {
 	var old map[string]time.Time
 	if p := r.pending.Load(); p != nil {
 		old = *p
 	}
-	changes = slices.DeleteFunc(slices.Clone(changes), func(c durable.Cancellation) bool {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c jobrecord.Cancellation) bool {
 		at, known := old[c.ID]
 		if !c.Pending {
 			return !known

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -92,7 +93,7 @@ func TestOutcomeThatAnotherJobWaitsForIsCommittedImmediately(t *testing.T) {
 		afterOneJob(t, func(r *stepsRig) {
 			c, _, err := r.records.Claim(r.t.Context(), job)
 			r.check(err)
-			r.records.Runtime(durable.Access{}).SetUrgency(c, durable.Batched)
+			r.records.Runtime(private.Access{}).SetUrgency(c, jobrecord.Batched)
 			r.records.Finish(c, store.Outcome{State: store.Done}, nil)
 			synctest.Wait()
 			r.want(job.ID, r.get(job.ID).State, store.Done)

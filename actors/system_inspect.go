@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -212,7 +212,7 @@ func (s *System) Probed(pool string, at time.Time, answer string, starved bool) 
 
 // SetQueueLengths records how many messages are ready in the pools' queues, so that the tree shows it. The length
 // of any other queue becomes unknown. It does not block. Only magne-actors itself can call it.
-func (s *System) SetQueueLengths(_ durable.Access, lengths map[string]*int) {
+func (s *System) SetQueueLengths(_ private.Access, lengths map[string]*int) {
 	for _, p := range s.pools.all() {
 		p.health.length.Store(lengths[p.Queue.Name])
 	}
@@ -227,7 +227,7 @@ type poolDetails struct {
 
 // PoolDetails returns the zero value if there is no such pool. It does not block. Only magne-actors itself can
 // call it.
-func (s *System) PoolDetails(_ durable.Access, pool string) poolDetails { //nolint:revive // the type is unexported on purpose
+func (s *System) PoolDetails(_ private.Access, pool string) poolDetails { //nolint:revive // the type is unexported on purpose
 	p, err := s.pools.find(pool)
 	if err != nil {
 		return poolDetails{}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -35,7 +35,7 @@ type holdsLock struct{}
 
 // Exclusively calls change once the pools have started, and lets other changes wait until it has returned. change
 // makes its own with the context that it gets. Only magne-actors itself can call it.
-func (s *System) Exclusively(ctx context.Context, _ durable.Access, change func(context.Context) error) error {
+func (s *System) Exclusively(ctx context.Context, _ private.Access, change func(context.Context) error) error {
 	select {
 	case <-s.poolsStarted:
 	case <-ctx.Done():
@@ -45,7 +45,7 @@ func (s *System) Exclusively(ctx context.Context, _ durable.Access, change func(
 }
 
 // ShuttingDown reports whether the shutdown has begun. Only magne-actors itself can call it.
-func (s *System) ShuttingDown(durable.Access) bool { return s.stop.draining.Load() }
+func (s *System) ShuttingDown(private.Access) bool { return s.stop.draining.Load() }
 
 // change calls f when no other change is in progress.
 func (s *System) change(ctx context.Context, f func() error) error {

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file decides whether a task keeps failing.
 
 const (
-	// maxFailedJobs in a row make any task count as failing; see durable.FailuresNeeded.
+	// maxFailedJobs in a row make any task count as failing; see jobrecord.FailuresNeeded.
 	maxFailedJobs = 50
 	// failingGrace gives retries and running jobs the time to succeed.
 	failingGrace = 30 * time.Second
@@ -79,7 +79,7 @@ func (h *taskHistory) addFailure(a *endedAttempt) {
 func (h *taskHistory) judge(now time.Time) {
 	f := h.failures
 	switch {
-	case f.failingJobs(h.successes) < durable.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs):
+	case f.failingJobs(h.successes) < jobrecord.FailuresNeeded(h.successes, h.recoveries, maxFailedJobs):
 		f.from = time.Time{}
 	case f.from.IsZero():
 		f.from = now.Add(failingGrace)

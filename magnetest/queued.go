@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -39,8 +39,8 @@ func (r *Recorder) dequeue(id string) {
 }
 
 // reservation answers a request for a revision. enqueue decides whether the job is shared.
-func reservation(kwargs json.RawMessage) (durable.Reservation, error) {
-	out := durable.Reservation{Revision: 1}
+func reservation(kwargs json.RawMessage) (jobrecord.Reservation, error) {
+	out := jobrecord.Reservation{Revision: 1}
 	var options map[string]bool
 	if len(kwargs) == 0 {
 		return out, nil

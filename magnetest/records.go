@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -168,5 +168,5 @@ func matches(f *job.Filter, r *store.Record) bool {
 	}
 	contains := func(part string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(part)) }
 	return r.State != "" && is(f.State, string(r.State)) && is(f.Queue, r.Queue) && is(f.Task, r.Task) && strings.HasPrefix(r.ID, f.IDPrefix) &&
-		!r.Updated.Before(f.Since) && slices.ContainsFunc(append(durable.StoredArguments(f.Grep), f.Grep), contains)
+		!r.Updated.Before(f.Since) && slices.ContainsFunc(append(jobrecord.StoredArguments(f.Grep), f.Grep), contains)
 }

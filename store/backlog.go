@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -17,7 +17,7 @@ import (
 // Earlier releases take them for overdue and return them to their queue, oldest first. So a rollback needs no
 // preparation. In these rows, claim is the number of the lease and retry is its end.
 
-const arrivalOffset = durable.ArrivalOffset
+const arrivalOffset = jobrecord.ArrivalOffset
 
 // HasBacklogs reports whether the database has the tables for backlogs. It does not block.
 func (s runtime) HasBacklogs() bool { return s.has(jobschema.Backlogs) }
@@ -48,7 +48,7 @@ SELECT job, 'backlog', 1, 0, due FROM ` + newBacklogJobs + ` ON CONFLICT DO NOTH
 
 // AddToBacklog stores messages of a queue, and gives those without a record one that says Waiting. It blocks
 // until they are on disk. A failure begins an [Outage].
-func (s runtime) AddToBacklog(ctx context.Context, queue string, jobs []durable.NewBacklogJob) error {
+func (s runtime) AddToBacklog(ctx context.Context, queue string, jobs []jobrecord.NewBacklogJob) error {
 	var rows [][]any
 	for _, j := range jobs {
 		if CheckID(j.ID) != nil {
@@ -57,7 +57,7 @@ func (s runtime) AddToBacklog(ctx context.Context, queue string, jobs []durable.
 		key := j.LeasedAs
 		lease := s.options.Lease
 		if key == "" {
-			key = durable.NewBacklogKey(j.Partition, j.Arrived)
+			key = jobrecord.NewBacklogKey(j.Partition, j.Arrived)
 			lease = 0
 		}
 		rows = append(rows, []any{
@@ -123,7 +123,7 @@ func (s *Store) addLimit(ctx context.Context, r *Record, found *row) error {
 		return fmt.Errorf("store: read the limit of job %q: %w", r.ID, err)
 	}
 	for _, name := range names {
-		r.WaitsFor = append(r.WaitsFor, StepKey{name, durable.KindLimit})
+		r.WaitsFor = append(r.WaitsFor, StepKey{name, jobrecord.KindLimit})
 	}
 	return nil
 }

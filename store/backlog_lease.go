@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file leases the messages of backlogs to the instances. A lease lasts for Options.Lease, and is like an
@@ -24,14 +24,14 @@ const nextPartitions = `WITH RECURSIVE p (name) AS (
 ) SELECT name FROM p WHERE name IS NOT NULL LIMIT %[2]d`
 
 // Partitions returns the partitions of a queue that have jobs.
-func (s runtime) Partitions(ctx context.Context, queue string) (all []durable.Partition, err error) {
+func (s runtime) Partitions(ctx context.Context, queue string) (all []jobrecord.Partition, err error) {
 	if !s.HasBacklogs() {
 		return nil, nil
 	}
-	prefix := durable.BacklogPrefix(queue)
+	prefix := jobrecord.BacklogPrefix(queue)
 	for after := prefix; ; after = string(all[len(all)-1]) + "~" {
 		before := len(all)
-		err := s.poll(ctx, statement{fmt.Sprintf(nextPartitions, durable.PartitionLength, scanRows), []any{after, prefix + "~"}, appendTo(&all)})
+		err := s.poll(ctx, statement{fmt.Sprintf(nextPartitions, jobrecord.PartitionLength, scanRows), []any{after, prefix + "~"}, appendTo(&all)})
 		if err != nil || len(all)-before < scanRows {
 			return all, err
 		}
@@ -45,19 +45,19 @@ const oldestKeys = `SELECT r.name, (SELECT {concat}(marked, ' ') FROM (
 FROM (SELECT value->>0 AS name FROM {rows}) AS r`
 
 // ReadBacklog leases the oldest free jobs of several partitions. held reports whether the caller has a key's lease.
-func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, held func(key string) bool) (map[durable.Partition]*durable.BacklogPage, error) {
-	pages := map[durable.Partition]*durable.BacklogPage{}
-	chosen := map[durable.Partition][]string{}
+func (s runtime) ReadBacklog(ctx context.Context, reads []jobrecord.BacklogRead, held func(key string) bool) (map[jobrecord.Partition]*jobrecord.BacklogPage, error) {
+	pages := map[jobrecord.Partition]*jobrecord.BacklogPage{}
+	chosen := map[jobrecord.Partition][]string{}
 	for factor := 1; len(reads) > 0; factor *= 4 { // other instances may have leased the oldest jobs
-		var names [][]durable.Partition
+		var names [][]jobrecord.Partition
 		limit := 0
 		for _, r := range reads {
-			names = append(names, []durable.Partition{r.Partition})
+			names = append(names, []jobrecord.Partition{r.Partition})
 			limit = max(limit, factor*(r.Held+r.Count+1))
 		}
-		oldest := map[durable.Partition][]string{}
+		oldest := map[jobrecord.Partition][]string{}
 		err := s.read(ctx, statement{oldestKeys, []any{encode(names), limit}, func(r *sql.Rows) error {
-			var name durable.Partition
+			var name jobrecord.Partition
 			var keys string
 			err := r.Scan(&name, orZero(&keys))
 			oldest[name] = slices.Sorted(strings.FieldsSeq(keys))
@@ -66,11 +66,11 @@ func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, h
 		if err != nil {
 			return nil, err
 		}
-		reads = slices.DeleteFunc(slices.Clone(reads), func(r durable.BacklogRead) bool {
+		reads = slices.DeleteFunc(slices.Clone(reads), func(r jobrecord.BacklogRead) bool {
 			keys, left := chooseKeys(r, oldest[r.Partition], held)
 			seenAll := len(oldest[r.Partition]) < limit
 			chosen[r.Partition] = keys
-			pages[r.Partition] = &durable.BacklogPage{Last: seenAll && left == 0}
+			pages[r.Partition] = &jobrecord.BacklogPage{Last: seenAll && left == 0}
 			blocked := r.Exclusive && left > 0
 			return seenAll || len(keys) == r.Count || blocked
 		})
@@ -79,7 +79,7 @@ func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, h
 }
 
 // chooseKeys returns the keys to lease among the result of oldestKeys, and how many others must start before a new job.
-func chooseKeys(r durable.BacklogRead, oldest []string, held func(string) bool) (keys []string, left int) {
+func chooseKeys(r jobrecord.BacklogRead, oldest []string, held func(string) bool) (keys []string, left int) {
 	blocked := false
 	for _, marked := range oldest {
 		key, leased := strings.CutSuffix(marked, "*")
@@ -100,14 +100,14 @@ func chooseKeys(r durable.BacklogRead, oldest []string, held func(string) bool) 
 
 // leaseChosen adds the jobs with the chosen keys to the pages. If another instance has just leased one of them,
 // the later jobs of that partition are released again, so that they do not overtake it.
-func (s runtime) leaseChosen(ctx context.Context, chosen map[durable.Partition][]string, pages map[durable.Partition]*durable.BacklogPage) error {
+func (s runtime) leaseChosen(ctx context.Context, chosen map[jobrecord.Partition][]string, pages map[jobrecord.Partition]*jobrecord.BacklogPage) error {
 	jobs, err := s.lease(ctx, slices.Concat(slices.Collect(maps.Values(chosen))...))
 	if err != nil {
 		return err
 	}
-	var late []durable.Lease
+	var late []jobrecord.Lease
 	for _, j := range jobs {
-		name := durable.PartitionOf(j.Key)
+		name := jobrecord.PartitionOf(j.Key)
 		if page := pages[name]; chosen[name][len(page.Jobs)] == j.Key {
 			page.Jobs = append(page.Jobs, j)
 		} else {
@@ -121,7 +121,7 @@ func (s runtime) leaseChosen(ctx context.Context, chosen map[durable.Partition][
 }
 
 // lease returns those of the messages that are free, in the order of their keys.
-func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.LeasedJob, err error) {
+func (s runtime) lease(ctx context.Context, keys []string) (jobs []jobrecord.LeasedJob, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
@@ -130,19 +130,19 @@ func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.Lease
 		RETURNING job, claim, due, message`,
 		[]any{encode(keys), s.options.Lease.Milliseconds()},
 		func(r *sql.Rows) error {
-			var j durable.LeasedJob
+			var j jobrecord.LeasedJob
 			err := r.Scan(&j.Key, &j.Number, &j.Arrived, &j.Encoded)
 			j.Arrived += arrivalOffset
 			jobs = append(jobs, j)
 			return err
 		},
 	})
-	slices.SortFunc(jobs, func(a, b durable.LeasedJob) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(jobs, func(a, b jobrecord.LeasedJob) int { return cmp.Compare(a.Key, b.Key) })
 	return jobs, err
 }
 
 // LeaseEnded leases up to n free jobs of a queue that have probably expired, been cancelled or been replaced.
-func (s runtime) LeaseEnded(ctx context.Context, queue string, n int) ([]durable.LeasedJob, error) {
+func (s runtime) LeaseEnded(ctx context.Context, queue string, n int) ([]jobrecord.LeasedJob, error) {
 	var keys []string
 	err := s.read(ctx, statement{
 		`SELECT job FROM magne_backlog b WHERE queue = $1 AND ends <= {now}
@@ -170,7 +170,7 @@ func (s runtime) NotEnded(ctx context.Context, keys []string) error {
 // ownLeases is the condition for the arguments from leaseArguments.
 const ownLeases = "job {among} AND job || ' ' || CAST(claim AS TEXT) {among2}"
 
-func leaseArguments(all []durable.Lease) []any {
+func leaseArguments(all []jobrecord.Lease) []any {
 	var keys, numbered []string
 	for _, l := range all {
 		keys = append(keys, l.Key)
@@ -180,16 +180,16 @@ func leaseArguments(all []durable.Lease) []any {
 }
 
 // ReleaseLeases frees messages whose jobs have not started.
-func (s runtime) ReleaseLeases(ctx context.Context, all []durable.Lease) error {
+func (s runtime) ReleaseLeases(ctx context.Context, all []jobrecord.Lease) error {
 	return s.changeLeases(ctx, all, "retry = 0, claim = claim - 1")
 }
 
 // RenewLeases extends the leases that nobody else has taken over.
-func (s runtime) RenewLeases(ctx context.Context, all []durable.Lease) error {
+func (s runtime) RenewLeases(ctx context.Context, all []jobrecord.Lease) error {
 	return s.changeLeases(ctx, all, fmt.Sprint("retry = {now} + ", s.options.Lease.Milliseconds()))
 }
 
-func (s runtime) changeLeases(ctx context.Context, all []durable.Lease, assignments string) error {
+func (s runtime) changeLeases(ctx context.Context, all []jobrecord.Lease, assignments string) error {
 	if len(all) == 0 {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (s runtime) changeLeases(ctx context.Context, all []durable.Lease, assignme
 }
 
 // StillWaiting returns the keys of the leases that are valid, and whose jobs have neither been deleted nor ended.
-func (s runtime) StillWaiting(ctx context.Context, all []durable.Lease) (keys []string, err error) {
+func (s runtime) StillWaiting(ctx context.Context, all []jobrecord.Lease) (keys []string, err error) {
 	err = s.read(ctx, statement{
 		"SELECT job FROM magne_suspended s WHERE " + ownLeases + " AND (SELECT 1 FROM magne_backlog b WHERE b.job = s.job AND b.ends <= {now}) IS NULL",
 		leaseArguments(all), appendTo(&keys),

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file lists and deletes the jobs of backlogs for commands. Each call reads a bounded number of rows, and
@@ -44,20 +44,20 @@ func (s runtime) AnyInBacklog(ctx context.Context, queue string) (bool, error) {
 
 // listedRow is a job without its message.
 type listedRow struct {
-	durable.ListedJob
+	jobrecord.ListedJob
 	due   int64
 	task  string // empty if the pool could not decode the message
 	bytes int
 }
 
-func (r *listedRow) matches(q *durable.BacklogQuery) bool {
+func (r *listedRow) matches(q *jobrecord.BacklogQuery) bool {
 	ofQueue := len(q.Queues) == 0 || slices.Contains(q.Queues, r.Queue)
 	ofTask := len(q.Tasks) == 0 || r.task == "" || slices.Contains(q.Tasks, r.task)
 	return ofQueue && ofTask
 }
 
 // ListBacklog returns the next page of the jobs that have not started.
-func (s runtime) ListBacklog(ctx context.Context, q durable.BacklogQuery) (page durable.BacklogListing, err error) {
+func (s runtime) ListBacklog(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
 	rows, err := s.listRows(ctx, &q)
 	if isMissingTable(err) {
 		return page, nil
@@ -70,8 +70,8 @@ func (s runtime) ListBacklog(ctx context.Context, q durable.BacklogQuery) (page 
 			page.Jobs = append(page.Jobs, r.ListedJob)
 			bytes += r.bytes
 		}
-		if bytes > listingBytes || i+1 == durable.BacklogBatch {
-			page.Next = &durable.BacklogCursor{Due: r.due, Key: r.Key, End: q.After.End}
+		if bytes > listingBytes || i+1 == jobrecord.BacklogBatch {
+			page.Next = &jobrecord.BacklogCursor{Due: r.due, Key: r.Key, End: q.After.End}
 			break
 		}
 	}
@@ -80,15 +80,15 @@ func (s runtime) ListBacklog(ctx context.Context, q durable.BacklogQuery) (page 
 }
 
 // listRows reads the rows after q.After, which it sets for the first page.
-func (s runtime) listRows(ctx context.Context, q *durable.BacklogQuery) (rows []listedRow, err error) {
+func (s runtime) listRows(ctx context.Context, q *jobrecord.BacklogQuery) (rows []listedRow, err error) {
 	if q.After.Key == "" {
 		var newest []int64
 		if err := s.read(ctx, statement{sql: "SELECT due FROM magne_suspended WHERE due < 0 ORDER BY due DESC LIMIT 1", row: appendTo(&newest)}); len(newest) == 0 || err != nil {
 			return nil, err
 		}
-		q.After = durable.BacklogCursor{Due: -arrivalOffset, End: newest[0]}
+		q.After = jobrecord.BacklogCursor{Due: -arrivalOffset, End: newest[0]}
 	}
-	st := statement{listOldest, []any{q.After.Due, q.After.Key, q.After.End, durable.BacklogBatch}, func(found *sql.Rows) error {
+	st := statement{listOldest, []any{q.After.Due, q.After.Key, q.After.End, jobrecord.BacklogBatch}, func(found *sql.Rows) error {
 		var r listedRow
 		err := found.Scan(&r.Key, &r.due, &r.Queue, &r.task, &r.Limit, &r.bytes, &r.Expired)
 		rows = append(rows, r)
@@ -103,7 +103,7 @@ func (s runtime) listRows(ctx context.Context, q *durable.BacklogQuery) (rows []
 }
 
 // withMessages adds the messages to jobs, and leaves out those that have been deleted meanwhile.
-func (s runtime) withMessages(ctx context.Context, jobs []durable.ListedJob) ([]durable.ListedJob, error) {
+func (s runtime) withMessages(ctx context.Context, jobs []jobrecord.ListedJob) ([]jobrecord.ListedJob, error) {
 	if len(jobs) == 0 {
 		return nil, nil
 	}
@@ -123,7 +123,7 @@ func (s runtime) withMessages(ctx context.Context, jobs []durable.ListedJob) ([]
 	if err != nil {
 		return nil, fmt.Errorf("store: read the jobs that wait for a limit: %w", err)
 	}
-	return slices.DeleteFunc(jobs, func(j durable.ListedJob) bool { return j.Encoded == nil }), nil
+	return slices.DeleteFunc(jobs, func(j jobrecord.ListedJob) bool { return j.Encoded == nil }), nil
 }
 
 // DeleteListed deletes those of the listed jobs that have still not started, and returns their keys.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -97,7 +97,7 @@ func (s *Store) waitingKind() string {
 
 // WaitingKind returns the kind of the record that [Store.Get] returns. It is empty unless that is a stored record in
 // the state Waiting. For example, the next step of a chain has no record until it starts.
-func (s runtime) WaitingKind(ctx context.Context, id string) (kind durable.WaitingKind, err error) {
+func (s runtime) WaitingKind(ctx context.Context, id string) (kind jobrecord.WaitingKind, err error) {
 	current, err := s.current(ctx, id, "")
 	if err != nil || len(current) == 0 {
 		return "", err
@@ -121,20 +121,20 @@ const splitWaiting = `SELECT COALESCE(queue, ''), kind, COUNT(*)
 FROM (SELECT queue, %s AS kind FROM magne_job j WHERE %s LIMIT %d) AS jobs GROUP BY 1, 2`
 
 // SplitWaiting counts up to MaxCount waiting records that match f, by queue and kind. It ignores State, Limit and After.
-func (s runtime) SplitWaiting(ctx context.Context, f Filter) (map[string]durable.WaitingRecords, error) {
+func (s runtime) SplitWaiting(ctx context.Context, f Filter) (map[string]jobrecord.WaitingRecords, error) {
 	c, err := countConditions(f)
 	if err != nil {
 		return nil, err
 	}
 	where := strings.ReplaceAll(c.where, "{state}", string(Waiting))
-	counts := map[string]durable.WaitingRecords{}
+	counts := map[string]jobrecord.WaitingRecords{}
 	err = s.read(ctx, statement{fmt.Sprintf(splitWaiting, s.waitingKind(), where, MaxCount), c.args, func(r *sql.Rows) error {
 		var queue string
-		var kind durable.WaitingKind
+		var kind jobrecord.WaitingKind
 		var n int64
 		err := r.Scan(&queue, &kind, &n)
 		if counts[queue] == nil {
-			counts[queue] = durable.WaitingRecords{}
+			counts[queue] = jobrecord.WaitingRecords{}
 		}
 		counts[queue][kind] = n
 		return err
@@ -159,22 +159,22 @@ const commitMargin = time.Minute
 
 // CountWaiting counts the waiting retries and replacements, by queue. It skips the old records that the previous
 // call with this cursor has not counted, so that jobs which sleep for weeks cost nothing.
-func (s runtime) CountWaiting(ctx context.Context, c *durable.CountCursor) (map[string]durable.Waiting, error) {
+func (s runtime) CountWaiting(ctx context.Context, c *jobrecord.CountCursor) (map[string]jobrecord.Waiting, error) {
 	replacementWaits := "false"
 	if s.has(jobschema.Replacements) {
 		replacementWaits = `latest_revision > COALESCE(revision, 0) AND latest_revision > COALESCE(cancelled, 0) AND COALESCE(replacement, '') NOT LIKE '%"state":%'`
 	}
 	if time.Since(c.Began) > rereadLatest {
-		*c = durable.CountCursor{Began: time.Now()}
+		*c = jobrecord.CountCursor{Began: time.Now()}
 	}
 	now, err := s.now(ctx)
 	seen := now - commitMargin.Milliseconds()
 	oldest := seen
-	counts := map[string]durable.Waiting{}
+	counts := map[string]jobrecord.Waiting{}
 	if err == nil {
 		err = s.poll(ctx, statement{fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), []any{c.Oldest, c.Seen}, func(r *sql.Rows) error {
 			var queue string
-			var w durable.Waiting
+			var w jobrecord.Waiting
 			var updated int64
 			err := r.Scan(&queue, &w.Retries, fromMillis(&w.NextRetry), &w.Replacements, &updated)
 			counts[queue] = w

@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // displayedError is the column error with its kind and message as lists show them: "Kind: message", on one line.
@@ -31,7 +31,7 @@ func (c *conditions) addGrep(text string) {
 	for _, spelling := range plain {
 		search(spelling, "args", "result", "error", displayedError)
 	}
-	for _, spelling := range withEscapes(durable.StoredArguments(text)...) {
+	for _, spelling := range withEscapes(jobrecord.StoredArguments(text)...) {
 		if !slices.Contains(plain, spelling) {
 			search(spelling, "args")
 		}

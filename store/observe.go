@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -36,8 +36,8 @@ RETURNING id`
 
 // Observe writes observations, in their order. It blocks until they are committed, the database has failed,
 // or ctx ends. After an error it is safe to repeat, and a failure begins an [Outage].
-func (s runtime) Observe(ctx context.Context, all []durable.Observation) error {
-	byID := make(map[string][]*durable.Observation, len(all))
+func (s runtime) Observe(ctx context.Context, all []jobrecord.Observation) error {
+	byID := make(map[string][]*jobrecord.Observation, len(all))
 	for i := range all {
 		if o := &all[i]; CheckID(o.ID) == nil {
 			byID[o.ID] = append(byID[o.ID], o)
@@ -59,7 +59,7 @@ func (s runtime) Observe(ctx context.Context, all []durable.Observation) error {
 }
 
 // readConditional reads the records whose observations all have OnlyIfWaiting.
-func (s *Store) readConditional(ctx context.Context, byID map[string][]*durable.Observation) (map[string]*row, error) {
+func (s *Store) readConditional(ctx context.Context, byID map[string][]*jobrecord.Observation) (map[string]*row, error) {
 	var ids []string
 	for id, all := range byID {
 		if onlyIfWaiting(all) {
@@ -72,12 +72,12 @@ func (s *Store) readConditional(ctx context.Context, byID map[string][]*durable.
 	return s.recordsByKey(ctx, ids)
 }
 
-func onlyIfWaiting(all []*durable.Observation) bool {
-	return !slices.ContainsFunc(all, func(o *durable.Observation) bool { return !o.OnlyIfWaiting })
+func onlyIfWaiting(all []*jobrecord.Observation) bool {
+	return !slices.ContainsFunc(all, func(o *jobrecord.Observation) bool { return !o.OnlyIfWaiting })
 }
 
 // ignores reports whether observations leave a record as it is. r is nil if there is none.
-func (r *row) ignores(all []*durable.Observation) bool {
+func (r *row) ignores(all []*jobrecord.Observation) bool {
 	claimed := r != nil && r.digest != 0 // a job with a claim has the id, and depends on its record
 	waiting := r != nil && r.State == Waiting
 	inapplicable := !waiting && onlyIfWaiting(all)
@@ -86,7 +86,7 @@ func (r *row) ignores(all []*durable.Observation) bool {
 
 // writeObservations applies observations to the old records, and removes those that are done from byID. It
 // returns the remaining ids, whose records have changed.
-func (s *Store) writeObservations(ctx context.Context, byID map[string][]*durable.Observation, old map[string]*row) (refused []string, err error) {
+func (s *Store) writeObservations(ctx context.Context, byID map[string][]*jobrecord.Observation, old map[string]*row) (refused []string, err error) {
 	now := time.Now()
 	ids := make([]string, 0, len(byID))
 	for id := range byID {
@@ -157,7 +157,7 @@ func (r *row) observedValues() []any {
 }
 
 // observe applies an observation to r. now is the time by the instance's clock at which r was read.
-func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
+func (r *row) observe(o *jobrecord.Observation, now time.Time, options Options) {
 	inDatabase := func(t time.Time) time.Time { return time.UnixMilli(r.now).Add(t.Sub(now)).UTC() }
 	if o.OnlyIfWaiting {
 		if r.State == Waiting {
@@ -190,13 +190,13 @@ func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
 
 // isAhead reports whether r already shows a later point in the life of its job than an observation that
 // began at that time. An observation that began after the last change is of a job that was sent again.
-func (r *row) isAhead(o *durable.Observation, began time.Time) bool {
+func (r *row) isAhead(o *jobrecord.Observation, began time.Time) bool {
 	switch {
-	case o.Reason == durable.ReasonDependency && r.State == Cancelled:
+	case o.Reason == jobrecord.ReasonDependency && r.State == Cancelled:
 		return true
-	case o.Reason == durable.ReasonDependency && !r.State.Final(): // the record is that of a task which has replaced itself
+	case o.Reason == jobrecord.ReasonDependency && !r.State.Final(): // the record is that of a task which has replaced itself
 		return false
-	case r.State == Failed && r.Error != nil && r.Error.Reason == durable.ReasonDependency: // it has no attempt to compare
+	case r.State == Failed && r.Error != nil && r.Error.Reason == jobrecord.ReasonDependency: // it has no attempt to compare
 		return !began.After(r.Updated)
 	}
 	ended := r.State.Final() && r.Task != "" && !r.awaitsCancellation()
@@ -213,7 +213,7 @@ func (r *row) awaitsCancellation() bool {
 	return !r.hasCancellationError() || *r.Error == *notRunningWhenCancelled()
 }
 
-func (r *row) setObservedState(o *durable.Observation, at time.Time, lease time.Duration) {
+func (r *row) setObservedState(o *jobrecord.Observation, at time.Time, lease time.Duration) {
 	state := State(o.State)
 	if r.State.Final() && !r.awaitsCancellation() && state != Cancelled { // the job was replayed or sent again
 		r.cancelled = 0
@@ -238,7 +238,7 @@ func (r *row) setObservedState(o *durable.Observation, at time.Time, lease time.
 }
 
 // setObservedOutcome sets the result and the error. A job that has not ended keeps its last error.
-func (r *row) setObservedOutcome(o *durable.Observation, maxResult int) {
+func (r *row) setObservedOutcome(o *jobrecord.Observation, maxResult int) {
 	r.Result = o.Result
 	switch {
 	case len(o.Result) > maxResult:
@@ -252,7 +252,7 @@ func (r *row) setObservedOutcome(o *durable.Observation, maxResult int) {
 }
 
 // addFailure adds a failed attempt to the history, unless a write that seemed to fail has already done so.
-func (r *row) addFailure(o *durable.Observation) {
+func (r *row) addFailure(o *jobrecord.Observation) {
 	f := FailedAttempt{
 		Attempt: o.Attempt, Started: cmp.Or(o.Started, o.At).UTC().Truncate(time.Millisecond), Node: clean(o.Node, MaxID),
 		Kind: clean(o.Kind, MaxID), Message: clean(o.Message, maxMessage), Traceback: clean(o.Traceback, maxTraceback),
@@ -269,7 +269,7 @@ func (r *row) addFailure(o *durable.Observation) {
 // Cancellations returns the requests to cancel running jobs, and the cancelled records that have changed
 // since a time by the database's clock. If that time is zero, it leaves out the jobs that have ended. It
 // also returns the database's time.
-func (s runtime) Cancellations(ctx context.Context, since time.Time) (all []durable.Cancellation, now time.Time, err error) {
+func (s runtime) Cancellations(ctx context.Context, since time.Time) (all []jobrecord.Cancellation, now time.Time, err error) {
 	if now, err = s.Now(ctx); err != nil {
 		return nil, now, err
 	}
@@ -283,7 +283,7 @@ func (s runtime) Cancellations(ctx context.Context, since time.Time) (all []dura
 		sql: `SELECT id, cancelled, true FROM magne_job WHERE state = 'running' AND ` + requested + `
 		UNION ALL SELECT id, cancelled, ` + pending + ` FROM magne_job WHERE state = 'cancelled' AND ` + requested + ` AND ` + changed,
 		row: func(r *sql.Rows) error {
-			var c durable.Cancellation
+			var c jobrecord.Cancellation
 			err := r.Scan(&c.ID, fromMillis(&c.At), &c.Pending)
 			all = append(all, c)
 			return err

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
@@ -60,19 +60,19 @@ func (r *row) isResumedBy(j *Job) bool {
 }
 
 // share says which jobs a send with unless_pending shares.
-func (all copies) share() durable.Reservation {
+func (all copies) share() jobrecord.Reservation {
 	r := all.latestJob()
 	switch {
 	case r == nil: // with 0, a job would share the record that it gets in a backlog
-		return durable.Reservation{Shares: new(int64(1))}
+		return jobrecord.Reservation{Shares: new(int64(1))}
 	case r.isPending():
-		return durable.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway()}
+		return jobrecord.Reservation{Shares: &r.revision, Pending: true, Skip: r.isUnderway()}
 	}
-	return durable.Reservation{Shares: new(r.revision + 1)}
+	return jobrecord.Reservation{Shares: new(r.revision + 1)}
 }
 
 // sharedBy returns the record of the job that a message duplicates, or nil if the message is no duplicate.
-func (all copies) sharedBy(o *durable.Origin) *row {
+func (all copies) sharedBy(o *jobrecord.Origin) *row {
 	if !o.UnlessPending {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
@@ -39,7 +39,7 @@ func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
 		check(db.ExecContext(t.Context(), insert, j.id, string(j.state), began.Add(-time.Hour).UnixMilli(), began.Add(j.until).UnixMilli()))
 	}
 	for i, stillEmpty := range []bool{false, true} {
-		check(runtime{s}.Emptied(t.Context(), durable.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
+		check(runtime{s}.Emptied(t.Context(), jobrecord.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
 		for queue, want := range map[string]bool{"q": !stillEmpty, "other": false} {
 			if got, err := (runtime{s}).HasContinuations(t.Context(), queue); got != want || err != nil {
 				t.Errorf("StillEmpty %v, a resumed job is in %s: got %v, %v, want %v", stillEmpty, queue, got, err, want)

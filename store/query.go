@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // Get returns the record of a job. If there is none, the state is Unknown and the error is nil.
@@ -92,7 +92,7 @@ func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
 
 // ListWithKinds is like [Store.List], and also returns the kind of each record, which is empty unless it is waiting.
 // If only is set, it lists the waiting records of that kind.
-func (s runtime) ListWithKinds(ctx context.Context, f Filter, only durable.WaitingKind) (Page, []durable.WaitingKind, error) {
+func (s runtime) ListWithKinds(ctx context.Context, f Filter, only jobrecord.WaitingKind) (Page, []jobrecord.WaitingKind, error) {
 	c := f.conditions()
 	if only != "" {
 		f.State = Waiting
@@ -102,7 +102,7 @@ func (s runtime) ListWithKinds(ctx context.Context, f Filter, only durable.Waiti
 	return s.list(ctx, f, c, s.kindIfWaiting())
 }
 
-func (s *Store) list(ctx context.Context, f Filter, c conditions, kindColumn string) (Page, []durable.WaitingKind, error) {
+func (s *Store) list(ctx context.Context, f Filter, c conditions, kindColumn string) (Page, []jobrecord.WaitingKind, error) {
 	f.Limit = cmp.Or(f.Limit, 50)
 	st, err := f.statement(s.statements().listed+", "+kindColumn+" AS kind", c)
 	if err != nil {
@@ -110,10 +110,10 @@ func (s *Store) list(ctx context.Context, f Filter, c conditions, kindColumn str
 	}
 	page := Page{Jobs: []Record{}}
 	var keys []string
-	var kinds []durable.WaitingKind
+	var kinds []jobrecord.WaitingKind
 	st.row = func(rows *sql.Rows) error {
 		var r row
-		var kind durable.WaitingKind
+		var kind jobrecord.WaitingKind
 		err := s.scan(rows, &r, &kind)
 		page.Jobs = append(page.Jobs, r.Record)
 		keys = append(keys, r.key)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file gives jobs a record while they are queued. Such a record has no digest, so any new job with its id may
@@ -23,7 +23,7 @@ func (r *row) isFromSender() bool { return r.claim == fromSender || r.claim == s
 
 // ReusableVersions returns for each job the version of the record that it will take over, or 0. A sender asks before
 // it publishes the jobs. Afterwards, a failure in a record could be that of the new job.
-func (s runtime) ReusableVersions(ctx context.Context, jobs []durable.SentJob) ([]int64, error) {
+func (s runtime) ReusableVersions(ctx context.Context, jobs []jobrecord.SentJob) ([]int64, error) {
 	var ids []string
 	found := snapshot{}
 	for _, j := range jobs {
@@ -67,7 +67,7 @@ func (all copies) reusableIn(queue string) *row {
 // RecordSent gives a Waiting record to each job whose id has none, or whose record still has the version from
 // ReusableVersions. The broker must have confirmed the jobs. It is safe to repeat, and blocks until the records can
 // be read or ctx ends.
-func (s runtime) RecordSent(ctx context.Context, jobs []durable.SentJob) error {
+func (s runtime) RecordSent(ctx context.Context, jobs []jobrecord.SentJob) error {
 	if o := s.Outage(); o != nil {
 		return fmt.Errorf("store: record %d queued jobs: %w", len(jobs), o.Err)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -23,11 +23,11 @@ const (
 FROM ` + nextStart + ` WHERE ` + startWait + ` <= 0 AND {unsynced} ON CONFLICT DO NOTHING RETURNING number`
 )
 
-func quotaScope(q durable.Quota) string { return durable.LimitHash(q.Throttle) + q.Key }
+func quotaScope(q jobrecord.Quota) string { return jobrecord.LimitHash(q.Throttle) + q.Key }
 
 // CountStart counts a start and returns its number, or else returns how long the quota is used up. A failure
 // begins an [Outage].
-func (s runtime) CountStart(ctx context.Context, q durable.Quota) (number int64, wait time.Duration, err error) {
+func (s runtime) CountStart(ctx context.Context, q jobrecord.Quota) (number int64, wait time.Duration, err error) {
 	args := []any{quotaScope(q), q.Starts, q.Period.Milliseconds()}
 	var millis int64
 	for err == nil && number == 0 && millis <= 0 {
@@ -46,7 +46,7 @@ func (s runtime) CountStart(ctx context.Context, q durable.Quota) (number int64,
 }
 
 // RefundStart takes back a start whose job did not run.
-func (s runtime) RefundStart(ctx context.Context, q durable.Quota, number int64) error {
+func (s runtime) RefundStart(ctx context.Context, q jobrecord.Quota, number int64) error {
 	return s.writeSingle(ctx, false, statement{sql: "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND {unsynced}", args: []any{quotaScope(q), number}})
 }
 
@@ -61,7 +61,7 @@ func (s runtime) ResetQuota(ctx context.Context, throttle string) (starts int, e
 		err = s.write(ctx, true, statement{
 			`DELETE FROM magne_start WHERE at <= $2 AND scope IN (
 			  SELECT scope FROM magne_start WHERE scope >= $1 AND scope < $1 || '~' AND at <= $2 LIMIT 1000) RETURNING 1`,
-			[]any{durable.LimitHash(throttle), now},
+			[]any{jobrecord.LimitHash(throttle), now},
 			func(*sql.Rows) error { starts++; return nil },
 		})
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -56,7 +56,7 @@ func (s runtime) NextRevision(ctx context.Context, id, queue string) (int64, err
 }
 
 // ReserveUnlessPending is like NextRevision, for a job that shares a pending one instead of replacing it.
-func (s runtime) ReserveUnlessPending(ctx context.Context, id, queue string) (out durable.Reservation, _ error) {
+func (s runtime) ReserveUnlessPending(ctx context.Context, id, queue string) (out jobrecord.Reservation, _ error) {
 	all, err := s.revisedCopies(ctx, id)
 	if err != nil {
 		return out, err
@@ -83,7 +83,7 @@ func (s *Store) reserve(ctx context.Context, all copies, id, queue string) (next
 
 // Replace notes that a job has been published with a revision, so that the earlier jobs with its id do not
 // start. It is safe to repeat, and blocks until the change is committed.
-func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
+func (s runtime) Replace(ctx context.Context, sent jobrecord.Replacement) error {
 	for {
 		all, err := s.revisedCopies(ctx, sent.ID)
 		if err != nil {
@@ -92,7 +92,7 @@ func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 		if all.latestRevision() >= sent.Revision {
 			return s.endInBacklog(ctx, sent.Revision, sent.ID)
 		}
-		if sent.Shares != nil && all.sharedBy(&durable.Origin{Revision: sent.Revision, UnlessPending: true, Shares: *sent.Shares}) != nil {
+		if sent.Shares != nil && all.sharedBy(&jobrecord.Origin{Revision: sent.Revision, UnlessPending: true, Shares: *sent.Shares}) != nil {
 			return nil
 		}
 		by := replacement{Revision: sent.Revision, Task: sent.Task, Args: clean(sent.Args, maxArgs)}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -112,12 +113,12 @@ SELECT name, kind FROM g WHERE (
   SELECT 1 FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind AND due >= 0 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1) IS NOT NULL`
 
 // DueGroups returns the groups that have a due job which no instance is publishing.
-func (s runtime) DueGroups(ctx context.Context) (groups []durable.DueGroup, err error) {
+func (s runtime) DueGroups(ctx context.Context) (groups []jobrecord.DueGroup, err error) {
 	if found, err := s.anyDue(ctx); err != nil || !found {
 		return nil, err
 	}
 	err = s.read(ctx, statement{sql: dueGroups, row: func(r *sql.Rows) error {
-		var g durable.DueGroup
+		var g jobrecord.DueGroup
 		err := r.Scan(&g.Queue, &g.Kind)
 		groups = append(groups, g)
 		return err
@@ -126,14 +127,14 @@ func (s runtime) DueGroups(ctx context.Context) (groups []durable.DueGroup, err 
 }
 
 // ResumeGroup is like [Store.ResumeDue] for one batch of one group.
-func (s runtime) ResumeGroup(ctx context.Context, g durable.DueGroup, publish func([]DueJob) (confirmed []DueJob)) (int, error) {
+func (s runtime) ResumeGroup(ctx context.Context, g jobrecord.DueGroup, publish func([]DueJob) (confirmed []DueJob)) (int, error) {
 	var due, ended []DueJob
 	err := s.writeOtherRows(ctx, false, statement{
 		sql: fmt.Sprintf(`UPDATE magne_suspended SET retry = {now} + %d WHERE job IN (
 		  SELECT job FROM magne_suspended WHERE queue = $1 AND kind = $2 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT %d {skipLocked}) AND {unsynced}
 		RETURNING job, claim, queue, message, (SELECT 1 FROM magne_job j WHERE j.id = magne_suspended.job
 		  AND j.claim > 0 AND j.claim <> magne_suspended.claim AND j.state || '' IN ('done', 'failed', 'cancelled')) IS NOT NULL`,
-			resumeRetry.Milliseconds(), durable.ResumeBatch),
+			resumeRetry.Milliseconds(), jobrecord.ResumeBatch),
 		args: []any{g.Queue, g.Kind},
 		row: func(r *sql.Rows) error {
 			var j DueJob
@@ -288,8 +289,8 @@ func (c SuspendedJobs) plus(kind StepKind, n, due, now int64) SuspendedJobs {
 
 // Woken returns, by queue, the jobs that have returned to their queue after a wait and have not started
 // since. It reads the records of all waiting jobs.
-func (s runtime) Woken(ctx context.Context) (map[string]durable.Woken, error) {
-	all := map[string]durable.Woken{}
+func (s runtime) Woken(ctx context.Context) (map[string]jobrecord.Woken, error) {
+	all := map[string]jobrecord.Woken{}
 	if !s.has(jobschema.Steps) {
 		return all, nil
 	}
@@ -298,7 +299,7 @@ func (s runtime) Woken(ctx context.Context) (map[string]durable.Woken, error) {
 		AND (SELECT 1 FROM magne_suspended s WHERE s.job = j.id) IS NULL GROUP BY queue`, suspendedFor.Milliseconds()),
 		row: func(r *sql.Rows) error {
 			var queue string
-			var w durable.Woken
+			var w jobrecord.Woken
 			err := r.Scan(&queue, &w.Count, &w.ID)
 			w.ID = strings.TrimRight(w.ID, copyMark)
 			all[queue] = w

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -92,7 +92,7 @@ func (s runtime) CountHour(ctx context.Context, tasks []string, state State, fro
 }
 
 // SummarizeTask reads the successes and failures of a task, for the period that begins at since.
-func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t durable.TaskSummary, err error) {
+func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t jobrecord.TaskSummary, err error) {
 	successes, err := s.addSuccesses(ctx, &t, task, since)
 	var failedKey string
 	if err == nil {
@@ -112,7 +112,7 @@ func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time
 
 // addSuccesses also returns when the successes that it has read have ended, in order. It orders the durations by
 // their start, because the short jobs of a batch end first.
-func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (ends []time.Time, err error) {
+func (s *Store) addSuccesses(ctx context.Context, t *jobrecord.TaskSummary, task string, since time.Time) (ends []time.Time, err error) {
 	query := fmt.Sprintf(`SELECT updated, started FROM (
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= $2 ORDER BY updated LIMIT %[2]d) AS oldest UNION
   SELECT * FROM (SELECT id, updated, started %[1]s AND updated >= 0 ORDER BY updated DESC LIMIT %[2]d) AS newest
@@ -138,7 +138,7 @@ func (s *Store) addSuccesses(ctx context.Context, t *durable.TaskSummary, task s
 
 // addLastFailure also counts the retries and finds the last wait, because all need to read the waiting records.
 // It returns the key of the job that has failed last.
-func (s *Store) addLastFailure(ctx context.Context, t *durable.TaskSummary, task string, since time.Time) (key string, err error) {
+func (s *Store) addLastFailure(ctx context.Context, t *jobrecord.TaskSummary, task string, since time.Time) (key string, err error) {
 	// The query does not use waitingKind, which would look up each job in other tables.
 	count := fmt.Sprintf(`SELECT COUNT(*), COUNT(CASE WHEN is_retrying AND NOT is_suspended THEN 1 END), COUNT(CASE WHEN is_suspended AND has_failed THEN 1 END),
   COALESCE(MAX(CASE WHEN has_failed THEN updated END), 0), MAX(CASE WHEN is_suspended AND NOT has_error THEN updated END)

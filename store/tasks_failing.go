@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file finds the jobs of a task that have failed since its last success, and how often the task usually fails.
@@ -32,7 +32,7 @@ func newFailureSeries(successes []time.Time, keptSince time.Time) *failureSeries
 }
 
 // addFailureSeries reads the oldest and the newest failures after the last success, and the newest before it.
-func (s *Store) addFailureSeries(ctx context.Context, t *durable.TaskSummary, task string, successes []time.Time) error {
+func (s *Store) addFailureSeries(ctx context.Context, t *jobrecord.TaskSummary, task string, successes []time.Time) error {
 	f := newFailureSeries(successes, time.Now().Add(-s.options.Keep))
 	from := f.since
 	if len(successes) > 0 {
@@ -67,7 +67,7 @@ SELECT state, updated, error, %[1]s FROM magne_job WHERE id IN (
 // add leaves a job out of the series if it had failed before the last success, because the few bad jobs of a batch
 // are still retried when the others are done.
 func (f *failureSeries) add(r *Record) {
-	if r.Error != nil && (r.Error.Reason == durable.ReasonExpected || r.Error.Reason == durable.ReasonDependency) {
+	if r.Error != nil && (r.Error.Reason == jobrecord.ReasonExpected || r.Error.Reason == jobrecord.ReasonDependency) {
 		return
 	}
 	failed := r.Updated
@@ -94,5 +94,5 @@ func (f *failureSeries) add(r *Record) {
 
 // needed is at most failureSample, because a longer series may not be read whole.
 func (f *failureSeries) needed() int {
-	return durable.FailuresNeeded(int64(len(f.successes)), int64(len(f.recoveries)), failureSample)
+	return jobrecord.FailuresNeeded(int64(len(f.successes)), int64(len(f.recoveries)), failureSample)
 }

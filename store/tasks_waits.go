@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file finds the waits of a durable task that count as successes. A healthy job may take days to finish, and
@@ -32,7 +32,7 @@ const hasRestarted = `(SELECT 1 FROM magne_step p WHERE p.job = jobs.id AND p.na
 
 // addHealthyWaits adds the waits of the jobs that have got further than the one that has failed last, and corrects LastWait.
 // It returns the successes in order.
-func (s *Store) addHealthyWaits(ctx context.Context, t *durable.TaskSummary, task, failedKey string, successes []time.Time) ([]time.Time, error) {
+func (s *Store) addHealthyWaits(ctx context.Context, t *jobrecord.TaskSummary, task, failedKey string, successes []time.Time) ([]time.Time, error) {
 	query := fmt.Sprintf(`SELECT updated FROM (
   SELECT * FROM (SELECT id, updated %[1]s AND updated >= 0 AND updated <= $2 AND %[2]s ORDER BY updated DESC LIMIT %[3]d) AS earlier UNION ALL
   SELECT * FROM (SELECT id, updated %[1]s AND updated > $2 AND %[2]s ORDER BY updated LIMIT %[3]d) AS later

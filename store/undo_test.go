@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 func TestOnlyTheFirstJobOfARecordAllowsAnUndo(t *testing.T) {
@@ -16,9 +16,9 @@ func TestOnlyTheFirstJobOfARecordAllowsAnUndo(t *testing.T) {
 		"no record":                       {want: true},
 		"a queued job":                    {record: row{claim: fromSender}, want: true},
 		"a unique job":                    {job: Job{Key: "k"}, want: true},
-		"a replacement":                   {record: row{revision: 5}, job: Job{origin: durable.Origin{Revision: 5}}, want: true},
+		"a replacement":                   {record: row{revision: 5}, job: Job{origin: jobrecord.Origin{Revision: 5}}, want: true},
 		"a plain job after a replacement": {record: row{revision: 5}},
-		"a retry":                         {job: Job{origin: durable.Origin{Retry: true}}},
+		"a retry":                         {job: Job{origin: jobrecord.Origin{Retry: true}}},
 		"a later step":                    {job: Job{Previous: "first"}},
 		"a job that has started":          {record: row{Record: Record{Started: time.Unix(1, 0)}}},
 		"a replayed cancellation":         {record: row{cancelled: 1}},

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file decides when the writer commits final outcomes.
@@ -18,10 +18,10 @@ const (
 )
 
 // SetUrgency applies to the next [Store.Finish] of the claim, on the same goroutine.
-func (runtime) SetUrgency(c *Claim, u durable.Urgency) {
+func (runtime) SetUrgency(c *Claim, u jobrecord.Urgency) {
 	holdsUpAnother := c.job.Key != "" || c.job.Member.Parent != "" // the next job with that key, or the parent
-	if u == durable.Batched && holdsUpAnother {
-		u = durable.Immediate
+	if u == jobrecord.Batched && holdsUpAnother {
+		u = jobrecord.Immediate
 	}
 	c.urgency = u
 }
@@ -29,7 +29,7 @@ func (runtime) SetUrgency(c *Claim, u durable.Urgency) {
 // outcomeTiming describes the final outcomes that have been queued since the last commit began.
 type outcomeTiming struct {
 	mu         sync.Mutex
-	queued     [durable.Batched + 1]bool // by urgency
+	queued     [jobrecord.Batched + 1]bool // by urgency
 	lastCommit time.Time
 }
 
@@ -55,27 +55,27 @@ func (t *outcomeTiming) sinceCommit() time.Duration {
 }
 
 // urgency returns the urgency of the next commit.
-func (t *outcomeTiming) urgency() durable.Urgency {
+func (t *outcomeTiming) urgency() jobrecord.Urgency {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for u, queued := range t.queued {
 		if queued {
-			return durable.Urgency(u)
+			return jobrecord.Urgency(u)
 		}
 	}
-	return durable.Immediate // the last commit may have left some outcomes
+	return jobrecord.Immediate // the last commit may have left some outcomes
 }
 
 // awaitClaim waits for the next change, or for claimDelay, if only outcomes are queued and a claim is expected.
 func (s *Store) awaitClaim() {
-	if s.onlyOutcomesLeft() && !s.queue.outcomes.empty() && s.queue.timing.urgency() == durable.AfterClaim {
+	if s.onlyOutcomesLeft() && !s.queue.outcomes.empty() && s.queue.timing.urgency() == jobrecord.AfterClaim {
 		s.awaitChange(claimDelay)
 	}
 }
 
 // batchDelay returns how much longer the queued outcomes wait for others.
 func (s *Store) batchDelay() time.Duration {
-	if s.queue.timing.urgency() != durable.Batched || s.waiters.exist() {
+	if s.queue.timing.urgency() != jobrecord.Batched || s.waiters.exist() {
 		return 0
 	}
 	return batchInterval - s.queue.timing.sinceCommit()

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // SendKey is the context key of a running task's Sender.
@@ -43,7 +43,7 @@ func Send(ctx context.Context, j Job) (id string, err error) {
 	}
 	if d := durableOf(ctx); d != nil {
 		m := Current(ctx)
-		id, err := d.childID(durable.WithRevision(m.ID, m.Headers), &j)
+		id, err := d.childID(jobrecord.WithRevision(m.ID, m.Headers), &j)
 		if err != nil {
 			return "", err
 		}

@@ -6,11 +6,11 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 )
 
 // OpenSnapshot is for the command `magne-actors backup`. Other modules cannot call it.
-func OpenSnapshot(_ durable.Access, dir string) (snapshot, error) { //nolint:revive // the type is unexported on purpose
+func OpenSnapshot(_ private.Access, dir string) (snapshot, error) { //nolint:revive // the type is unexported on purpose
 	s, err := store.OpenSnapshot(dir)
 	return snapshot{s}, err
 }

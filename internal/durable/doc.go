@@ -1,3 +1,4 @@
-// Package durable holds the types and limits that the runtime shares with packages task and store, and that
-// applications do not need. It imports only the standard library.
+// Package durable has the rules of durable tasks that the runtime, the Go SDK and the fakes share: a task's
+// requests, the rows that record its steps, the order of steps and signals, what a replay forgets, and the
+// limits on backoff and child jobs. It imports only the standard library.
 package durable

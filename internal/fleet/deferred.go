@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // OpDeferred carries a DeferredRequest of the commands `delayed` and `queue`. Like their work on the broker, it does
@@ -17,10 +17,10 @@ const PurgePause = 10 * time.Second
 
 // DeferredRequest has at most one subject. Without one, it finds the instances that have a job store or scheduled jobs.
 type DeferredRequest struct {
-	List   *durable.BacklogQuery `json:"list,omitempty"`
-	Delete []string              `json:"delete,omitempty"` // keys from a listing
-	Pause  string                `json:"pause,omitempty"`  // a queue; ignored unless the user is an operator
-	Resume string                `json:"resume,omitempty"` // ends only this client's Pause
+	List   *jobrecord.BacklogQuery `json:"list,omitempty"`
+	Delete []string                `json:"delete,omitempty"` // keys from a listing
+	Pause  string                  `json:"pause,omitempty"`  // a queue; ignored unless the user is an operator
+	Resume string                  `json:"resume,omitempty"` // ends only this client's Pause
 	// Recount makes the instance count the waiting jobs now, so that its status shows a deletion.
 	Recount bool `json:"recount,omitempty"`
 
@@ -32,9 +32,9 @@ type DeferredRequest struct {
 
 // DeferredResult is the reply to a DeferredRequest.
 type DeferredResult struct {
-	HasStore bool                   `json:"has_store,omitempty"`
-	Listing  durable.BacklogListing `json:"listing,omitzero"`
-	Deleted  []string               `json:"deleted,omitempty"`
+	HasStore bool                     `json:"has_store,omitempty"`
+	Listing  jobrecord.BacklogListing `json:"listing,omitzero"`
+	Deleted  []string                 `json:"deleted,omitempty"`
 	PauseResult
 
 	Scheduled map[string]int `json:"scheduled,omitempty"` // the jobs that wait in the instance, by queue

@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -27,23 +27,23 @@ func NoteWritten(p *broker.Publication, written time.Time) {
 }
 
 // Describe describes a message for a queue to the job store. m is nil if its body cannot be decoded.
-func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) durable.Message {
+func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) jobrecord.Message {
 	text := func(name string) string {
 		value, _ := d.Headers[name].(string)
 		return value
 	}
 	has := func(name string) bool { return d.Headers[name] != nil }
-	out := durable.Message{
+	out := jobrecord.Message{
 		ID: d.MessageID, Queue: queue, Task: d.Type, Attempt: attempt,
 		Reference: text(HeaderRecord), Parent: text(HeaderParent), MemberOf: text(HeaderMemberOf), Member: text(HeaderMember),
-		Origin: durable.Origin{
+		Origin: jobrecord.Origin{
 			Timestamp:  max(d.Timestamp.UnixMilli(), 0),
 			Direct:     !d.Redelivered && !has(delayqueue.HeaderETA) && !has(delayqueue.HeaderCopies),
 			Retry:      has(HeaderError) && !has(HeaderReason), // another client may republish a dead letter with all its headers
 			Resumed:    has(HeaderSuspended),
 			Repeats:    Repeats(d),
 			WasDead:    has(HeaderReplayedAt) || has(HeaderReason),
-			WasReused:  text(HeaderFirstReason) == durable.StateReused,
+			WasReused:  text(HeaderFirstReason) == jobrecord.StateReused,
 			BulkReplay: d.Headers[HeaderBulkReplay] == true,
 		},
 	}

@@ -1,6 +1,6 @@
 package job
 
-import "github.com/magne-actors/magne-actors/internal/durable"
+import "github.com/magne-actors/magne-actors/internal/jobrecord"
 
 // The headers that a pool adds to retries and dead letters. docs/reference/dead-letters.md describes them.
 const (
@@ -47,7 +47,7 @@ const HeaderFirstReason = "x-first-reason"
 const HeaderRepeats = "x-magne-repeats"
 
 // ReasonExpected is the reason of a dead letter whose task has declared its error as expected.
-const ReasonExpected = durable.ReasonExpected
+const ReasonExpected = jobrecord.ReasonExpected
 
 // IsFailure reports whether a dead letter with this reason is a failed job. The other dead letters do
 // not make a pool Failing, and are replayed only if they are selected by their id or their reason.

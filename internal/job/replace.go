@@ -7,6 +7,6 @@ const (
 	TaskReplace  = "magne.replace"
 	// HeaderRevision is one of the job's own headers, which the JSON format has in the body.
 	HeaderRevision = "x-magne-revision"
-	// HeaderUnlessPending accompanies HeaderRevision if the job shares a pending one. It has durable.Origin.Shares.
+	// HeaderUnlessPending accompanies HeaderRevision if the job shares a pending one. It has jobrecord.Origin.Shares.
 	HeaderUnlessPending = "x-magne-unless-pending"
 )

@@ -14,8 +14,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/clip"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -43,13 +43,13 @@ const (
 
 // Job is a job that is to get a record.
 type Job struct {
-	durable.SentJob
+	jobrecord.SentJob
 	due time.Time
 }
 
 // Describe returns the Job for a message. due is zero if it has no delay.
 func Describe(queue string, m *task.Message, due time.Time) *Job {
-	return &Job{durable.SentJob{ID: m.ID, Queue: queue, Task: m.Name, Args: Arguments(m)}, due}
+	return &Job{jobrecord.SentJob{ID: m.ID, Queue: queue, Task: m.Name, Args: Arguments(m)}, due}
 }
 
 // Arguments returns as much of a job's arguments as its record shows.
@@ -99,7 +99,7 @@ func (r *Reporter) Prepare(ctx context.Context, jobs []*Job) {
 		}
 		var report job.Report
 		for _, j := range part {
-			report.Sending = append(report.Sending, durable.SentJob{ID: j.ID, Queue: j.Queue})
+			report.Sending = append(report.Sending, jobrecord.SentJob{ID: j.ID, Queue: j.Queue})
 		}
 		reply, _ := r.ask(ctx, &report)
 		for i := range min(len(part), len(reply.Versions)) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -18,7 +19,7 @@ func (c *current) Send(j task.Job) (string, error) {
 	if c.ended.Load() {
 		return "", task.ErrNotRunning
 	}
-	j.ID = cmp.Or(j.ID, task.SentID(durable.WithRevision(c.message.ID, c.message.Headers), int(c.sent.Add(1))))
+	j.ID = cmp.Or(j.ID, task.SentID(jobrecord.WithRevision(c.message.ID, c.message.Headers), int(c.sent.Add(1))))
 	body, err := j.MarshalJSON()
 	if err != nil {
 		return "", err

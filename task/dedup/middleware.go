@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -45,7 +45,7 @@ func KeyOf(m *task.Message) string {
 		return ""
 	}
 	key := m.Queue + "/" + m.Name + "/" + m.ID
-	if revision := m.Headers[durable.HeaderRevision]; revision != "" {
+	if revision := m.Headers[jobrecord.HeaderRevision]; revision != "" {
 		return url.QueryEscape(key) + "@" + revision // without slashes, it cannot equal the key of a plain ID
 	}
 	return key

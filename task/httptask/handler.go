@@ -16,7 +16,7 @@ import (
 	"unicode"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -117,7 +117,7 @@ func (h *handler) request(ctx context.Context, m *task.Message) (*http.Request, 
 // idempotencyKey tells apart the jobs that reuse an id. headerValue never writes %40, so no plain id has
 // the key of such a job.
 func idempotencyKey(m *task.Message) string {
-	if revision := m.Headers[durable.HeaderRevision]; revision != "" {
+	if revision := m.Headers[jobrecord.HeaderRevision]; revision != "" {
 		return headerValue(m.ID) + "%40" + headerValue(revision)
 	}
 	return headerValue(m.ID)

@@ -14,8 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/eventmark"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // place is `path/file.go:name` in a document; the name is that of a function, a
@@ -169,7 +169,7 @@ func TestTablesOfHeadersAndReasons(t *testing.T) {
 		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header"),
 			constants(t, "internal/job/origin.go", "Header"), []string{eventmark.Header}),
 		"## Reasons": slices.Concat(constants(t, "actors/disposition_dead_letter.go", "reason"), constants(t, "internal/job/failure_headers.go", "Reason"),
-			[]string{durable.ReasonExpected}),
+			[]string{jobrecord.ReasonExpected}),
 	} {
 		slices.Sort(want)
 		if diff := cmp.Diff(want, firstColumn(t, doc, section)); diff != "" {

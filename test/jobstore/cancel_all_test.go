@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -28,7 +29,7 @@ func testCancelAll(t *testing.T, db *sql.DB) {
 	for i := range 1000 {
 		ids = append(ids, fmt.Sprint(i))
 	}
-	r := s.Runtime(durable.Access{})
+	r := s.Runtime(private.Access{})
 	want(t, "cancelled jobs", must(r.CancelAll(t.Context(), ids))(t), len(ids)-1)
 	want(t, "the running job is told to stop", must(s.Get(t.Context(), "running"))(t).CancelRequested, true)
 	want(t, "another job is told to stop", must(s.Get(t.Context(), "other"))(t).CancelRequested, false)
@@ -48,20 +49,20 @@ func testSweepFinishesCancellation(t *testing.T, db *sql.DB) {
 	exec(t, db, "UPDATE magne_job SET state = 'cancelled', cancelled = updated")
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	_, err := s.Runtime(durable.Access{}).CancelAll(interrupted, []string{"sleeping"})
+	_, err := s.Runtime(private.Access{}).CancelAll(interrupted, []string{"sleeping"})
 	wantError(t, err, "cancel jobs")
 	testenv.Eventually(t, "the job is resumed", func() bool { return resume(t, s, func() {}) == "sleeping" })
 }
 
 func testOwnLetters(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	r := s.Runtime(durable.Access{})
+	r := s.Runtime(private.Access{})
 	now := must(s.Now(t.Context()))(t).UnixMilli()
-	letters := []durable.Message{
+	letters := []jobrecord.Message{
 		{ID: "corrected", Digest: 1},
 		{ID: "corrected", Digest: 2},
-		{ID: "replaced", Digest: 1, Origin: durable.Origin{Revision: now - 1}},
-		{ID: "replaced", Digest: 1, Origin: durable.Origin{Revision: now}},
+		{ID: "replaced", Digest: 1, Origin: jobrecord.Origin{Revision: now - 1}},
+		{ID: "replaced", Digest: 1, Origin: jobrecord.Origin{Revision: now}},
 	}
 	for i := range letters {
 		letters[i].Queue = "work"

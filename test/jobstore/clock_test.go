@@ -12,7 +12,7 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -70,7 +70,7 @@ func testSlowDatabaseWithEqualClock(t *testing.T, url string) {
 	finish(s, claim(t, s, store.Job{ID: "a", Key: "k"}, store.Run), store.Outcome{State: store.Done})
 	limit := must(s.Get(t.Context(), "a"))(t).Started.Add(-2 * time.Second)
 	setClock(t, db, 0, 1200*time.Millisecond)
-	want(t, "the offset", must(s.Runtime(durable.Access{}).MeasureClock(t.Context()))(t), 0)
+	want(t, "the offset", must(s.Runtime(private.Access{}).MeasureClock(t.Context()))(t), 0)
 	claim(t, s, store.Job{ID: "b", Key: "k", Sent: limit.Add(-time.Millisecond)}, store.Covered)
 	claim(t, s, store.Job{ID: "c", Key: "k", Sent: limit}, store.Run)
 	want(t, "the log reports a difference", strings.Contains(log.String(), clocksDiffer), false)

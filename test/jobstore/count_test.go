@@ -11,7 +11,8 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	magne "github.com/magne-actors/magne-actors"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -19,8 +20,8 @@ import (
 
 func testCountWaiting(t *testing.T, db *sql.DB) {
 	s, ctx := running(t, db, store.Options{}), t.Context()
-	r := s.Runtime(durable.Access{})
-	var cursor durable.CountCursor
+	r := s.Runtime(private.Access{})
+	var cursor jobrecord.CountCursor
 	counts := func() string {
 		w := must(r.CountWaiting(ctx, &cursor))(t)["q"]
 		return fmt.Sprint(w.Retries, w.Replacements)
@@ -37,7 +38,7 @@ func testCountWaiting(t *testing.T, db *sql.DB) {
 
 	exec(t, db, "UPDATE magne_job SET error = NULL WHERE id = 'oldest'")
 	revision := must(r.NextRevision(ctx, "oldest", "q"))(t)
-	want(t, "error", r.Replace(ctx, durable.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
+	want(t, "error", r.Replace(ctx, jobrecord.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
 	want(t, "after a replacement", counts(), "1 1")
 }
 
@@ -59,7 +60,7 @@ func testRetryWithoutID(t *testing.T, db *sql.DB) {
 
 func testSplitWaiting(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	r := s.Runtime(durable.Access{})
+	r := s.Runtime(private.Access{})
 	started := func(id string) *store.Claim {
 		return claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
 	}
@@ -78,19 +79,19 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
 	suspend(s, started("resumed"), store.StepSleep, "short", 0)
 	want(t, "resumed", resume(t, s, func() {}), "short")
-	limitedJob := durable.NewBacklogJob{Partition: durable.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
-	want(t, "the error", r.AddToBacklog(t.Context(), "q", []durable.NewBacklogJob{limitedJob}), nil)
+	limitedJob := jobrecord.NewBacklogJob{Partition: jobrecord.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
+	want(t, "the error", r.AddToBacklog(t.Context(), "q", []jobrecord.NewBacklogJob{limitedJob}), nil)
 
-	kindOf := map[string]durable.WaitingKind{
-		"queued": durable.WaitingQueued, "resumed": durable.WaitingQueued, "retry-due": durable.WaitingQueued, "later": durable.WaitingScheduled,
-		"retry": durable.WaitingRetrying, "sleeping": durable.WaitingSuspended, "limited": durable.WaitingThrottled, "running": "", "unknown": "",
-		"snoozed": durable.WaitingScheduled, "only-signal": durable.WaitingSignalled,
+	kindOf := map[string]jobrecord.WaitingKind{
+		"queued": jobrecord.WaitingQueued, "resumed": jobrecord.WaitingQueued, "retry-due": jobrecord.WaitingQueued, "later": jobrecord.WaitingScheduled,
+		"retry": jobrecord.WaitingRetrying, "sleeping": jobrecord.WaitingSuspended, "limited": jobrecord.WaitingThrottled, "running": "", "unknown": "",
+		"snoozed": jobrecord.WaitingScheduled, "only-signal": jobrecord.WaitingSignalled,
 	}
 	for id, kind := range kindOf {
 		want(t, "the kind of "+id, must(r.WaitingKind(t.Context(), id))(t), kind)
 	}
 	for f, total := range map[store.Filter]int64{{}: 9, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
-		counts := durable.WaitingRecords{}
+		counts := jobrecord.WaitingRecords{}
 		for _, kinds := range must(r.SplitWaiting(t.Context(), f))(t) {
 			for kind, n := range kinds {
 				counts[kind] += n

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -32,7 +32,7 @@ func clearRootPage(t *testing.T, path, name string) {
 	want(t, "damage "+name, os.WriteFile(path, data, 0o600), nil)
 }
 
-func damageOf(s *store.Store) error { return s.Runtime(durable.Access{}).Damage() }
+func damageOf(s *store.Store) error { return s.Runtime(private.Access{}).Damage() }
 
 func TestEachKindOfStatementNotesDamage(t *testing.T) {
 	t.Parallel()

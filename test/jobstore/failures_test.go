@@ -11,7 +11,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -29,7 +29,7 @@ func failAttempt(t *testing.T, s *store.Store, j store.Job, state store.State) {
 	t.Helper()
 	c := claim(t, s, j, store.Run)
 	f := &store.Failure{Kind: "E", Message: "\x00\xff" + strings.Repeat("a", 5000)}
-	s.Runtime(durable.Access{}).NoteFailure(c, f, time.Now())
+	s.Runtime(private.Access{}).NoteFailure(c, f, time.Now())
 	want(t, "the outcome is written", finish(s, c, store.Outcome{State: state, Error: f}), true)
 }
 
@@ -43,7 +43,7 @@ func testHistoryOfAttempts(t *testing.T, db *sql.DB) {
 	j.Node = "two"
 	c := claim(t, s, j, store.Run)
 	want(t, "after a crash", failures(t, s, "a"), "1:E@one 2:instance_lost@one")
-	s.Runtime(durable.Access{}).NoteFailure(late, &store.Failure{Kind: "late"}, time.Now())
+	s.Runtime(private.Access{}).NoteFailure(late, &store.Failure{Kind: "late"}, time.Now())
 	finish(s, late, store.Outcome{State: store.Failed})
 	finish(s, c, store.Outcome{State: store.Done})
 	want(t, "after a success, and the outcome of the lost attempt", failures(t, s, "a"), "1:E@one 2:instance_lost@one")
@@ -95,7 +95,7 @@ func testRuntimeRecordsFailedAttempts(t *testing.T, db *sql.DB) {
 
 func testLatestTraceback(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	r := s.Runtime(durable.Access{})
+	r := s.Runtime(private.Access{})
 	for i, kind := range []string{task.KindPanic, "KeyError", "ValueError"} {
 		c := claim(t, s, store.Job{ID: "a", Task: "t", Digest: 1, Attempt: i + 1}, store.Run)
 		r.NoteFailure(c, &store.Failure{Kind: kind}, time.Now())

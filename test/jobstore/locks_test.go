@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -73,8 +74,8 @@ func testWritesOfOtherJobs(t *testing.T, server *testenv.Database) {
 			return func() error { _, _, err := h.Claim(ctx, store.Job{ID: name, Key: name}); return err }
 		}},
 		{"quota", "magne_start", func(h *heldStore, name string) func() error {
-			q := durable.Quota{Throttle: "api", Key: name, Starts: 1, Period: time.Hour}
-			return func() error { _, _, err := h.Runtime(durable.Access{}).CountStart(ctx, q); return err }
+			q := jobrecord.Quota{Throttle: "api", Key: name, Starts: 1, Period: time.Hour}
+			return func() error { _, _, err := h.Runtime(private.Access{}).CountStart(ctx, q); return err }
 		}},
 		{"cancellation", "magne_job", func(h *heldStore, name string) func() error {
 			return func() error { _, err := h.Cancel(ctx, name); return err }
@@ -165,7 +166,7 @@ func testContendedKeys(t *testing.T, url string, connections int) {
 			if decision == store.Run {
 				holders[i%keys].Add(1)
 			}
-			number, _, err := s.Runtime(durable.Access{}).CountStart(t.Context(), durable.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
+			number, _, err := s.Runtime(private.Access{}).CountStart(t.Context(), jobrecord.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
 			want(t, "the start's error", err, nil)
 			if number > 0 {
 				starts[i%keys].Add(1)

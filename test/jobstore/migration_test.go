@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -29,7 +29,7 @@ func createSchemaOfSteps(t *testing.T, db *sql.DB) {
 // pending returns the features that lack their migrations, and whether an instance may apply those.
 func pending(t *testing.T, db *sql.DB) (missing string, allowed bool) {
 	t.Helper()
-	missing, allowed, err := must(store.New(db, store.Options{}))(t).Runtime(durable.Access{}).PendingMigrations(t.Context())
+	missing, allowed, err := must(store.New(db, store.Options{}))(t).Runtime(private.Access{}).PendingMigrations(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

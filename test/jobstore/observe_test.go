@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 func observe(t *testing.T, s *store.Store, all ...durable.Observation) {
 	t.Helper()
-	if err := s.Runtime(durable.Access{}).Observe(t.Context(), all); err != nil {
+	if err := s.Runtime(private.Access{}).Observe(t.Context(), all); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -21,7 +22,7 @@ func observe(t *testing.T, s *store.Store, all ...durable.Observation) {
 func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
 	at := func(minutes time.Duration) time.Time { return time.Now().Add(minutes*time.Minute - time.Hour) }
-	life := []durable.Observation{
+	life := []jobrecord.Observation{
 		{State: "running", Attempt: 1, Args: "(<hidden>)", Started: at(0), At: at(0)},
 		{State: "waiting", Attempt: 1, Args: "(<hidden>)", Started: at(0), At: at(1), Kind: "KeyError", Traceback: "line 7", Failed: true},
 		{State: "waiting", Attempt: 1, Args: "('secret',)", At: at(1)}, // the retry is not due yet
@@ -31,7 +32,7 @@ func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
 	for n, order := range [][]int{{0, 1, 2, 3, 4}, {4, 3, 2, 1, 0}, {3, 0, 4, 1}, {1, 4, 1, 2}} {
 		for _, together := range []bool{false, true} {
 			id := fmt.Sprint("job-", n, together)
-			var batch []durable.Observation
+			var batch []jobrecord.Observation
 			for _, i := range order {
 				o := life[i]
 				o.ID = id
@@ -52,7 +53,7 @@ func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
 func testObservedCancellation(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
 	pending := func(since time.Time) string {
-		all, _, err := s.Runtime(durable.Access{}).Cancellations(t.Context(), since)
+		all, _, err := s.Runtime(private.Access{}).Cancellations(t.Context(), since)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,13 +65,13 @@ func testObservedCancellation(t *testing.T, db *sql.DB) {
 	}
 	must(s.Cancel(t.Context(), "a"))(t)
 	for _, state := range []string{"waiting", "running", "waiting"} {
-		observe(t, s, durable.Observation{ID: "a", Task: "add", State: state, Attempt: 1, At: time.Now()})
+		observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: state, Attempt: 1, At: time.Now()})
 		want(t, "after the job was seen "+state, pending(time.Time{}), "[true]")
 	}
-	retry := durable.Observation{ID: "a", Task: "add", State: "waiting", Attempt: 1, At: time.Now(), Kind: "KeyError"}
+	retry := jobrecord.Observation{ID: "a", Task: "add", State: "waiting", Attempt: 1, At: time.Now(), Kind: "KeyError"}
 	observe(t, s, retry, retry)
 	want(t, "after a failed attempt", pending(time.Time{}), "[true]")
-	observe(t, s, durable.Observation{ID: "a", Task: "add", State: "cancelled", Attempt: 1, At: time.Now(), Kind: "cancelled", Reason: "cancelled"})
+	observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: "cancelled", Attempt: 1, At: time.Now(), Kind: "cancelled", Reason: "cancelled"})
 	want(t, "for an instance that starts", pending(time.Time{}), "[]")
 	want(t, "for a running instance", pending(time.Now().Add(-time.Hour)), "[false]")
 }
@@ -79,7 +80,7 @@ func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
 	j := store.Job{ID: "a", Task: "charge", Digest: 1, Attempt: 1}
 	finish(s, claim(t, s, j, store.Run), store.Outcome{State: store.Done})
-	observe(t, s, durable.Observation{ID: "a", Task: "add", State: "failed", Attempt: 2, At: time.Now()})
+	observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: "failed", Attempt: 2, At: time.Now()})
 	claim(t, s, j, store.AlreadyDone)
 }
 
@@ -87,9 +88,9 @@ func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
 func testObservedFailureOfADependency(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
 	began := time.Now().Add(-time.Hour)
-	observe(t, s, durable.Observation{ID: "a", Task: "last", State: "failed", At: began.Add(time.Minute), Kind: "KeyError", Reason: durable.ReasonDependency})
-	observe(t, s, durable.Observation{ID: "a", Task: "replaced", State: "waiting", Attempt: 1, Started: began, At: began})
+	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "failed", At: began.Add(time.Minute), Kind: "KeyError", Reason: jobrecord.ReasonDependency})
+	observe(t, s, jobrecord.Observation{ID: "a", Task: "replaced", State: "waiting", Attempt: 1, Started: began, At: began})
 	want(t, "after an earlier observation", must(s.Get(t.Context(), "a"))(t).State, store.Failed)
-	observe(t, s, durable.Observation{ID: "a", Task: "last", State: "done", Attempt: 1, Started: time.Now(), At: time.Now()})
+	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "done", Attempt: 1, Started: time.Now(), At: time.Now()})
 	want(t, "after a replay", must(s.Get(t.Context(), "a"))(t).State, store.Done)
 }

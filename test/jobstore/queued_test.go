@@ -13,7 +13,8 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -35,8 +36,8 @@ func scanJob(id string) store.Job {
 // sending does what a sender does before it publishes a job, and returns what it does afterwards.
 func sending(t *testing.T, s *store.Store, id string, delay float64) func() {
 	t.Helper()
-	runtime := s.Runtime(durable.Access{})
-	jobs := []durable.SentJob{{ID: id, Queue: "work", Task: "scan", Args: `{"args":["a\u0000"]}`, Delay: delay}}
+	runtime := s.Runtime(private.Access{})
+	jobs := []jobrecord.SentJob{{ID: id, Queue: "work", Task: "scan", Args: `{"args":["a\u0000"]}`, Delay: delay}}
 	jobs[0].Version = must(runtime.ReusableVersions(t.Context(), jobs))(t)[0]
 	return func() { want(t, "the error", runtime.RecordSent(t.Context(), jobs), nil) }
 }
@@ -49,7 +50,7 @@ func testQueuedRecords(t *testing.T, db *sql.DB) {
 	want(t, "it has no due time", must(s.Get(t.Context(), "a"))(t).Due.IsZero(), true)
 	must(s.Signal(t.Context(), "a", "go", []byte("1")))(t)
 	c := claim(t, s, scanJob("a"), store.Run)
-	signals, _, err := s.Runtime(durable.Access{}).LoadRows(t.Context(), c)
+	signals, _, err := s.Runtime(private.Access{}).LoadRows(t.Context(), c)
 	want(t, "the first run has the signal", len(must(signals, err)(t)) > 0, true)
 	claim(t, s, scanJob("a"), store.Busy)
 	finish(s, c, store.Outcome{State: store.Done})
@@ -75,7 +76,7 @@ func testRecordedAgain(t *testing.T, db *sql.DB) {
 	fail := func(j store.Job) {
 		c := claim(t, s, j, store.Run)
 		failure := &store.Failure{Kind: "error"}
-		s.Runtime(durable.Access{}).NoteFailure(c, failure, time.Now())
+		s.Runtime(private.Access{}).NoteFailure(c, failure, time.Now())
 		finish(s, c, store.Outcome{State: store.Failed, Error: failure})
 	}
 	fail(scanJob("a"))
@@ -102,12 +103,12 @@ func testRecordedAgain(t *testing.T, db *sql.DB) {
 
 func testEmptied(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	runtime := s.Runtime(durable.Access{})
+	runtime := s.Runtime(private.Access{})
 	empty := func(certain bool) string {
 		sending(t, s, "queued", 0)()
 		exec(t, db, "UPDATE magne_job SET updated = updated - 60000, until = until - 60000 WHERE state = 'waiting' AND id <> 'later'")
 		sending(t, s, "later", 0)()
-		e := durable.Emptied{Queue: "work", Possible: must(s.Get(t.Context(), "later"))(t).Updated.Add(-time.Millisecond)}
+		e := jobrecord.Emptied{Queue: "work", Possible: must(s.Get(t.Context(), "later"))(t).Updated.Add(-time.Millisecond)}
 		if certain {
 			e.Certain = e.Possible
 		}
@@ -123,10 +124,10 @@ func testEmptied(t *testing.T, db *sql.DB) {
 	finish(s, claim(t, s, scanJob("retry"), store.Run), store.Outcome{State: store.Waiting})
 	claim(t, s, scanJob("running"), store.Run)
 	sending(t, s, "delayed", 3600)()
-	var stored durable.NewBacklogJob
+	var stored jobrecord.NewBacklogJob
 	stored.ID = "stored"
 	stored.Task = "scan"
-	want(t, "the error", runtime.AddToBacklog(t.Context(), "work", []durable.NewBacklogJob{stored}), nil)
+	want(t, "the error", runtime.AddToBacklog(t.Context(), "work", []jobrecord.NewBacklogJob{stored}), nil)
 	want(t, "a stored job needs no duplicate", must(runtime.ReserveUnlessPending(t.Context(), "stored", "work"))(t).Skip, true)
 
 	want(t, "if consumers may have kept jobs", empty(false), "[unknown waiting waiting waiting waiting running]")
@@ -136,29 +137,29 @@ func testEmptied(t *testing.T, db *sql.DB) {
 
 func testSimultaneousSends(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	runtime := s.Runtime(durable.Access{})
-	var reserved []durable.Reservation
+	runtime := s.Runtime(private.Access{})
+	var reserved []jobrecord.Reservation
 	for range 3 {
 		reserved = append(reserved, must(runtime.ReserveUnlessPending(t.Context(), "a", "work"))(t))
 	}
 	sending(t, s, "a", 0)() // like the record that a message gets in a backlog
 	for _, i := range []int{1, 2, 0} {
-		options := durable.ReplacementOptions{Shares: reserved[i].Shares, Args: fmt.Sprint(i)}
-		want(t, "the error", runtime.Replace(t.Context(), durable.Replacement{ID: "a", Task: "scan", Revision: reserved[i].Revision, ReplacementOptions: options}), nil)
+		options := jobrecord.ReplacementOptions{Shares: reserved[i].Shares, Args: fmt.Sprint(i)}
+		want(t, "the error", runtime.Replace(t.Context(), jobrecord.Replacement{ID: "a", Task: "scan", Revision: reserved[i].Revision, ReplacementOptions: options}), nil)
 	}
 	r := must(s.Get(t.Context(), "a"))(t)
 	want(t, "the record", r.Queue+" "+r.Args, "work 1")
 	message := func(i int) store.Job {
-		origin := durable.Origin{Revision: reserved[i].Revision, UnlessPending: true, Shares: *reserved[i].Shares}
-		return runtime.JobOf(durable.Message{ID: "a", Queue: "work", Task: "scan", Digest: int64(i + 1), Attempt: 1, Origin: origin})
+		origin := jobrecord.Origin{Revision: reserved[i].Revision, UnlessPending: true, Shares: *reserved[i].Shares}
+		return runtime.JobOf(jobrecord.Message{ID: "a", Queue: "work", Task: "scan", Digest: int64(i + 1), Attempt: 1, Origin: origin})
 	}
-	claim(t, s, message(0), durable.Replaced)
+	claim(t, s, message(0), jobrecord.Replaced)
 	claim(t, s, message(2), store.Busy)
 
 	exec(t, db, "UPDATE magne_job SET updated = updated + 1000") // later than all revisions
-	must(runtime.Emptied(t.Context(), durable.Emptied{Queue: "work", Possible: r.Updated.Add(time.Minute)}))(t)
+	must(runtime.Emptied(t.Context(), jobrecord.Emptied{Queue: "work", Possible: r.Updated.Add(time.Minute)}))(t)
 	claim(t, s, message(2), store.Run) // the purge may have deleted the job
-	claim(t, s, message(1), durable.Replaced)
+	claim(t, s, message(1), jobrecord.Replaced)
 }
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"

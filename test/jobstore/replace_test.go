@@ -12,14 +12,15 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 // messageOf describes the message of a job. The digest of a job from revised is its revision.
-func messageOf(j store.Job) durable.Message {
-	m := durable.Message{ID: j.ID, Queue: j.Queue, Task: j.Task, Digest: j.Digest, Attempt: j.Attempt}
+func messageOf(j store.Job) jobrecord.Message {
+	m := jobrecord.Message{ID: j.ID, Queue: j.Queue, Task: j.Task, Digest: j.Digest, Attempt: j.Attempt}
 	if j.Digest > 1000 {
 		m.Revision = j.Digest
 	}
@@ -30,11 +31,11 @@ func messageOf(j store.Job) durable.Message {
 // replacement.
 func revised(t *testing.T, s *store.Store, id string) (store.Job, func()) {
 	t.Helper()
-	runtime := s.Runtime(durable.Access{})
+	runtime := s.Runtime(private.Access{})
 	revision := must(runtime.NextRevision(t.Context(), id, "work"))(t)
 	j := runtime.JobOf(messageOf(store.Job{ID: id, Queue: "work", Task: "remind", Digest: revision, Attempt: 1}))
 	return j, func() {
-		if err := runtime.Replace(t.Context(), durable.Replacement{ID: id, Task: j.Task, Revision: revision}); err != nil {
+		if err := runtime.Replace(t.Context(), jobrecord.Replacement{ID: id, Task: j.Task, Revision: revision}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -55,11 +56,11 @@ func testReplaceWaiting(t *testing.T, db *sql.DB) {
 	second := replacement(t, s, "r")
 	third := replacement(t, s, "r")
 	want(t, "after a replacement", state("r"), store.Waiting)
-	claim(t, s, plain, durable.Replaced)
-	claim(t, s, second, durable.Replaced)
+	claim(t, s, plain, jobrecord.Replaced)
+	claim(t, s, second, jobrecord.Replaced)
 	finish(s, claim(t, s, third, store.Run), store.Outcome{State: store.Done})
 	claim(t, s, third, store.AlreadyDone)
-	claim(t, s, plain, durable.Replaced)
+	claim(t, s, plain, jobrecord.Replaced)
 
 	fourth := replacement(t, s, "r")
 	want(t, "after a job that has ended", state("r"), store.Waiting)
@@ -134,9 +135,9 @@ func testSweepOfReplacements(t *testing.T, db *sql.DB) {
 	want(t, "an expired record", describe(t, s, "unused"), "unknown")
 	want(t, "the list", len(must(s.List(ctx, store.Filter{}))(t).Jobs), 0)
 	want(t, "the remaining data", count("magne_step")+count("magne_job WHERE args IS NOT NULL OR result IS NOT NULL"), 0)
-	claim(t, s, store.Job{ID: "unused", Queue: "work", Digest: 1}, durable.Replaced)
+	claim(t, s, store.Job{ID: "unused", Queue: "work", Digest: 1}, jobrecord.Replaced)
 	sentNow := func(id string) store.Job {
-		return s.Runtime(durable.Access{}).JobOf(durable.Message{ID: id, Queue: "work", Digest: 1, Origin: durable.Origin{Timestamp: time.Now().UnixMilli()}})
+		return s.Runtime(private.Access{}).JobOf(jobrecord.Message{ID: id, Queue: "work", Digest: 1, Origin: jobrecord.Origin{Timestamp: time.Now().UnixMilli()}})
 	}
 	claim(t, s, sentNow("sent"), store.Run)
 	want(t, "after a cancellation", must(s.Cancel(ctx, "cancelled"))(t).State, store.Cancelled)

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -80,11 +81,11 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 
 func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	runtime := s.Runtime(durable.Access{})
+	runtime := s.Runtime(private.Access{})
 	for _, id := range []string{"with a reference", "of release 0.5.0"} {
 		first := claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
 		finish(s, first, store.Outcome{State: store.Failed})
-		edited := durable.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: durable.Origin{BulkReplay: true}}
+		edited := jobrecord.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: jobrecord.Origin{BulkReplay: true}}
 		if id == "with a reference" {
 			edited.Reference = runtime.Reference(first)
 		}
@@ -94,18 +95,18 @@ func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
 
 func testCancellationInAnotherQueue(t *testing.T, db *sql.DB) {
 	s, ctx := running(t, db, store.Options{}), t.Context()
-	runtime := s.Runtime(durable.Access{})
+	runtime := s.Runtime(private.Access{})
 	later := time.Now().Add(time.Minute)
 
 	finish(s, claim(t, s, store.Job{ID: "a", Queue: "work", Digest: 1}, store.Run), store.Outcome{State: store.Failed})
 	claim(t, s, store.Job{ID: "a", Queue: "other", Digest: 1}, store.Run)
 	must(s.Cancel(ctx, "a"))(t)
-	replayed := durable.Message{ID: "a", Queue: "work", Digest: 1, Replayed: later, Origin: durable.Origin{BulkReplay: true}}
-	must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []durable.Message{replayed}))(t)
+	replayed := jobrecord.Message{ID: "a", Queue: "work", Digest: 1, Replayed: later, Origin: jobrecord.Origin{BulkReplay: true}}
+	must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []jobrecord.Message{replayed}))(t)
 	want(t, "after a bulk replay that will not run", must(s.GetIn(ctx, "a", "work"))(t).State, store.Failed)
 
 	replacement(t, s, "b")
 	must(s.Cancel(ctx, "b"))(t)
-	claim(t, s, runtime.JobOf(durable.Message{ID: "b", Queue: "other", Digest: 1, Origin: durable.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
+	claim(t, s, runtime.JobOf(jobrecord.Message{ID: "b", Queue: "other", Digest: 1, Origin: jobrecord.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
 	want(t, "after a later send has arrived", must(s.Get(ctx, "b"))(t).State, store.Cancelled)
 }

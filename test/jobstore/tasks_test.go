@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 func testTaskFigures(t *testing.T, db *sql.DB) {
 	const task = "shop:it's $1 {now}"
 	s := running(t, db, store.Options{Keep: 100 * time.Hour})
-	r := s.Runtime(durable.Access{})
+	r := s.Runtime(private.Access{})
 	from := time.Now().Truncate(time.Second).Add(-3 * time.Hour)
 	at := func(minute int) time.Time { return from.Add(time.Duration(minute) * time.Minute) }
 	// record ends a job at the given minute, after an attempt of the given minutes.
@@ -47,11 +49,11 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	want(t, "done in the first hour", count(store.Done, 0), "0 2")
 	want(t, "done in the second hour", count(store.Done, 60), "0 1")
 	want(t, "failed", count(store.Failed, 0), "0 1")
-	brief := must(store.Open(t.Context(), db, store.Options{Keep: 170 * time.Minute}))(t).Runtime(durable.Access{})
+	brief := must(store.Open(t.Context(), db, store.Options{Keep: 170 * time.Minute}))(t).Runtime(private.Access{})
 	want(t, "done within a short keep", must(brief.CountHour(t.Context(), []string{task}, store.Done, from))(t)[task], 1)
 	want(t, "failed within that time", must(brief.CountHour(t.Context(), []string{task}, store.Failed, from))(t)[task], 0)
 	got := must(r.SummarizeTask(t.Context(), task, from))(t)
-	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(durable.TaskSummary{
+	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(jobrecord.TaskSummary{
 		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{9 * time.Minute, 2 * time.Minute},
 		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FailedNeeded: 13, FirstFailure: at(70).UTC(),
 	}))
@@ -72,7 +74,7 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 
 	snooze := store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not ready"}}
 	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
-	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(durable.TaskSummary{Retrying: 1}))
+	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(jobrecord.TaskSummary{Retrying: 1}))
 
 	suspend := func(id string, kind store.StepKind, failure *store.Failure) {
 		written := make(chan bool, 1)

@@ -179,7 +179,7 @@ func (r *typeWalker) named(n *types.Named) {
 	}
 }
 
-// isForRuntimeOnly reports whether a function takes a durable.Access. Other modules cannot make such a
+// isForRuntimeOnly reports whether a function takes a private.Access. Other modules cannot make such a
 // value, so they can neither call the function nor reach its results.
 func isForRuntimeOnly(function types.Type) bool {
 	signature, ok := function.(*types.Signature)
@@ -187,7 +187,7 @@ func isForRuntimeOnly(function types.Type) bool {
 		return false
 	}
 	for param := range signature.Params().Variables() {
-		if strings.HasSuffix(param.Type().String(), "/internal/durable.Access") {
+		if strings.HasSuffix(param.Type().String(), "/internal/private.Access") {
 			return true
 		}
 	}

@@ -4,13 +4,13 @@ import (
 	"container/heap"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // Index holds what a pool knows about the partitions of its queue. Only one call of Reads, or one search for Found,
 // may be in progress, and each must see the earlier releases.
 type Index struct {
-	partitions map[durable.Partition]*partition
+	partitions map[jobrecord.Partition]*partition
 	groups     map[groupID]*group
 	paused     byDue
 }
@@ -25,28 +25,28 @@ type group struct {
 
 // NewIndex returns an empty Index.
 func NewIndex() *Index {
-	return &Index{partitions: map[durable.Partition]*partition{}, groups: map[groupID]*group{}}
+	return &Index{partitions: map[jobrecord.Partition]*partition{}, groups: map[groupID]*group{}}
 }
 
 // Empty reports whether no partition has jobs, leased or not.
 func (x *Index) Empty() bool { return len(x.partitions) == 0 }
 
 // HasJobs reports whether a new job of the partition would overtake jobs in the store.
-func (x *Index) HasJobs(name durable.Partition) bool {
+func (x *Index) HasJobs(name jobrecord.Partition) bool {
 	p := x.partitions[name]
 	return p != nil && p.more
 }
 
 // IsPaused reports whether a partition, which must have jobs, waits for the end of a pause.
-func (x *Index) IsPaused(name durable.Partition) bool { return !x.partitions[name].due.IsZero() }
+func (x *Index) IsPaused(name jobrecord.Partition) bool { return !x.partitions[name].due.IsZero() }
 
 // OthersWait reports whether the group of a partition has used up its room, and has partitions that wait for it.
-func (x *Index) OthersWait(name durable.Partition, room int) bool {
+func (x *Index) OthersWait(name jobrecord.Partition, room int) bool {
 	g := x.groupOf(name)
 	return len(g.ready) > 0 && g.held >= room/2
 }
 
-func (x *Index) groupOf(name durable.Partition) *group {
+func (x *Index) groupOf(name jobrecord.Partition) *group {
 	var id groupID
 	id.priority, id.limit = name.Group()
 	if x.groups[id] == nil {
@@ -55,7 +55,7 @@ func (x *Index) groupOf(name durable.Partition) *group {
 	return x.groups[id]
 }
 
-func (x *Index) withJobs(name durable.Partition) *partition {
+func (x *Index) withJobs(name jobrecord.Partition) *partition {
 	p := x.partitions[name]
 	if p == nil {
 		p = &partition{name: name, group: x.groupOf(name)}
@@ -78,14 +78,14 @@ func (x *Index) update(p *partition) {
 }
 
 // Adding notes that a job is about to be written. Added must follow, also after a failure.
-func (x *Index) Adding(name durable.Partition) {
+func (x *Index) Adding(name jobrecord.Partition) {
 	p := x.withJobs(name)
 	p.adding++
 	p.changed = true
 }
 
 // Added ends Adding.
-func (x *Index) Added(name durable.Partition) {
+func (x *Index) Added(name jobrecord.Partition) {
 	p := x.partitions[name]
 	p.adding--
 	if p.pause > 0 && !p.alone && p.held == 0 { // other instances may have had all its jobs
@@ -102,7 +102,7 @@ func (x *Index) Searching() {
 }
 
 // Found takes the names of all partitions in the store. The others have been purged, or emptied by another instance.
-func (x *Index) Found(names []durable.Partition) {
+func (x *Index) Found(names []jobrecord.Partition) {
 	for _, p := range x.partitions {
 		p.more = p.changed
 	}
@@ -116,7 +116,7 @@ func (x *Index) Found(names []durable.Partition) {
 
 // Reads returns what to read now, if each group may hold that many leases. maxKeys returns from how many
 // partitions, given the hash of the group's limit. Read must follow for each.
-func (x *Index) Reads(now time.Time, room int, maxKeys func(limit string) int) (reads []durable.BacklogRead) {
+func (x *Index) Reads(now time.Time, room int, maxKeys func(limit string) int) (reads []jobrecord.BacklogRead) {
 	for len(x.paused) > 0 && !x.paused[0].due.After(now) {
 		x.resume(x.paused[0])
 	}
@@ -146,7 +146,7 @@ func (x *Index) Reads(now time.Time, room int, maxKeys func(limit string) int) (
 			p.outdated = false
 			p.changed = p.adding > 0
 			free -= p.batch
-			reads = append(reads, durable.BacklogRead{Partition: p.name, Count: p.batch, Held: p.held})
+			reads = append(reads, jobrecord.BacklogRead{Partition: p.name, Count: p.batch, Held: p.held})
 		}
 	}
 	return reads
@@ -154,7 +154,7 @@ func (x *Index) Reads(now time.Time, room int, maxKeys func(limit string) int) (
 
 // Read takes the result of a read, and reports whether its jobs may start. Otherwise the caller must release
 // their leases, without a call of Settled.
-func (x *Index) Read(name durable.Partition, jobs int, last bool, now time.Time) bool {
+func (x *Index) Read(name jobrecord.Partition, jobs int, last bool, now time.Time) bool {
 	p := x.partitions[name]
 	p.reading = false
 	defer x.update(p)
@@ -170,17 +170,17 @@ func (x *Index) Read(name durable.Partition, jobs int, last bool, now time.Time)
 }
 
 // Leased notes that a job is being written with a lease, so that the pool has it without a read.
-func (x *Index) Leased(name durable.Partition) { x.withJobs(name).hold(1) }
+func (x *Index) Leased(name jobrecord.Partition) { x.withJobs(name).hold(1) }
 
 // Started notes that a leased job has been given to a worker.
-func (x *Index) Started(name durable.Partition) {
+func (x *Index) Started(name jobrecord.Partition) {
 	p := x.partitions[name]
 	p.waiting--
 	x.update(p)
 }
 
 // Settled notes that a lease has ended.
-func (x *Index) Settled(name durable.Partition, started bool) {
+func (x *Index) Settled(name jobrecord.Partition, started bool) {
 	p := x.partitions[name]
 	p.held--
 	p.group.held--
@@ -194,7 +194,7 @@ func (x *Index) Settled(name durable.Partition, started bool) {
 }
 
 // Returned notes that a job is back at the head of its partition.
-func (x *Index) Returned(name durable.Partition) {
+func (x *Index) Returned(name jobrecord.Partition) {
 	p := x.withJobs(name)
 	p.changed = true
 	p.outdated = true
@@ -202,7 +202,7 @@ func (x *Index) Returned(name durable.Partition) {
 }
 
 // Pause stops reading a partition for a while.
-func (x *Index) Pause(name durable.Partition, w Wait, now time.Time) {
+func (x *Index) Pause(name jobrecord.Partition, w Wait, now time.Time) {
 	p := x.withJobs(name)
 	x.endPause(p)
 	p.outdated = true
@@ -221,7 +221,7 @@ func (x *Index) Pause(name durable.Partition, w Wait, now time.Time) {
 
 // Finished notes that a job of the partition has ended, which the next one may be waiting for. With skipped,
 // it has ended without running, so the next ones probably need not wait for each other either.
-func (x *Index) Finished(name durable.Partition, skipped bool) {
+func (x *Index) Finished(name jobrecord.Partition, skipped bool) {
 	p := x.partitions[name]
 	if p == nil {
 		return
@@ -235,7 +235,7 @@ func (x *Index) Finished(name durable.Partition, skipped bool) {
 }
 
 // Resume ends the pause of a partition, if there is one.
-func (x *Index) Resume(name durable.Partition) {
+func (x *Index) Resume(name jobrecord.Partition) {
 	if p := x.partitions[name]; p != nil {
 		x.resume(p)
 	}
@@ -276,7 +276,7 @@ type Exhausted struct {
 
 // Exhausted looks at all paused partitions.
 func (x *Index) Exhausted(limit string) (e Exhausted) {
-	hash := durable.LimitHash(limit)
+	hash := jobrecord.LimitHash(limit)
 	for _, p := range x.paused {
 		if _, own := p.name.Group(); p.quota && own == hash {
 			if e.Keys == 0 || p.due.Before(e.Refill) {

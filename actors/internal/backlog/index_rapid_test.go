@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // model uses an Index as the router does, and keeps the jobs that the Index only knows of. A job is a number,
@@ -20,13 +20,13 @@ type model struct {
 
 	busy      bool // a batch is in progress
 	searching bool
-	found     []durable.Partition
+	found     []jobrecord.Partition
 	arrived   int
 	finished  int
 }
 
 type modelPartition struct {
-	name durable.Partition
+	name jobrecord.Partition
 
 	adds, releases   []int // writes that wait for the next batch
 	stored           []int // without a lease
@@ -66,7 +66,7 @@ func (m *model) beginBatch(search bool) {
 		if len(p.stored)+p.leases() > 0 {
 			m.found = append(m.found, p.name)
 		}
-		i := slices.IndexFunc(reads, func(r durable.BacklogRead) bool { return r.Partition == p.name })
+		i := slices.IndexFunc(reads, func(r jobrecord.BacklogRead) bool { return r.Partition == p.name })
 		p.reading = i >= 0
 		if p.reading {
 			n := min(reads[i].Count, len(p.stored))
@@ -181,7 +181,7 @@ func (m *model) runAll(t *rapid.T) {
 }
 
 func TestStoredJobsAreAllReadInOrderAndWithinTheLimits(t *testing.T) {
-	partitions := []durable.Partition{partitionOf("mail", "a"), partitionOf("mail", "b"), partitionOf("sms", "a")}
+	partitions := []jobrecord.Partition{partitionOf("mail", "a"), partitionOf("mail", "b"), partitionOf("sms", "a")}
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{index: NewIndex(), now: start, room: rapid.IntRange(1, 8).Draw(t, "room"), maxKeys: rapid.IntRange(1, 2).Draw(t, "keys")}
 		for _, name := range partitions[:rapid.IntRange(1, len(partitions)).Draw(t, "partitions")] {

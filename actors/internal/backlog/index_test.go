@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func partitionOf(limit, key string) durable.Partition {
-	return durable.NewPartition("q", 0, limit, key)
+func partitionOf(limit, key string) jobrecord.Partition {
+	return jobrecord.NewPartition("q", 0, limit, key)
 }
 
 // indexOf returns an Index that has stored a job of each partition, in this order.
@@ -27,7 +27,7 @@ func indexOf(names ...durable.Partition) *Index {
 // wantReads checks which partitions x reads, if each limit may have one lease.
 func wantReads(t *testing.T, x *Index, now time.Time, want ...durable.Partition) {
 	t.Helper()
-	var got []durable.Partition
+	var got []jobrecord.Partition
 	for _, r := range x.Reads(now, 1, func(string) int { return 1 }) {
 		got = append(got, r.Partition)
 	}
@@ -56,7 +56,7 @@ func TestTheKeysOfALimitTakeTurns(t *testing.T) {
 	a := partitionOf("mail", "a")
 	b := partitionOf("mail", "b")
 	x := indexOf(a, b)
-	for _, next := range []durable.Partition{a, b, a, b} {
+	for _, next := range []jobrecord.Partition{a, b, a, b} {
 		wantReads(t, x, start, next)
 		x.Read(next, 1, false, start)
 		x.Started(next)
@@ -71,7 +71,7 @@ func TestALimitWithoutRoomDoesNotDelayAnother(t *testing.T) {
 	wantReads(t, x, start, mail)
 	x.Read(mail, 1, false, start)
 	x.Started(mail)
-	x.Found([]durable.Partition{mail, sms})
+	x.Found([]jobrecord.Partition{mail, sms})
 	wantReads(t, x, start, sms)
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 const (
@@ -21,7 +21,7 @@ type Wait struct {
 }
 
 type partition struct {
-	name  durable.Partition
+	name  jobrecord.Partition
 	group *group
 
 	held, waiting int  // its leased jobs, and those of them that have not started

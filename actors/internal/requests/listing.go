@@ -12,8 +12,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -151,7 +151,7 @@ func (h *handlers) queueCounts(ctx context.Context, queue string) (c store.Count
 	for _, p := range h.Pools(queue) {
 		queued += p.Queued()
 	}
-	c, err = h.Store.Runtime(durable.Access{}).CountQueue(ctx, queue)
+	c, err = h.Store.Runtime(private.Access{}).CountQueue(ctx, queue)
 	c.Queued = queued
 	return c, err
 }

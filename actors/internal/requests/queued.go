@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -16,7 +17,7 @@ const recordTimeout = 5 * time.Second
 
 // recordSent answers a report of sent jobs. A queue without a pool here may have one in another instance, or get one
 // later, so its jobs get records too.
-func (h *handlers) recordSent(ctx context.Context, jobs []durable.SentJob) (job.ReportResult, error) {
+func (h *handlers) recordSent(ctx context.Context, jobs []jobrecord.SentJob) (job.ReportResult, error) {
 	out := job.ReportResult{Recorded: true}
 	skipped := map[string]bool{}
 	for _, j := range jobs {
@@ -31,8 +32,8 @@ func (h *handlers) recordSent(ctx context.Context, jobs []durable.SentJob) (job.
 			out.WithoutRecords = append(out.WithoutRecords, j.Queue)
 		}
 	}
-	jobs = slices.DeleteFunc(jobs, func(j durable.SentJob) bool { return skipped[j.Queue] })
+	jobs = slices.DeleteFunc(jobs, func(j jobrecord.SentJob) bool { return skipped[j.Queue] })
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	return out, h.Store.Runtime(durable.Access{}).RecordSent(ctx, jobs)
+	return out, h.Store.Runtime(private.Access{}).RecordSent(ctx, jobs)
 }

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -32,18 +33,18 @@ func (h *handlers) nextRevision(ctx context.Context, m *task.Message) error {
 	if len(m.Kwargs) > 0 && json.Unmarshal(m.Kwargs, &options) != nil {
 		return respond(ctx, nil, fmt.Errorf("%w: unless_pending in the kwargs of %s must be true or false", store.ErrInvalid, job.TaskRevision))
 	}
-	records := h.Store.Runtime(durable.Access{})
+	records := h.Store.Runtime(private.Access{})
 	if options.UnlessPending {
 		reservation, err := records.ReserveUnlessPending(ctx, id, queue)
 		return respond(ctx, reservation, err)
 	}
 	revision, err := records.NextRevision(ctx, id, queue)
-	return respond(ctx, durable.Reservation{Revision: revision}, err)
+	return respond(ctx, jobrecord.Reservation{Revision: revision}, err)
 }
 
 // replace answers job.TaskReplace.
 func (h *handlers) replace(ctx context.Context, m *task.Message) error {
-	var by durable.Replacement
+	var by jobrecord.Replacement
 	var seconds float64
 	if args := []any{&by.ID, &by.Revision, &by.Task, &seconds}; json.Unmarshal(m.Args, &args) != nil || len(args) != 4 || by.Revision <= 0 {
 		return respond(ctx, nil, fmt.Errorf("%w: the args of %s must be the job's id, revision, task and delay in seconds", store.ErrInvalid, job.TaskReplace))
@@ -52,5 +53,5 @@ func (h *handlers) replace(ctx context.Context, m *task.Message) error {
 		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s are args, a string, and shares, a number", store.ErrInvalid, job.TaskReplace))
 	}
 	by.Delay = time.Duration(min(max(seconds, 0), delayqueue.MaxDelay.Seconds()) * float64(time.Second))
-	return respond(ctx, struct{}{}, h.Store.Runtime(durable.Access{}).Replace(ctx, by))
+	return respond(ctx, struct{}{}, h.Store.Runtime(private.Access{}).Replace(ctx, by))
 }

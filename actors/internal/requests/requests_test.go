@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -205,17 +205,17 @@ func TestReportedMessageNeedsARecordOnlyInAPoolWithRecords(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		cancelled bool
-		in, want  durable.Message
+		in, want  jobrecord.Message
 	}{
-		{"purged", false, durable.Message{ID: "a", Queue: "work", Digest: 1}, durable.Message{ID: "a", Digest: 1}},
-		{"cancelled", true, durable.Message{ID: "a", Queue: "work"}, durable.Message{ID: "a", NeedsRecord: true}},
-		{"a member", false, durable.Message{ID: "a", Queue: "work", MemberOf: "b"}, durable.Message{ID: "a", NeedsRecord: true}},
-		{"a later step of a chain", false, durable.Message{ID: "a.2", Queue: "work", Parent: "a"}, durable.Message{ID: "a.2", NeedsRecord: true}},
-		{"of another instance's pool", true, durable.Message{ID: "a", Queue: "other"}, durable.Message{ID: "a", NeedsRecord: true}},
-		{"of a framework", true, durable.Message{ID: "a", Queue: "celery", Digest: 1}, durable.Message{ID: "a"}},
-		{"of a pool without records", true, durable.Message{ID: "a", Queue: "plain"}, durable.Message{}},
+		{"purged", false, jobrecord.Message{ID: "a", Queue: "work", Digest: 1}, jobrecord.Message{ID: "a", Digest: 1}},
+		{"cancelled", true, jobrecord.Message{ID: "a", Queue: "work"}, jobrecord.Message{ID: "a", NeedsRecord: true}},
+		{"a member", false, jobrecord.Message{ID: "a", Queue: "work", MemberOf: "b"}, jobrecord.Message{ID: "a", NeedsRecord: true}},
+		{"a later step of a chain", false, jobrecord.Message{ID: "a.2", Queue: "work", Parent: "a"}, jobrecord.Message{ID: "a.2", NeedsRecord: true}},
+		{"of another instance's pool", true, jobrecord.Message{ID: "a", Queue: "other"}, jobrecord.Message{ID: "a", NeedsRecord: true}},
+		{"of a framework", true, jobrecord.Message{ID: "a", Queue: "celery", Digest: 1}, jobrecord.Message{ID: "a"}},
+		{"of a pool without records", true, jobrecord.Message{ID: "a", Queue: "plain"}, jobrecord.Message{}},
 	} {
-		got := h.completed([]durable.Message{c.in}, c.cancelled)[0]
+		got := h.completed([]jobrecord.Message{c.in}, c.cancelled)[0]
 		if got.ID != c.want.ID || got.Digest != c.want.Digest || got.NeedsRecord != c.want.NeedsRecord {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -21,7 +22,7 @@ func Results(ctx context.Context, records Store, m *task.Message, queue string) 
 	err := untilAnswered(ctx, func() (err error) {
 		ended := true
 		if records != nil {
-			results, ended, err = records.Results(ctx, task.FailureOf(m).JobID, queue, m.Headers[durable.HeaderFailedRevision], m.ID)
+			results, ended, err = records.Results(ctx, task.FailureOf(m).JobID, queue, m.Headers[jobrecord.HeaderFailedRevision], m.ID)
 		}
 		if err == nil && !ended {
 			return errOutcomePending

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -31,14 +31,14 @@ func (r *Resumer) findAbandoned(backlogs map[string]map[string]int64, now time.T
 }
 
 // abandonedGroups returns the backlogs that are to return to their queues.
-func (r *Resumer) abandonedGroups() (groups []durable.DueGroup) {
+func (r *Resumer) abandonedGroups() (groups []jobrecord.DueGroup) {
 	all := r.abandoned.Load()
 	if all == nil {
 		return nil
 	}
 	for queue, since := range *all {
 		if time.Since(since) >= abandonedAfter && !r.instance.ReadsBacklog(queue) {
-			groups = append(groups, durable.DueGroup{Queue: queue, Kind: durable.KindBacklog})
+			groups = append(groups, jobrecord.DueGroup{Queue: queue, Kind: jobrecord.KindBacklog})
 		}
 	}
 	return groups

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // This file counts the retries and backlogs of the pools with records.
@@ -20,7 +20,7 @@ const (
 
 // Counts has the waiting jobs of a queue on all instances.
 type Counts struct {
-	durable.Waiting
+	jobrecord.Waiting
 	Backlog map[string]int64 // by the name of a limit; it must not be changed
 }
 
@@ -46,7 +46,7 @@ func NewCounter(s CounterStore, pools func() []Pool, r *Resumer) *Counter {
 
 // Run counts regularly, and blocks until ctx ends. While counting fails, the pools report their own counts.
 func (c *Counter) Run(ctx context.Context) {
-	var cursor durable.CountCursor
+	var cursor jobrecord.CountCursor
 	var requested chan struct{}
 	for ctx.Err() == nil {
 		pause := openCheckEvery
@@ -99,7 +99,7 @@ func untilCount(untilPoll func(time.Duration) time.Duration, pause, shift time.D
 	return cmp.Or((untilPoll(countEvery)+shift)%countEvery, countEvery)
 }
 
-func (c *Counter) count(ctx context.Context, cursor *durable.CountCursor) {
+func (c *Counter) count(ctx context.Context, cursor *jobrecord.CountCursor) {
 	pools := c.pools()
 	backlogs, backlogErr := c.store.CountBacklogs(ctx)
 	c.resumer.findAbandoned(backlogs, time.Now())

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 func TestPoolGetsTheCountsOfItsQueue(t *testing.T) {
@@ -24,13 +24,13 @@ func TestPoolGetsTheCountsOfItsQueue(t *testing.T) {
 
 		<-time.After(time.Second)
 		f.with(func(s *state) {
-			s.waiting = map[string]durable.Waiting{"work": {Retries: 2}, "other": {Retries: 5}}
+			s.waiting = map[string]jobrecord.Waiting{"work": {Retries: 2}, "other": {Retries: 5}}
 			s.backlogs = map[string]map[string]int64{"work": {"api": 3, "emptied": 0}}
 		})
 		if err := c.CountNow(f.t.Context()); err != nil {
 			t.Error(err)
 		}
-		check("after CountNow", &Counts{durable.Waiting{Retries: 2}, map[string]int64{"api": 3}})
+		check("after CountNow", &Counts{jobrecord.Waiting{Retries: 2}, map[string]int64{"api": 3}})
 
 		f.with(func(s *state) { s.countErr = errors.New("connection refused") })
 		<-time.After(countEvery)

@@ -12,18 +12,18 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // state is what a test can set and read.
 type state struct {
-	due       map[durable.DueGroup][]store.DueJob
+	due       map[jobrecord.DueGroup][]store.DueJob
 	dueSince  time.Time
-	woken     map[string]durable.Woken
+	woken     map[string]jobrecord.Woken
 	backlogs  map[string]map[string]int64
-	waiting   map[string]durable.Waiting
+	waiting   map[string]jobrecord.Waiting
 	countErr  error
 	published []string         // the message ids that the broker has confirmed
 	refusals  map[string]error // by queue
@@ -59,10 +59,10 @@ func (f *fake) UntilPoll(interval time.Duration) time.Duration { return interval
 func (f *fake) CountSuspended(context.Context) error           { return nil }
 func (f *fake) SuspendedChanged() <-chan struct{}              { return nil }
 
-func (f *fake) DueGroups(context.Context) (groups []durable.DueGroup, err error) {
+func (f *fake) DueGroups(context.Context) (groups []jobrecord.DueGroup, err error) {
 	f.with(func(s *state) {
 		for g, jobs := range s.due {
-			if len(jobs) > 0 && g.Kind != durable.KindBacklog {
+			if len(jobs) > 0 && g.Kind != jobrecord.KindBacklog {
 				groups = append(groups, g)
 			}
 		}
@@ -71,7 +71,7 @@ func (f *fake) DueGroups(context.Context) (groups []durable.DueGroup, err error)
 }
 
 // ResumeGroup takes a second, instead of reserving the jobs as the store does.
-func (f *fake) ResumeGroup(_ context.Context, g durable.DueGroup, publish func([]store.DueJob) []store.DueJob) (int, error) {
+func (f *fake) ResumeGroup(_ context.Context, g jobrecord.DueGroup, publish func([]store.DueJob) []store.DueJob) (int, error) {
 	due := read(f, func(s *state) []store.DueJob { return slices.Clone(s.due[g]) })
 	for _, confirmed := range publish(due) {
 		f.with(func(s *state) {
@@ -86,7 +86,7 @@ func (f *fake) Suspended() map[string]store.SuspendedJobs {
 	counts := map[string]store.SuspendedJobs{}
 	f.with(func(s *state) {
 		for g, jobs := range s.due {
-			if len(jobs) > 0 && g.Kind != durable.KindBacklog {
+			if len(jobs) > 0 && g.Kind != jobrecord.KindBacklog {
 				counts[g.Queue] = store.SuspendedJobs{Sleep: int64(len(jobs)), Oldest: s.dueSince, Overdue: time.Since(s.dueSince)}
 			}
 		}
@@ -94,8 +94,8 @@ func (f *fake) Suspended() map[string]store.SuspendedJobs {
 	return counts
 }
 
-func (f *fake) Woken(context.Context) (map[string]durable.Woken, error) {
-	return read(f, func(s *state) map[string]durable.Woken { return maps.Clone(s.woken) }), nil
+func (f *fake) Woken(context.Context) (map[string]jobrecord.Woken, error) {
+	return read(f, func(s *state) map[string]jobrecord.Woken { return maps.Clone(s.woken) }), nil
 }
 
 func (f *fake) CountBacklogs(context.Context) (map[string]map[string]int64, error) {
@@ -108,7 +108,7 @@ func (f *fake) CountBacklogs(context.Context) (map[string]map[string]int64, erro
 	return all, nil
 }
 
-func (f *fake) CountWaiting(context.Context, *durable.CountCursor) (counts map[string]durable.Waiting, err error) {
+func (f *fake) CountWaiting(context.Context, *jobrecord.CountCursor) (counts map[string]jobrecord.Waiting, err error) {
 	f.with(func(s *state) {
 		counts = maps.Clone(s.waiting)
 		err = s.countErr
@@ -156,7 +156,7 @@ func (f *fake) Go(work func(), _ func(error))         { go work() }
 // withFake runs a test in a synctest bubble, with a Resumer and a pool for the queue "work".
 func withFake(t *testing.T, test func(*fake)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{t: t, state: state{due: map[durable.DueGroup][]store.DueJob{}, dueSince: time.Now(), pools: []string{"work"}}}
+		f := &fake{t: t, state: state{due: map[jobrecord.DueGroup][]store.DueJob{}, dueSince: time.Now(), pools: []string{"work"}}}
 		f.resumer = NewResumer(f, f, f)
 		f.start(f.resumer.Resume)
 		f.start(f.resumer.Watch)
@@ -185,7 +185,7 @@ func (f *fake) add(kind, queue, id string) {
 }
 
 func (f *fake) addMessage(kind, queue, id string, message []byte) {
-	g := durable.DueGroup{Queue: queue, Kind: kind}
+	g := jobrecord.DueGroup{Queue: queue, Kind: kind}
 	f.with(func(s *state) { s.due[g] = append(s.due[g], store.DueJob{ID: id, Queue: queue, Message: message}) })
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -13,9 +13,9 @@ import (
 // ResumerStore has the job store's methods that a Resumer uses. Package store documents them.
 type ResumerStore interface {
 	UntilPoll(interval time.Duration) time.Duration
-	DueGroups(context.Context) ([]durable.DueGroup, error)
-	ResumeGroup(context.Context, durable.DueGroup, func([]store.DueJob) []store.DueJob) (int, error)
-	Woken(context.Context) (map[string]durable.Woken, error)
+	DueGroups(context.Context) ([]jobrecord.DueGroup, error)
+	ResumeGroup(context.Context, jobrecord.DueGroup, func([]store.DueJob) []store.DueJob) (int, error)
+	Woken(context.Context) (map[string]jobrecord.Woken, error)
 	CountSuspended(context.Context) error
 	Suspended() map[string]store.SuspendedJobs
 	SuspendedChanged() <-chan struct{}
@@ -26,7 +26,7 @@ type CounterStore interface {
 	ID() string
 	UntilPoll(interval time.Duration) time.Duration
 	CountBacklogs(context.Context) (map[string]map[string]int64, error)
-	CountWaiting(context.Context, *durable.CountCursor) (map[string]durable.Waiting, error)
+	CountWaiting(context.Context, *jobrecord.CountCursor) (map[string]jobrecord.Waiting, error)
 }
 
 // Broker is the instance's connection to its broker.

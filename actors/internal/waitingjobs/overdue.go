@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -108,7 +108,7 @@ func (r *Resumer) cause(queue string) string {
 type unconsumed struct {
 	// queues has those that need watching, each with the time since when it has had no consumer.
 	queues map[string]time.Time
-	woken  map[string]durable.Woken
+	woken  map[string]jobrecord.Woken
 	readAt time.Time // when woken was read; zero until then
 	pools  any       // Instance.PoolsVersion at that time
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -56,8 +56,8 @@ func (r *Resumer) CaughtUp() bool { return r.caughtUp.Load() && len(r.store.Susp
 func (r *Resumer) Resume(ctx context.Context) {
 	tick := time.NewTimer(r.store.UntilPoll(resumeEvery))
 	defer tick.Stop()
-	busy := map[durable.DueGroup]bool{}
-	ended := make(chan durable.DueGroup)
+	busy := map[jobrecord.DueGroup]bool{}
+	ended := make(chan jobrecord.DueGroup)
 	for ctx.Err() == nil {
 		if r.usable() {
 			groups, err := r.store.DueGroups(ctx)
@@ -85,20 +85,20 @@ func (r *Resumer) Resume(ctx context.Context) {
 }
 
 // startBatch publishes one batch of a group in the background, and then sends the group to ended.
-func (r *Resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan<- durable.DueGroup) {
+func (r *Resumer) startBatch(ctx context.Context, g jobrecord.DueGroup, ended chan<- jobrecord.DueGroup) {
 	// Goroutines: one for each batch; Resume waits for them.
 	r.instance.Go(func() {
 		pause := time.Duration(0)
 		n, err := r.store.ResumeGroup(ctx, g, func(due []store.DueJob) []store.DueJob {
 			confirmed := r.publish(ctx, g.Queue, due)
-			if len(confirmed) == 0 && len(due) == durable.ResumeBatch {
+			if len(confirmed) == 0 && len(due) == jobrecord.ResumeBatch {
 				pause = refusedPause
 			}
 			return confirmed
 		})
 		if err != nil { // the next poll would repeat it immediately
 			pause = resumeEvery
-		} else if n == 0 && g.Kind == durable.KindBacklog { // it stays abandoned until the next count
+		} else if n == 0 && g.Kind == jobrecord.KindBacklog { // it stays abandoned until the next count
 			pause = countEvery
 		} else if n == 0 { // another instance is reserving these jobs
 			pause = 10 * time.Millisecond

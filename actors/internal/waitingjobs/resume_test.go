@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -60,7 +60,7 @@ func TestWokenJobsRaiseAWarningOnlyInAQueueWithoutConsumers(t *testing.T) {
 		withFake(t, func(f *fake) {
 			f.with(func(s *state) {
 				s.consumers = consumers
-				s.woken = map[string]durable.Woken{"old": {Count: 1, ID: "a"}, "work": {Count: 1, ID: "b"}}
+				s.woken = map[string]jobrecord.Woken{"old": {Count: 1, ID: "a"}, "work": {Count: 1, ID: "b"}}
 			})
 			f.add("sleep", "old", "a")
 			f.wantWarning(overdueAfter-time.Second, "")
@@ -77,9 +77,9 @@ func TestBacklogReturnsToItsQueueOnlyAfterAMinuteWithoutAPool(t *testing.T) {
 			s.backlogs = map[string]map[string]int64{"work": {"limit": 1}, "old": {"limit": 1}, "full": {"limit": 1}}
 			s.refusals = map[string]error{"full": errors.New("the queue is full")}
 		})
-		f.add(durable.KindBacklog, "work", "a")
-		f.add(durable.KindBacklog, "old", "b")
-		f.add(durable.KindBacklog, "full", "c")
+		f.add(jobrecord.KindBacklog, "work", "a")
+		f.add(jobrecord.KindBacklog, "old", "b")
+		f.add(jobrecord.KindBacklog, "full", "c")
 		f.start(NewCounter(f, func() []Pool { return nil }, f.resumer).Run)
 		f.wantPublished(abandonedAfter-time.Second, "")
 		f.wantPublished(5*time.Second, "b")

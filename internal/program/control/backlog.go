@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // Backlog counts the jobs of a queue that wait in the job store, by the name of their limit.
@@ -27,10 +27,10 @@ func (b Backlog) Limits() []string {
 
 // LimitText returns the words for a limit that follow "waits for".
 func LimitText(name string) string {
-	if task, unique := strings.CutPrefix(name, durable.LimitUnique); unique {
+	if task, unique := strings.CutPrefix(name, jobrecord.LimitUnique); unique {
 		return "a unique key of the task " + task
 	}
-	if name == durable.LimitFair {
+	if name == jobrecord.LimitFair {
 		return "a turn in fair queuing"
 	}
 	return "the throttle " + name

@@ -21,9 +21,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/logtap"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
@@ -62,7 +62,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	if system == nil {
 		return nil, errors.New("control: the System is nil: a program that only sends jobs has nothing to inspect")
 	}
-	of := system.Options(durable.Access{})
+	of := system.Options(private.Access{})
 	o.Logger = cmp.Or(o.Logger, of.Logger)
 	s := &Server{options: o, system: system, dialer: dialerOf(of.Dialer, o.Broker), opened: make(chan struct{})}
 	if s.dialer.URL == control.UnknownBroker {
@@ -182,7 +182,7 @@ func (s *Server) clearFindings() {
 	}
 }
 
-func (s *Server) pools() []actors.Pool { return s.system.Options(durable.Access{}).Pools }
+func (s *Server) pools() []actors.Pool { return s.system.Options(private.Access{}).Pools }
 
 func (s *Server) queues() (all []broker.Queue) {
 	for _, p := range s.pools() {
@@ -202,7 +202,7 @@ func (s *Server) queueOf(pool string) (broker.Queue, bool) {
 
 func (s *Server) newPage() *web.Page {
 	defer close(s.opened)
-	of := s.system.Options(durable.Access{})
+	of := s.system.Options(private.Access{})
 	address := "embedded"
 	if s.options.Broker == nil {
 		address = config.Broker{URL: config.Secret(urlsOf(&s.dialer)[0])}.Address()

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/store"
@@ -71,12 +71,12 @@ func (w *workers) hasLowCPULimit() bool {
 
 // workersOf returns nil if the pool is gone, or if one of its processes is not ready.
 func workersOf(system *actors.System, s *actors.PoolStats) *workers {
-	pools := system.Options(durable.Access{}).Pools
+	pools := system.Options(private.Access{}).Pools
 	i := slices.IndexFunc(pools, func(p actors.Pool) bool { return p.Name == s.Pool })
 	if i < 0 || s.Workers == 0 {
 		return nil
 	}
-	details := system.PoolDetails(durable.Access{}, s.Pool)
+	details := system.PoolDetails(private.Access{}, s.Pool)
 	w := &workers{pool: &pools[i], count: int(s.Workers), each: details.Concurrency, sdk: details.SDK, limited: details.Limited}
 	if w.pool.Mode != actors.Process {
 		w.each = w.pool.Slots

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/guard"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
@@ -217,7 +217,7 @@ func (m *Monitor) showLengths(answer health.Answer) {
 			lengths[name] = &q.Ready
 		}
 	}
-	m.system.SetQueueLengths(durable.Access{}, lengths)
+	m.system.SetQueueLengths(private.Access{}, lengths)
 }
 
 // judged makes a report, and has the tree and the log show its warnings.

@@ -9,8 +9,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
@@ -47,13 +48,13 @@ type PageOptions struct {
 	CheckStore func() error // optional; returns an error while the records of Store must not be used
 }
 
-func (p *PageOptions) listJobs(ctx context.Context, f store.Filter, only durable.WaitingKind) (store.Page, []durable.WaitingKind, error) {
+func (p *PageOptions) listJobs(ctx context.Context, f store.Filter, only jobrecord.WaitingKind) (store.Page, []jobrecord.WaitingKind, error) {
 	if p.CheckStore != nil {
 		if err := p.CheckStore(); err != nil {
 			return store.Page{}, nil, err
 		}
 	}
-	return p.Store.Runtime(durable.Access{}).ListWithKinds(ctx, f, only)
+	return p.Store.Runtime(private.Access{}).ListWithKinds(ctx, f, only)
 }
 
 // checkedTasks lists no tasks while check returns an error.
@@ -91,7 +92,7 @@ func NewPage(src control.Source, p PageOptions) *web.Page {
 	}
 	if p.Store != nil {
 		o.CountJobs = p.Store.Count
-		records := p.Store.Runtime(durable.Access{})
+		records := p.Store.Runtime(private.Access{})
 		o.ListJobs = p.listJobs
 		o.WaitingKind = records.WaitingKind
 		o.Restorable = records.Restorable

@@ -10,7 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
@@ -93,7 +93,7 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	subject := monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running), File: in.file}
 	defer in.watch.Attach(subject, &in.source)()
 	in.source.Operator = in.operator(in.reloads.diff, in.do)
-	in.source.AddTaskQueues(func() map[string]string { return in.system.TaskQueues(durable.Access{}) })
+	in.source.AddTaskQueues(func() map[string]string { return in.system.TaskQueues(private.Access{}) })
 	if in.summarize != nil {
 		// Goroutines: prints progress summaries on the terminal; ends with the System.
 		go in.summarize(running, in.system.Stats)

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/align"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -30,8 +30,8 @@ type pools interface {
 	ReplacePool(ctx context.Context, o actors.Pool) error
 	Restart(ctx context.Context, id string) error
 	Stats() []actors.PoolStats
-	Exclusively(ctx context.Context, _ durable.Access, change func(context.Context) error) error
-	ShuttingDown(durable.Access) bool
+	Exclusively(ctx context.Context, _ private.Access, change func(context.Context) error) error
+	ShuttingDown(private.Access) bool
 }
 
 // reloader applies a changed configuration to a running System. One goroutine runs all reloads in
@@ -190,7 +190,7 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	if err != nil {
 		return outcome{err: err}
 	}
-	err = r.system.Exclusively(ctx, durable.Access{}, func(ctx context.Context) error {
+	err = r.system.Exclusively(ctx, private.Access{}, func(ctx context.Context) error {
 		o = r.applyAll(ctx, next, options)
 		return o.err
 	})
@@ -240,7 +240,7 @@ func (r *reloader) applyAll(ctx context.Context, next *config.File, options map[
 		}
 	}
 	r.running.Store(&running)
-	if r.system.ShuttingDown(durable.Access{}) {
+	if r.system.ShuttingDown(private.Access{}) {
 		o.err = errors.New("the instance is shutting down, so the reload was not completed; the next start reads the new configuration")
 		return o
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/store"
@@ -60,7 +60,7 @@ func Describe(s control.Storage, records *store.Store) func(context.Context) (co
 		if records == nil {
 			return s, nil
 		}
-		if err := records.Runtime(durable.Access{}).CheckFile(ctx); err != nil {
+		if err := records.Runtime(private.Access{}).CheckFile(ctx); err != nil {
 			return s, fmt.Errorf("the job store cannot be used: %w. %s", err, dbfault.StoreRemedy(err))
 		}
 		return s, nil

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
@@ -114,7 +114,7 @@ func (v *jobView) MayBeDead() bool {
 
 // NeverSent reports whether the job has failed only because an earlier job of its Celery workflow has.
 func (v *jobView) NeverSent() bool {
-	return v.Error != nil && v.Error.Reason == durable.ReasonDependency
+	return v.Error != nil && v.Error.Reason == jobrecord.ReasonDependency
 }
 
 // Cancellable reports whether the store can cancel the job.

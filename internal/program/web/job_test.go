@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -111,7 +111,7 @@ func TestJobPageActsOnlyOnItsOwnDeadLetter(t *testing.T) {
 		err          error
 	}{{own: true, buttons: true}, {}, {own: true, err: context.DeadlineExceeded}} {
 		s := newShop()
-		s.Options.OwnLetters = func(context.Context, []durable.Message) ([]bool, error) { return []bool{c.own}, c.err }
+		s.Options.OwnLetters = func(context.Context, []jobrecord.Message) ([]bool, error) { return []bool{c.own}, c.err }
 		p := s.page(t)
 		search(p, deadID)
 		v := jobView{Search: p.searches.recent[0]}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -48,7 +48,7 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, Filtered: err != nil || filter != store.Filter{After: filter.After}}
 	var records recordCounts
 	if !v.HasStore {
-		records.waiting = map[string]durable.WaitingRecords{}
+		records.waiting = map[string]jobrecord.WaitingRecords{}
 	} else if err == nil {
 		records, err = p.readJobs(f, r, v, filter)
 	}
@@ -59,10 +59,10 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 	p.excludeRevoked(r.Context(), &v.Bulk, filter)
 	v.Unlisted = countUnlisted(f, filter, records)
 	v.Tabs = v.tabLinks(r.URL.Query(), records)
-	if !tabOf(q).includes(durable.WaitingQueued) {
+	if !tabOf(q).includes(jobrecord.WaitingQueued) {
 		v.Unlisted.Queued = nil
 	}
-	v.LinksToDelayed = tabOf(q).kind == durable.WaitingScheduled || tabOf(q).includes(durable.WaitingScheduled) && f.Delayed > 0
+	v.LinksToDelayed = tabOf(q).kind == jobrecord.WaitingScheduled || tabOf(q).includes(jobrecord.WaitingScheduled) && f.Delayed > 0
 	return v
 }
 

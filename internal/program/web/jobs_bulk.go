@@ -12,8 +12,8 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -22,9 +22,9 @@ import (
 
 // bulk says what the actions of the Jobs view would change.
 type bulk struct {
-	Filter           string              // the query of the view
-	Kind             durable.WaitingKind // that of the selected tab, if it has one
-	Cancel, Replay   int64               // the number of jobs
+	Filter           string                // the query of the view
+	Kind             jobrecord.WaitingKind // that of the selected tab, if it has one
+	Cancel, Replay   int64                 // the number of jobs
 	ReplaysCancelled bool
 	Revoked          int64 // cancelled Celery jobs, which cannot be replayed
 }
@@ -119,7 +119,7 @@ func (p *Page) selectJobs(r *http.Request, states func(store.Filter) []store.Sta
 }
 
 // appendJobs appends as many matching jobs as the view can count.
-func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.Filter, kind durable.WaitingKind) ([]selectedJob, error) {
+func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.Filter, kind jobrecord.WaitingKind) ([]selectedJob, error) {
 	filter.After = ""
 	filter.Limit = store.MaxLimit
 	for range store.MaxCount / store.MaxLimit {
@@ -187,7 +187,7 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 		p.dead.Store(nil) // it lists messages that are gone
 	}
 	others := "The others have no dead letter in a pool of this instance, or ended with an expected error."
-	if slices.ContainsFunc(jobs, func(j selectedJob) bool { return j.reason == durable.ReasonDependency }) {
+	if slices.ContainsFunc(jobs, func(j selectedJob) bool { return j.reason == jobrecord.ReasonDependency }) {
 		others += " The later jobs of a chain need none: they run after the replayed job."
 	}
 	done, err := bulkOutcome("Replayed", n, confirmed, others, err)

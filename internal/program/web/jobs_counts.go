@@ -3,7 +3,7 @@ package web
 import (
 	"context"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -13,7 +13,7 @@ import (
 // recordCounts are the numbers of records that match the filters. A map is nil if counting has failed.
 type recordCounts struct {
 	states  map[store.State]int
-	waiting map[string]durable.WaitingRecords // by queue
+	waiting map[string]jobrecord.WaitingRecords // by queue
 }
 
 // countRecords gives up after countTimeout, as it may with a text search in a large store. The list is useful
@@ -25,7 +25,7 @@ func (p *Page) countRecords(ctx context.Context, filter store.Filter) (c recordC
 	if c.states[store.Waiting] > 0 {
 		c.waiting, _ = p.o.SplitWaiting(ctx, filter)
 	} else if c.states != nil {
-		c.waiting = map[string]durable.WaitingRecords{}
+		c.waiting = map[string]jobrecord.WaitingRecords{}
 	}
 	return c
 }
@@ -57,7 +57,7 @@ type unlistedQueue struct {
 
 // of returns the number of unlisted jobs under a tab, and whether there may be more.
 func (u *unlisted) of(t tab) (n int64, partial bool) {
-	if t.kind != durable.WaitingQueued {
+	if t.kind != jobrecord.WaitingQueued {
 		return 0, false
 	}
 	for _, q := range u.Queued {
@@ -88,7 +88,7 @@ func countUnlisted(f *frame, filter store.Filter, records recordCounts) (u unlis
 	seen := map[string]bool{}
 	for i := range f.Pools {
 		pool := &f.Pools[i]
-		n := counter.In(pool.Queue).Jobs - records.waiting[pool.Queue][durable.WaitingQueued]
+		n := counter.In(pool.Queue).Jobs - records.waiting[pool.Queue][jobrecord.WaitingQueued]
 		if n > 0 && !seen[pool.Queue] && (only == "" || only == pool.Queue) {
 			u.Queued = append(u.Queued, unlistedQueue{pool.Queue, pool.Pool, n})
 		}

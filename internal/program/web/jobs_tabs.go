@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -14,16 +14,16 @@ import (
 // tab selects the records of one state, or the waiting records of one kind. The zero value selects all records.
 type tab struct {
 	state store.State
-	kind  durable.WaitingKind
+	kind  jobrecord.WaitingKind
 }
 
 // mainTabs returns the tabs of the Jobs view that appear even without jobs.
 func mainTabs() []tab {
 	return []tab{
-		{store.Waiting, durable.WaitingQueued},
-		{store.Waiting, durable.WaitingScheduled},
+		{store.Waiting, jobrecord.WaitingQueued},
+		{store.Waiting, jobrecord.WaitingScheduled},
 		{state: store.Running},
-		{store.Waiting, durable.WaitingRetrying},
+		{store.Waiting, jobrecord.WaitingRetrying},
 		{state: store.Done},
 		{state: store.Failed},
 	}
@@ -32,7 +32,7 @@ func mainTabs() []tab {
 // allTabs returns the main tabs, and then the others. Each record is under one of them.
 func allTabs() []tab {
 	return append(mainTabs(),
-		tab{store.Waiting, durable.WaitingThrottled}, tab{store.Waiting, durable.WaitingSuspended}, tab{store.Waiting, durable.WaitingSignalled},
+		tab{store.Waiting, jobrecord.WaitingThrottled}, tab{store.Waiting, jobrecord.WaitingSuspended}, tab{store.Waiting, jobrecord.WaitingSignalled},
 		tab{state: store.Cancelled}, tab{state: store.Expired}, tab{state: store.Dropped})
 }
 
@@ -50,7 +50,7 @@ func tabOf(q url.Values) tab {
 func (t tab) name() string { return cmp.Or(string(t.kind), string(t.state)) }
 
 // includes reports whether t selects the waiting records of a kind.
-func (t tab) includes(kind durable.WaitingKind) bool {
+func (t tab) includes(kind jobrecord.WaitingKind) bool {
 	return t.state == "" || t == tab{state: store.Waiting} || t.kind == kind
 }
 
@@ -59,7 +59,7 @@ func (t tab) tone() string {
 	switch {
 	case t.state == store.Failed:
 		return "bad"
-	case t.kind == durable.WaitingRetrying, t.state == store.Expired:
+	case t.kind == jobrecord.WaitingRetrying, t.state == store.Expired:
 		return "warn"
 	case t.state == store.Running:
 		return "active"
@@ -92,13 +92,13 @@ func (v *jobsView) tabLinks(q url.Values, records recordCounts) []tabLink {
 		if known && records.isCapped(t.state) {
 			link.Count += "+"
 		}
-		if t.kind == durable.WaitingScheduled && link.Count == "0" { // there may be delayed jobs without a record
+		if t.kind == jobrecord.WaitingScheduled && link.Count == "0" { // there may be delayed jobs without a record
 			link.Count = "?"
 		}
 		if n > 0 {
 			link.Tone = t.tone()
 		}
-		needsStore := t.kind != durable.WaitingQueued && t.kind != durable.WaitingScheduled
+		needsStore := t.kind != jobrecord.WaitingQueued && t.kind != jobrecord.WaitingScheduled
 		appears := i < len(mainTabs()) || link.Count != "0" || t == selected
 		if appears && (v.HasStore || !needsStore) {
 			links = append(links, link)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
@@ -14,8 +14,8 @@ import (
 
 func TestATabCountsWhatItsListShows(t *testing.T) {
 	s := newShop()
-	s.jobs.waiting["thumbnails"] = durable.WaitingRecords{durable.WaitingQueued: 100, durable.WaitingScheduled: 10, durable.WaitingSuspended: 4}
-	s.jobs.waiting["elsewhere"] = durable.WaitingRecords{durable.WaitingQueued: 3, durable.WaitingThrottled: 5}
+	s.jobs.waiting["thumbnails"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 100, jobrecord.WaitingScheduled: 10, jobrecord.WaitingSuspended: 4}
+	s.jobs.waiting["elsewhere"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 3, jobrecord.WaitingThrottled: 5}
 	s.jobs.counts[store.Waiting] = 124
 	p := s.page(t)
 	const queued, delayed = "in thumbnails", "See all delayed jobs"

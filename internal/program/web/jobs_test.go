@@ -14,7 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -28,8 +28,8 @@ type shopJobs struct {
 	filters      chan store.Filter
 	err          error
 	counts       map[store.State]int
-	kinds        map[string]durable.WaitingKind // by id
-	waiting      map[string]durable.WaitingRecords
+	kinds        map[string]jobrecord.WaitingKind // by id
+	waiting      map[string]jobrecord.WaitingRecords
 }
 
 func newShopJobs() *shopJobs {
@@ -51,8 +51,8 @@ func newShopJobs() *shopJobs {
 	all[3].Result = json.RawMessage(`{"file":"statements.csv"}`)
 	return &shopJobs{
 		records: all, filters: make(chan store.Filter, 1), counts: map[store.State]int{store.Waiting: 2, store.Done: 8112, store.Failed: 346},
-		kinds:   map[string]durable.WaitingKind{"receipt-4711": durable.WaitingRetrying, "order-17": durable.WaitingSuspended},
-		waiting: map[string]durable.WaitingRecords{"mail": {durable.WaitingRetrying: 2}},
+		kinds:   map[string]jobrecord.WaitingKind{"receipt-4711": jobrecord.WaitingRetrying, "order-17": jobrecord.WaitingSuspended},
+		waiting: map[string]jobrecord.WaitingRecords{"mail": {jobrecord.WaitingRetrying: 2}},
 	}
 }
 
@@ -69,7 +69,7 @@ func (j *shopJobs) Cancel(ctx context.Context, id string) (store.Record, error) 
 	return j.Get(ctx, id)
 }
 
-func (j *shopJobs) ListWithKinds(_ context.Context, f store.Filter, only durable.WaitingKind) (page store.Page, kinds []durable.WaitingKind, err error) {
+func (j *shopJobs) ListWithKinds(_ context.Context, f store.Filter, only jobrecord.WaitingKind) (page store.Page, kinds []jobrecord.WaitingKind, err error) {
 	select {
 	case j.filters <- f:
 	default:
@@ -84,13 +84,13 @@ func (j *shopJobs) ListWithKinds(_ context.Context, f store.Filter, only durable
 	return page, kinds, j.err
 }
 
-func (j *shopJobs) WaitingKind(_ context.Context, id string) (durable.WaitingKind, error) {
+func (j *shopJobs) WaitingKind(_ context.Context, id string) (jobrecord.WaitingKind, error) {
 	return j.kinds[id], nil
 }
 
-func (j *shopJobs) SplitWaiting(_ context.Context, f store.Filter) (map[string]durable.WaitingRecords, error) {
+func (j *shopJobs) SplitWaiting(_ context.Context, f store.Filter) (map[string]jobrecord.WaitingRecords, error) {
 	if f.Queue != "" {
-		return map[string]durable.WaitingRecords{f.Queue: j.waiting[f.Queue]}, nil
+		return map[string]jobrecord.WaitingRecords{f.Queue: j.waiting[f.Queue]}, nil
 	}
 	return j.waiting, nil
 }

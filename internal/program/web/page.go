@@ -18,8 +18,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
@@ -71,12 +71,12 @@ type Options struct {
 	// CountJobs is store.Store.Count. It is required if Source has Jobs.
 	CountJobs func(ctx context.Context, f store.Filter) (map[store.State]int, error)
 	// ListJobs is the job store's ListWithKinds. It and the next two methods are required with CountJobs.
-	ListJobs     func(ctx context.Context, f store.Filter, only durable.WaitingKind) (store.Page, []durable.WaitingKind, error)
-	SplitWaiting func(ctx context.Context, f store.Filter) (map[string]durable.WaitingRecords, error)
-	WaitingKind  func(ctx context.Context, id string) (durable.WaitingKind, error)
+	ListJobs     func(ctx context.Context, f store.Filter, only jobrecord.WaitingKind) (store.Page, []jobrecord.WaitingKind, error)
+	SplitWaiting func(ctx context.Context, f store.Filter) (map[string]jobrecord.WaitingRecords, error)
+	WaitingKind  func(ctx context.Context, id string) (jobrecord.WaitingKind, error)
 	// CancelAll, OwnLetters and Restorable are the job store's methods too, and are required for actions on jobs.
 	CancelAll  func(ctx context.Context, ids []string) (int, error)
-	OwnLetters func(ctx context.Context, letters []durable.Message) ([]bool, error)
+	OwnLetters func(ctx context.Context, letters []jobrecord.Message) ([]bool, error)
 	Restorable func(ctx context.Context, id string) (bool, error)
 	// Tasks is nil without a job store.
 	Tasks TaskRecords

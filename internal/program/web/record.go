@@ -12,7 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -21,7 +21,7 @@ import (
 type jobRecord struct {
 	store.Record
 	Now  time.Time
-	kind durable.WaitingKind
+	kind jobrecord.WaitingKind
 }
 
 func visibleRecord(f *frame, r store.Record) jobRecord {
@@ -62,12 +62,12 @@ func (r jobRecord) NotStarted() bool {
 }
 
 // Snoozed reports whether the job waits because its task has asked to run later. Its error then says why.
-func (r jobRecord) Snoozed() bool { return r.kind == durable.WaitingScheduled && r.Error != nil }
+func (r jobRecord) Snoozed() bool { return r.kind == jobrecord.WaitingScheduled && r.Error != nil }
 
 // LimitText names the limit for which the job waits in the job store, or returns "".
 func (r jobRecord) LimitText() string {
 	for _, w := range r.WaitsFor {
-		if w.Kind == durable.KindLimit {
+		if w.Kind == jobrecord.KindLimit {
 			return control.LimitText(w.Name)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -45,7 +45,7 @@ type deadMatch struct {
 	Preview string
 	command string
 
-	described  durable.Message
+	described  jobrecord.Message
 	ofOtherJob bool // it is not known to belong to the job that the id's record describes
 }
 
@@ -133,7 +133,7 @@ func (p *Page) markOtherJobs(ctx context.Context, s *jobSearch) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	var letters []durable.Message
+	var letters []jobrecord.Message
 	for i := range s.Dead {
 		letters = append(letters, s.Dead[i].described)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // A task is failing when enough jobs have failed since its last success, the first at least this long ago.
@@ -17,7 +17,7 @@ const failingAfter = time.Minute
 
 // taskRow is one row of the table of tasks.
 type taskRow struct {
-	durable.TaskSummary
+	jobrecord.TaskSummary
 	Name         string
 	FailingSince time.Time // zero unless the task is failing
 	Takes, Took  string    // the means of Recent and Earlier, or ""
@@ -34,7 +34,7 @@ type taskHour struct {
 	Done, Failed int64
 }
 
-func taskRowOf(name string, s durable.TaskSummary, now time.Time) taskRow {
+func taskRowOf(name string, s jobrecord.TaskSummary, now time.Time) taskRow {
 	row := taskRow{TaskSummary: s, Name: name, Takes: meanText(s.Recent), Took: meanText(s.Earlier)}
 	if s.FailedJobs > 0 && s.FailedJobs >= s.FailedNeeded && now.Sub(s.FirstFailure) >= failingAfter {
 		row.FailingSince = s.FirstFailure

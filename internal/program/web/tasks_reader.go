@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -30,7 +30,7 @@ const (
 // TaskRecords reads the figures of tasks. The job store implements it.
 type TaskRecords interface {
 	TaskNames(ctx context.Context, since time.Time) ([]string, error)
-	SummarizeTask(ctx context.Context, task string, since time.Time) (durable.TaskSummary, error)
+	SummarizeTask(ctx context.Context, task string, since time.Time) (jobrecord.TaskSummary, error)
 	CountHour(ctx context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error)
 	ShortestKeep() time.Duration
 }

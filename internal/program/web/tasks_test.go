@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
@@ -23,7 +23,7 @@ import (
 
 // shopTasks has 10 done jobs of each task in each hour.
 type shopTasks struct {
-	summaries        map[string]durable.TaskSummary
+	summaries        map[string]jobrecord.TaskSummary
 	err              error
 	keep             time.Duration
 	delay, pastDelay time.Duration
@@ -34,7 +34,7 @@ func jobsOf(n int, d time.Duration) []time.Duration { return slices.Repeat([]tim
 
 func newShopTasks() *shopTasks {
 	quick := jobsOf(50, 200*time.Millisecond)
-	return &shopTasks{summaries: map[string]durable.TaskSummary{
+	return &shopTasks{summaries: map[string]jobrecord.TaskSummary{
 		"archive": {LastSuccess: afternoon, Recent: quick, Earlier: quick},
 		"render":  {StepRetries: 2, LastSuccess: afternoon, Recent: jobsOf(50, 4*time.Second), Earlier: quick},
 		"sync_crm": {
@@ -50,7 +50,7 @@ func (s *shopTasks) TaskNames(context.Context, time.Time) ([]string, error) {
 	return slices.Collect(maps.Keys(s.summaries)), s.err
 }
 
-func (s *shopTasks) SummarizeTask(_ context.Context, task string, _ time.Time) (durable.TaskSummary, error) {
+func (s *shopTasks) SummarizeTask(_ context.Context, task string, _ time.Time) (jobrecord.TaskSummary, error) {
 	return s.summaries[task], nil
 }
 
@@ -105,13 +105,13 @@ func TestTableOfTasksHasFailingTasksFirst(t *testing.T) {
 
 func TestOnlyEvidenceMarksATask(t *testing.T) {
 	for name, c := range map[string]struct {
-		summary durable.TaskSummary
+		summary jobrecord.TaskSummary
 		failing bool
 	}{
-		"three jobs":         {summary: durable.TaskSummary{FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Minute)}, failing: true},
-		"two bad jobs":       {summary: durable.TaskSummary{FailedJobs: 2, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Hour)}},
-		"it fails sometimes": {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 17, FirstFailure: afternoon.Add(-time.Hour)}},
-		"a short series":     {summary: durable.TaskSummary{FailedJobs: 9, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Second)}},
+		"three jobs":         {summary: jobrecord.TaskSummary{FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Minute)}, failing: true},
+		"two bad jobs":       {summary: jobrecord.TaskSummary{FailedJobs: 2, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Hour)}},
+		"it fails sometimes": {summary: jobrecord.TaskSummary{FailedJobs: 9, FailedNeeded: 17, FirstFailure: afternoon.Add(-time.Hour)}},
+		"a short series":     {summary: jobrecord.TaskSummary{FailedJobs: 9, FailedNeeded: 3, FirstFailure: afternoon.Add(-time.Second)}},
 	} {
 		if got := taskRowOf("t", c.summary, afternoon).Failing(); got != c.failing {
 			t.Errorf("%s: got failing %t, want %t", name, got, c.failing)
@@ -132,8 +132,8 @@ func TestTableOfTasksNamesItsPeriod(t *testing.T) {
 }
 
 func TestOldFailuresOfATaskLeaveTheHeadlineAlone(t *testing.T) {
-	old := durable.TaskSummary{LastFailure: afternoon.Add(-2 * time.Hour), FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-3 * time.Hour)}
-	withTasks(t, &shopTasks{summaries: map[string]durable.TaskSummary{"old": old}}, func(t *testing.T, p *Page) {
+	old := jobrecord.TaskSummary{LastFailure: afternoon.Add(-2 * time.Hour), FailedJobs: 3, FailedNeeded: 3, FirstFailure: afternoon.Add(-3 * time.Hour)}
+	withTasks(t, &shopTasks{summaries: map[string]jobrecord.TaskSummary{"old": old}}, func(t *testing.T, p *Page) {
 		instance.Contains(t, text(p, ""), "The pool mail is healthy", "Failing since 11:32 or earlier.")
 	})
 }
@@ -141,7 +141,7 @@ func TestOldFailuresOfATaskLeaveTheHeadlineAlone(t *testing.T) {
 func TestTableOfTasksIsLimitedAndShowsAGuestNoErrors(t *testing.T) {
 	tasks := newShopTasks()
 	for i := range 57 {
-		tasks.summaries[fmt.Sprint(`"><script>alert(1)&`, i)] = durable.TaskSummary{}
+		tasks.summaries[fmt.Sprint(`"><script>alert(1)&`, i)] = jobrecord.TaskSummary{}
 	}
 	withTasks(t, tasks, func(t *testing.T, p *Page) {
 		asGuest := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

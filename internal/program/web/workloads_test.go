@@ -16,7 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -258,7 +258,7 @@ func (a *workloadRig) isWarnedOf() bool {
 }
 
 func (a *workloadRig) row() taskRow {
-	summary, err := a.records.Runtime(durable.Access{}).SummarizeTask(a.t.Context(), "t", time.Now().Add(-24*time.Hour))
+	summary, err := a.records.Runtime(private.Access{}).SummarizeTask(a.t.Context(), "t", time.Now().Add(-24*time.Hour))
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
@@ -179,7 +180,7 @@ func waitsText(r *store.Record) string {
 	var waits []string
 	for _, w := range r.WaitsFor {
 		text := string(w.Kind) + " " + display.Printable(w.Name)
-		if w.Kind == durable.KindLimit {
+		if w.Kind == jobrecord.KindLimit {
 			text = display.Printable(control.LimitText(w.Name))
 		}
 		waits = append(waits, text)

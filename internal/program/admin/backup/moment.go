@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
@@ -74,7 +74,7 @@ func (m *moment) attempt(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
-	files, err := embedded.OpenSnapshot(durable.Access{}, s.Broker)
+	files, err := embedded.OpenSnapshot(private.Access{}, s.Broker)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 )
 
@@ -28,16 +28,16 @@ type DelayedMessage struct {
 	In       string     `json:"waits_in"`         // the delay queue that holds it now, InInstance or InStore
 	Passed   *time.Time `json:"passed,omitempty"` // when it left the previous delay queue
 
-	// Limit names what a job in the job store waits for; see durable.KindLimit.
+	// Limit names what a job in the job store waits for; see jobrecord.KindLimit.
 	Limit string `json:"limit,omitempty"`
-	// State says why the job store will not let the message run; see durable.StateCancelled.
+	// State says why the job store will not let the message run; see jobrecord.StateCancelled.
 	State string `json:"state,omitempty"`
 
-	described *durable.Message // set if the message has come without its body
+	described *jobrecord.Message // set if the message has come without its body
 }
 
 // describe describes the message d, which m stands for, to the job store.
-func (m *DelayedMessage) describe(d *broker.Delivery) durable.Message {
+func (m *DelayedMessage) describe(d *broker.Delivery) jobrecord.Message {
 	if m.described != nil {
 		return *m.described
 	}

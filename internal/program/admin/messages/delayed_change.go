@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -67,7 +67,7 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 	}
 	byID := len(filter.IDs) > 0 && c.only == nil // the web UI selects messages, although it searches by id
 	batch := &deletions{client: c, records: records, size: cancelsPerRequest}
-	batch.report = func(all []durable.Message) job.Report { return job.Report{Deleted: all, ByID: byID} }
+	batch.report = func(all []jobrecord.Message) job.Report { return job.Report{Deleted: all, ByID: byID} }
 	s := changeScan(filter, records, dryRun)
 	s.omitBodies(c)
 	s.finish = batch.finish
@@ -123,7 +123,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		defer mv.close()
 		records = c.openRecords(ctx)
 		recordedDue := dueForRecords(due, time.Now(), records.ahead)
-		records.report(func(all []durable.Message) {
+		records.report(func(all []jobrecord.Message) {
 			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: recordedDue})
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -33,8 +33,8 @@ type DelayedScan struct {
 	// that would become due during a long scan. The second pass reads those messages again.
 	headsFirst bool
 
-	from durable.BacklogCursor // where the listings of the instances and the store begin
-	omit durable.Omission
+	from jobrecord.BacklogCursor // where the listings of the instances and the store begin
+	omit jobrecord.Omission
 
 	records   *records            // if nil, the scan opens its own
 	unread    *storeError         // why the jobs in the store were not scanned, or nil
@@ -54,7 +54,7 @@ const firstPassLimit = 10_000
 // omitBodies leaves the bodies of stored jobs in the store, unless they are needed to select the jobs.
 func (s *DelayedScan) omitBodies(c *Client) {
 	if s.selectsInBulk(c) {
-		s.omit = durable.OmitBody
+		s.omit = jobrecord.OmitBody
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *DelayedScan) change(ctx context.Context, c *Client, began cutoff) error
 	if !s.selectsInBulk(c) {
 		return s.run(ctx, c)
 	}
-	s.from = durable.ArrivedBy(began.at)
+	s.from = jobrecord.ArrivedBy(began.at)
 	return s.run(ctx, c.skipping(began.precedesDelay))
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -36,7 +36,7 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 		if len(result.Scheduled) == 0 || s.client.foundAll() {
 			continue
 		}
-		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, durable.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)
+		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, jobrecord.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)
 		if failure, ok := errors.AsType[storeError](err); ok {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the jobs that wait in an instance were not all scanned: %w", failure.error), "run the command again")
 		} else if err != nil {

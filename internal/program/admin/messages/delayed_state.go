@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -44,7 +44,7 @@ func (s *stateReader) add(ctx context.Context, d *broker.Delivery, m *DelayedMes
 }
 
 func (s *stateReader) flush(ctx context.Context) {
-	listed := make([]durable.Message, len(s.messages))
+	listed := make([]jobrecord.Message, len(s.messages))
 	for i, d := range s.deliveries {
 		listed[i] = s.messages[i].describe(d)
 		if due := s.messages[i].Due; due != nil {
@@ -56,7 +56,7 @@ func (s *stateReader) flush(ctx context.Context) {
 		if i < len(states) && states[i] != "" {
 			s.messages[i].State = states[i]
 		}
-		if m := &s.messages[i]; m.State == durable.StateDuplicate && m.mayHaveRun(time.Now()) {
+		if m := &s.messages[i]; m.State == jobrecord.StateDuplicate && m.mayHaveRun(time.Now()) {
 			m.State = "" // its own run would make it look like a duplicate
 		}
 		s.see(d, &s.messages[i])

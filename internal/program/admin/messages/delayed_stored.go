@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -24,7 +24,7 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 	}
 	b, err := s.client.openBacklog(ctx, s.records, in, "")
 	if err == nil {
-		err = s.scanPages(ctx, b, durable.BacklogQuery{IDs: filter.IDs, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
+		err = s.scanPages(ctx, b, jobrecord.BacklogQuery{IDs: filter.IDs, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
 	}
 	if failure, ok := errors.AsType[storeError](err); ok && ctx.Err() == nil {
 		s.unread = &failure
@@ -33,7 +33,7 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 	return err
 }
 
-func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, query durable.BacklogQuery, limit int) error {
+func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, query jobrecord.BacklogQuery, limit int) error {
 	left := limit
 	for page, err := range b.pages(ctx, query) {
 		if err != nil {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -16,14 +16,14 @@ type deletions struct {
 	client  *Client
 	records *records
 	size    int // of a batch
-	report  func([]durable.Message) job.Report
+	report  func([]jobrecord.Message) job.Report
 
-	messages []durable.Message
+	messages []jobrecord.Message
 	removes  []func() error
 }
 
 // add adds a message that a scan holds. That scan must end with finish.
-func (b *deletions) add(m durable.Message, remove func() error) error {
+func (b *deletions) add(m jobrecord.Message, remove func() error) error {
 	b.note(m)
 	b.removes = append(b.removes, remove)
 	if len(b.removes) < b.size {
@@ -33,7 +33,7 @@ func (b *deletions) add(m durable.Message, remove func() error) error {
 }
 
 // note adds a message that is already deleted. A job that no scan holds may start, so its record must not end first.
-func (b *deletions) note(m durable.Message) {
+func (b *deletions) note(m jobrecord.Message) {
 	if m.ID != "" {
 		b.messages = append(b.messages, m)
 	}
@@ -51,7 +51,7 @@ func (b *deletions) flush() error {
 	for some := range slices.Chunk(b.messages, b.size) {
 		b.records.ask(b.client.ctx, store.TaskCancel, b.report(some))
 	}
-	hasRecords := slices.ContainsFunc(b.messages, func(m durable.Message) bool { return b.client.mayKeepRecords(m.Queue) })
+	hasRecords := slices.ContainsFunc(b.messages, func(m jobrecord.Message) bool { return b.client.mayKeepRecords(m.Queue) })
 	if hasRecords && isStalled(b.records.err) {
 		return storeError{b.records.err}.explained("some jobs are left, and their records may still become cancelled")
 	}

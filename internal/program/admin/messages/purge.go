@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -116,7 +116,7 @@ func (c *Client) newRemoval(ctx context.Context, queues []string) (*removal, fun
 		r.records = c.openRecords(ctx)
 	}
 	r.deletions = &deletions{client: r.Client, records: r.records, size: jobsPerBatch}
-	r.deletions.report = func(all []durable.Message) job.Report { return job.Report{Purged: all} }
+	r.deletions.report = func(all []jobrecord.Message) job.Report { return job.Report{Purged: all} }
 	return r, func() {
 		_ = r.records.close(ctx) // endRecords has reported a failure
 		r.instances.close(ctx)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -34,7 +34,7 @@ func (p *purge) endRecords(ctx context.Context) error {
 	if err := wait(ctx, time.Until(p.emptied.at)-p.emptied.ahead); err != nil {
 		return err
 	}
-	e := durable.Emptied{Queue: p.Name, Possible: p.emptied.at}
+	e := jobrecord.Emptied{Queue: p.Name, Possible: p.emptied.at}
 	counts, err := p.Counts(ctx, p.Name)
 	consumersKeepJobs := p.consumed && (!p.paused || p.instances.unanswered() != nil)
 	if !consumersKeepJobs {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -29,7 +29,7 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 		return 0
 	}
 	defer unlock()
-	query := durable.BacklogQuery{Queues: []string{p.Name}, After: durable.ArrivedBy(p.lastArrival.at), Omit: durable.OmitMessage}
+	query := jobrecord.BacklogQuery{Queues: []string{p.Name}, After: jobrecord.ArrivedBy(p.lastArrival.at), Omit: jobrecord.OmitMessage}
 	for page, err := range b.pages(ctx, query) {
 		for i := 0; err == nil && i < len(page.jobs); i++ {
 			d := page.delivery(i)

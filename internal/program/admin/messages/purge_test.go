@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -124,7 +124,7 @@ func TestAPurgeOfSeveralQueuesBeginsWithAllAtOnce(t *testing.T) {
 type fakeStore struct {
 	failsWrites atomic.Bool
 	reported    atomic.Int64
-	emptied     atomic.Pointer[durable.Emptied]
+	emptied     atomic.Pointer[jobrecord.Emptied]
 }
 
 func (s *scene) startStore(stall time.Duration) *fakeStore {

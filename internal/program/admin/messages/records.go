@@ -14,9 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -64,14 +64,14 @@ type records struct {
 	denied  bool          // this user may not see whether there is a store
 	err     error         // the first failure; the goroutine of report owns it until done is closed
 
-	changed     chan durable.Message // add sends and flush closes; nil unless report has been called
+	changed     chan jobrecord.Message // add sends and flush closes; nil unless report has been called
 	done        chan struct{}
-	unconfirmed map[uint64]durable.Message // by the tag of the original
+	unconfirmed map[uint64]jobrecord.Message // by the tag of the original
 }
 
 // openRecords must be called before the first message is changed. The caller must call close.
 func (c *Client) openRecords(ctx context.Context) *records {
-	r := &records{timeout: storeTimeout, unconfirmed: map[uint64]durable.Message{}}
+	r := &records{timeout: storeTimeout, unconfirmed: map[uint64]jobrecord.Message{}}
 	asked := time.Now()
 	switch q, err := c.admin.Queue(ctx, store.Queue); {
 	case errors.Is(err, amqp.ErrNoQueue), errors.Is(err, broker.ErrDenied): // without a store, an operator has no permission on that name
@@ -143,17 +143,17 @@ func (r *records) ask(ctx context.Context, name string, report any) (result job.
 }
 
 // report calls send in the background with batches of the messages from add. Until flush, only send may call ask.
-func (r *records) report(send func([]durable.Message)) {
+func (r *records) report(send func([]jobrecord.Message)) {
 	if !r.usable() {
 		return
 	}
-	r.changed = make(chan durable.Message, jobsPerBatch)
+	r.changed = make(chan jobrecord.Message, jobsPerBatch)
 	r.done = make(chan struct{})
 	// Goroutines: sends the requests; ends in flush.
 	go func() {
 		defer close(r.done)
 		for first := range r.changed {
-			batch := []durable.Message{first}
+			batch := []jobrecord.Message{first}
 			for range len(r.changed) {
 				batch = append(batch, <-r.changed)
 			}
@@ -163,7 +163,7 @@ func (r *records) report(send func([]durable.Message)) {
 }
 
 // add notes a message that has been changed. It blocks while too many are waiting.
-func (r *records) add(m durable.Message) {
+func (r *records) add(m jobrecord.Message) {
 	if r.changed != nil && m.ID != "" {
 		r.changed <- m
 	}
@@ -171,7 +171,7 @@ func (r *records) add(m durable.Message) {
 
 // afterConfirm notes that the message with a tag is being republished as m. It returns the function for
 // mover.onConfirm, which reports a confirmed copy and acks its original.
-func (r *records) afterConfirm(remove removeFunc, tag uint64, m durable.Message) func(uint64) error {
+func (r *records) afterConfirm(remove removeFunc, tag uint64, m jobrecord.Message) func(uint64) error {
 	r.unconfirmed[tag] = m
 	return func(confirmed uint64) error {
 		r.add(r.unconfirmed[confirmed])
@@ -201,9 +201,9 @@ func (r *records) close(ctx context.Context) error {
 }
 
 // describe describes a message for a queue to the store.
-func (r *records) describe(d *broker.Delivery, queue string) durable.Message {
+func (r *records) describe(d *broker.Delivery, queue string) jobrecord.Message {
 	if r.began.IsZero() {
-		return durable.Message{}
+		return jobrecord.Message{}
 	}
 	return dlq.Describe(d, queue)
 }

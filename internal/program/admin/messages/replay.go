@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/eventmark"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -77,7 +77,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		}
 		defer r.mover.close()
 		r.records = c.openRecords(ctx)
-		r.records.report(func(all []durable.Message) { r.report(c.ctx, all) })
+		r.records.report(func(all []jobrecord.Message) { r.report(c.ctx, all) })
 	}
 	began := cutoffNow(0)
 	out := &r.result

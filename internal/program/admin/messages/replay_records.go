@@ -8,15 +8,15 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 // report makes the records of replayed jobs say waiting.
-func (r *replay) report(ctx context.Context, all []durable.Message) {
+func (r *replay) report(ctx context.Context, all []jobrecord.Message) {
 	type target struct {
 		queue string
 		bulk  bool
@@ -35,7 +35,7 @@ func (r *replay) report(ctx context.Context, all []durable.Message) {
 	}
 	for _, next := range requests {
 		for _, state := range r.records.ask(ctx, store.TaskReplayed, next).States {
-			if state == durable.StateReused {
+			if state == jobrecord.StateReused {
 				r.result.Superseded++
 			}
 		}
@@ -48,10 +48,10 @@ func (r *replay) restore(ctx context.Context, c *Client) error {
 	if r.opts.To != "" || r.queue.Work == "" {
 		return nil
 	}
-	var selected []durable.Message
+	var selected []jobrecord.Message
 	for id := range c.missing {
 		if r.filter.Match(&dlq.Letter{ID: id, Reason: job.Cancelled}) {
-			selected = append(selected, durable.Message{ID: id, Queue: r.queue.Work})
+			selected = append(selected, jobrecord.Message{ID: id, Queue: r.queue.Work})
 		}
 	}
 	restored, err := c.restore(ctx, r.records, selected)
@@ -67,7 +67,7 @@ func (r *replay) restore(ctx context.Context, c *Client) error {
 
 // restore undoes the cancellations of those jobs that have not reached a worker since, and returns their ids, even
 // together with an error. A failure of the job store is left in records.
-func (c *Client) restore(ctx context.Context, records *records, jobs []durable.Message) (restored []string, err error) {
+func (c *Client) restore(ctx context.Context, records *records, jobs []jobrecord.Message) (restored []string, err error) {
 	for some := range slices.Chunk(jobs, jobsPerBatch) {
 		ids := records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
 		restored = append(restored, ids...)

@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -135,9 +135,9 @@ func (s Service) Replay(ctx context.Context, sel Selection) (result ReplayResult
 // Restore undoes the cancellations of those jobs of a queue that have not reached a worker since, and returns their
 // ids. It leaves dead letters alone. The queue is empty for a job whose record has none.
 func (s Service) Restore(ctx context.Context, queue string, ids []string) (restored []string, err error) {
-	jobs := make([]durable.Message, len(ids))
+	jobs := make([]jobrecord.Message, len(ids))
 	for i, id := range ids {
-		jobs[i] = durable.Message{ID: id, Queue: queue}
+		jobs[i] = jobrecord.Message{ID: id, Queue: queue}
 	}
 	err = s.open(ctx, NoLimit, func(ctx context.Context, c *Client) (err error) {
 		records := c.openRecords(ctx)

@@ -11,9 +11,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -104,13 +104,13 @@ func (r *records) hasBacklog(ctx context.Context, queue string) (*bool, error) {
 // storedPage is to stored jobs what an amqp.Taking is to the messages of a queue. A tag is an index of jobs.
 type storedPage struct {
 	backlog *backlog
-	jobs    []durable.ListedJob
+	jobs    []jobrecord.ListedJob
 	acked   []string          // keys
 	deleted map[string]func() // by key
 }
 
 // pages yields the stored jobs that may match a query. b may be nil.
-func (b *backlog) pages(ctx context.Context, query durable.BacklogQuery) iter.Seq2[*storedPage, error] {
+func (b *backlog) pages(ctx context.Context, query jobrecord.BacklogQuery) iter.Seq2[*storedPage, error] {
 	return func(yield func(*storedPage, error) bool) {
 		for _, ids := range idBatches(query.IDs) {
 			for next := &query.After; next != nil && b != nil; {
@@ -137,7 +137,7 @@ func idBatches(ids []string) [][]string {
 	if len(ids) == 0 || slices.ContainsFunc(ids, unknown) {
 		return [][]string{nil}
 	}
-	return slices.Collect(slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), durable.BacklogBatch))
+	return slices.Collect(slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), jobrecord.BacklogBatch))
 }
 
 // delivery decodes a job. An incomplete message is marked, so that it cannot be republished.
@@ -163,7 +163,7 @@ func (p *storedPage) delivery(i int) *broker.Delivery {
 }
 
 // describe describes a result of delivery to the store.
-func (p *storedPage) describe(d *broker.Delivery, queue string) durable.Message {
+func (p *storedPage) describe(d *broker.Delivery, queue string) jobrecord.Message {
 	if described := p.jobs[d.Tag].Described; described != nil {
 		return *described
 	}

@@ -1,4 +1,4 @@
-package durable
+package jobrecord
 
 // DueGroup stands for the due jobs of one queue that have waited for the same kind of step. Groups are
 // published independently, so that a large or failing one does not delay the others.

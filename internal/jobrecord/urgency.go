@@ -1,4 +1,4 @@
-package durable
+package jobrecord
 
 // Urgency says when the store should commit the final outcome of a job. That commit waits for the disk.
 type Urgency uint8
