@@ -20,6 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -336,16 +337,16 @@ func TestBacklogThatCannotBeReadRaisesAWarning(t *testing.T) {
 		r.exec("CREATE TRIGGER broken BEFORE UPDATE ON magne_suspended BEGIN SELECT RAISE(FAIL, 'damaged'); END")
 		r.put("a", 1, 40)
 		wait(1500 * time.Millisecond)
-		r.within(3*time.Second, "the warning", func() bool { return strings.Contains(r.warning(warnStoreUnavailable), "damaged") })
+		r.within(3*time.Second, "the warning", func() bool { return strings.Contains(r.warning(warning.StoreUnavailable), "damaged") })
 		for range 50 {
 			wait(200 * time.Millisecond)
-			if r.warning(warnStoreUnavailable) == "" {
+			if r.warning(warning.StoreUnavailable) == "" {
 				t.Fatal("the warning has ended, although the jobs still cannot be read")
 			}
 		}
 		r.exec("DROP TRIGGER broken")
 		r.runsAfter(8*time.Second, 40)
-		if got := r.warning(warnStoreUnavailable); got != "" {
+		if got := r.warning(warning.StoreUnavailable); got != "" {
 			t.Errorf("got the warning %q after the repair", got)
 		}
 	})

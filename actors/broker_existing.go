@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/queuemode"
-	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -58,7 +58,7 @@ func (p *pool) noteStream(c broker.Consumer) {
 
 func (p *pool) streamWarning() supervisor.Warning {
 	return supervisor.Warning{
-		Kind: treenode.WarnStream, Name: p.Name,
+		Kind: warning.QueueIsStream, Name: p.Name,
 		Cause:  "Its queue " + p.Queue.Name + " is a stream. The pool skips all that is published while it is stopped or paused, and the stream's other readers get its retries.",
 		Remedy: "Give the pool a new queue with declare: create, and the stream's exchange and keys in exchange.",
 	}

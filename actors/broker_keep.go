@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/queuemode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -49,7 +50,7 @@ func (s *brokerStatus) expiryWarnings() []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: "queues_expire", Name: "broker",
+		Kind: warning.QueuesExpire, Name: "broker",
 		Cause: fmt.Sprintf("A policy deletes queues that have been unused for at most %v. Delayed jobs and dead letters are lost when no instance runs for that long.", keeper.UnusedQueuesExpire()),
 		Remedy: "Set the policy that `magne-actors topology policy` prints. This warning ends when a test queue has lasted that long, or with a restart. " +
 			"If it stays, an operator policy is the cause: ask the broker's administrator to exclude magne.v1.* from it.",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -75,7 +76,7 @@ func (u *undeployedTasks) warnings(p *pool) []supervisor.Warning {
 	}
 	name := clip.Prefix(t.name, MaxName)
 	return []supervisor.Warning{{
-		Kind: "task_not_deployed", Name: p.Name,
+		Kind: warning.TaskNotDeployed, Name: p.Name,
 		Cause: fmt.Sprintf("Jobs wait for the task %q, which the workers do not have%s. Each becomes a dead letter after %v.",
 			name, nearestTask(p.policies.current.Load().tasks, name), p.UnknownTaskWait),
 		Remedy: "Deploy the workers that have this task, and the jobs run by themselves. If its name is wrong, correct the sender.",

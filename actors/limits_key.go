@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -99,7 +100,7 @@ func (t *poolThrottle) keyMissing(m *missingKeys) supervisor.Warning {
 		cause += " " + *example
 	}
 	return supervisor.Warning{
-		Kind: "throttle_key_missing", Name: t.pool.Name, Cause: cause,
+		Kind: warning.ThrottleKeyMissing, Name: t.pool.Name, Cause: cause,
 		Remedy: fmt.Sprintf("Send %s with every job, or set %s to a key that the messages have: kwarg:NAME, arg:N, header:NAME or task.", t.key(), setting),
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -302,7 +303,7 @@ func (t *poolThrottle) exhausted() (w supervisor.Warning, ok bool) {
 	}
 	name := t.name()
 	w = supervisor.Warning{
-		Kind: "throttle_exhausted", Name: t.pool.Name, Cause: exhaustedCause(name, t.gate.Limit(), d),
+		Kind: warning.ThrottleExhausted, Name: t.pool.Name, Cause: exhaustedCause(name, t.gate.Limit(), d),
 		Remedy: fmt.Sprintf("Wait, or raise rate or burst of throttles.%s and run `magne-actors reload`. "+
 			"If the quota is not really used up, `magne-actors throttle reset %[1]s` forgets the starts counted so far.", name),
 	}

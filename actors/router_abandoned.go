@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -99,7 +100,7 @@ func (p *pool) inspectAbandoned(n *supervisor.Node) {
 	if p.abandoned.noSlots.Load() != nil {
 		cause += " The pool has returned its other jobs to the queue."
 	}
-	n.Warnings = append(n.Warnings, supervisor.Warning{Kind: "tasks_abandoned", Name: p.Name, Cause: cause, Remedy: p.abandonedRemedy()})
+	n.Warnings = append(n.Warnings, supervisor.Warning{Kind: warning.TasksAbandoned, Name: p.Name, Cause: cause, Remedy: p.abandonedRemedy()})
 }
 
 // timeoutOf returns the timeout of a task, or 0 if it has none. m may be nil.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -90,7 +91,7 @@ func undeliveredWarning(p *pool, queue string, err error) supervisor.Warning {
 		remedy = fmt.Sprintf("Add a pool for the queue %q, or name it in send_to of the pool %s if another instance consumes it.", queue, p.Name)
 	}
 	return supervisor.Warning{
-		Kind: "jobs_undelivered", Name: p.Name,
+		Kind: warning.JobsUndelivered, Name: p.Name,
 		Cause:  fmt.Sprintf("Jobs that its tasks sent to the queue %q have become dead letters: %s.", queue, errorText(err)),
 		Remedy: fmt.Sprintf("%s `magne-actors dlq replay %s --reason undelivered` sends the jobs again.", remedy, p.Queue.Name),
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -25,12 +25,6 @@ const storeCheckEvery = 100 * time.Millisecond
 
 // heldOpeningStore is the reason why a pool does not consume before the store has been reached.
 const heldOpeningStore = "until the job store has been opened"
-
-// The kinds of the warnings about the store.
-const (
-	warnStoreUnavailable = "store_unavailable"
-	warnStoreMismatch    = "store_mismatch"
-)
 
 // storeMonitor follows the condition of the store, and what the fleet says about it.
 type storeMonitor struct {
@@ -95,11 +89,11 @@ func (m *storeMonitor) update() {
 	m.startObserver()
 	var next *storeHold
 	if o := m.store.Outage(); o != nil {
-		next = &storeHold{warnStoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", storeName(m.store), errorText(o.Err)), storeRemedy(o.Err)}
+		next = &storeHold{warning.StoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", storeName(m.store), errorText(o.Err)), storeRemedy(o.Err)}
 	} else if id == "" {
 		next = new(storeHold)
 	} else if other := m.member.OtherStore(id); other != "" {
-		next = &storeHold{warnStoreMismatch, fmt.Sprintf("the job store %s is not the one that the instance %s uses", storeName(m.store), other), remedyStoreMismatch}
+		next = &storeHold{warning.StoreMismatch, fmt.Sprintf("the job store %s is not the one that the instance %s uses", storeName(m.store), other), remedyStoreMismatch}
 	}
 	old := m.hold.Swap(next)
 	sameCause := old != nil && next != nil && *old == *next
@@ -136,7 +130,7 @@ func (m *storeMonitor) damageWarnings() []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: treenode.WarnStoreLost, Name: "sqlite", Remedy: storeRemedy(err),
+		Kind: warning.StoreLost, Name: "sqlite", Remedy: storeRemedy(err),
 		Cause: fmt.Sprintf("The job store %s is damaged, so records may be lost and suspended jobs may not continue: %s.", storeName(m.store), errorText(err)),
 	}}
 }
@@ -176,7 +170,7 @@ func (m *storeMonitor) backlogWarnings() (all []supervisor.Warning) {
 	for _, p := range m.pools.all() {
 		if text := p.backlog.failure.Load(); text != nil {
 			all = append(all, supervisor.Warning{
-				Kind: warnStoreUnavailable, Name: p.Name, Cause: "It cannot read the jobs that wait for a limit from the job store: " + *text + ".",
+				Kind: warning.StoreUnavailable, Name: p.Name, Cause: "It cannot read the jobs that wait for a limit from the job store: " + *text + ".",
 				Remedy: "Run `magne-actors doctor`. The jobs are safe in the job store, and the pool keeps trying.",
 			})
 		}

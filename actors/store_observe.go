@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -26,8 +27,6 @@ const (
 	// droppedFor is how long the warning lasts after an observation has been dropped.
 	droppedFor = 10 * time.Minute
 )
-
-const warnRecordsDropped = "records_dropped"
 
 // observer collects the observations of a System's pools.
 type observer struct {
@@ -180,7 +179,7 @@ func (b *observer) warnings(now time.Time) []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: warnRecordsDropped, Name: storeName(b.store),
+		Kind: warning.RecordsDropped, Name: storeName(b.store),
 		Cause:  display.CountPhrase(b.dropped, "change of a job record was", "changes of job records were") + " dropped, because the database was unavailable or too slow. The jobs were not affected.",
 		Remedy: "Check the database. The records of those jobs are missing, or show an earlier state.",
 	}}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -19,7 +20,7 @@ func TestObservationsAreDroppedOnlyWhileTheBufferIsFull(t *testing.T) {
 		t.Errorf("with room in the buffer: got %v, want no warning", got)
 	}
 	b.add(large)
-	if got := b.warnings(time.Now()); len(b.oldest()) != 2 || len(got) != 1 || got[0].Kind != warnRecordsDropped {
+	if got := b.warnings(time.Now()); len(b.oldest()) != 2 || len(got) != 1 || got[0].Kind != warning.RecordsDropped {
 		t.Errorf("with a full buffer: got %d observations and %v, want 2 and a warning", len(b.oldest()), got)
 	}
 	b.written(b.oldest())

@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -110,7 +111,7 @@ type requestRecorder struct {
 // holds lets the pool continue during an outage, so that callers learn the cause.
 func (rr *requestRecorder) holds() string {
 	h := rr.store.hold.Load()
-	if h == nil || h.kind == warnStoreUnavailable {
+	if h == nil || h.kind == warning.StoreUnavailable {
 		return ""
 	}
 	return h.reason()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -11,8 +12,6 @@ import (
 // This file warns when the job store works, but so slowly that it holds up the jobs.
 
 const (
-	warnStoreSlow = "store_slow"
-
 	measureEvery = time.Second
 	slowWindow   = 5 * time.Second
 	slowWrite    = 500 * time.Millisecond // the mean time of a write in one window that raises the warning
@@ -52,7 +51,7 @@ func (m *storeMonitor) slowWarnings(mean time.Duration) (all []supervisor.Warnin
 	for _, p := range m.pools.all() {
 		if p.Store {
 			all = append(all, supervisor.Warning{
-				Kind: warnStoreSlow, Name: p.Name,
+				Kind: warning.StoreSlow, Name: p.Name,
 				Cause:  fmt.Sprintf("The job store %s is slow: a write takes %v, and each job waits for two.", storeName(m.store), mean.Round(100*time.Millisecond)),
 				Remedy: "Check the database's load, its disk and the network. Nothing is lost.",
 			})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
@@ -44,7 +45,7 @@ func (l *lastAddition) inspect(name string, n *supervisor.Node) {
 		return
 	}
 	n.Warnings = append(n.Warnings, supervisor.Warning{
-		Kind: "program_not_starting", Name: name,
+		Kind: warning.ProgramNotStarting, Name: name,
 		Cause: fmt.Sprintf("The worker program no longer starts, so %s cannot add processes. Its running processes keep working. The error was: %s.", name, errorText(err)),
 		Remedy: fmt.Sprintf("Correct the program, or point its link back to the previous release. The next start is tried within %v. "+
 			"`magne-actors logs` shows the program's output.", growthPause),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -52,7 +53,7 @@ func (i *interruptions) inspect(pool string, n *supervisor.Node) {
 
 func (j *interruptedJob) warning(pool string) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: "job_interrupted", Name: pool,
+		Kind: warning.JobInterrupted, Name: pool,
 		Cause: fmt.Sprintf("Job %s (%s) has been interrupted %d times, because its worker process was stopped while it ran. The last time: %s",
 			j.id, j.task, j.count, j.lastError),
 		Remedy: fmt.Sprintf("`magne-actors inspect %s/N` shows why the process of worker N was stopped. "+

@@ -14,13 +14,12 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // passwordUser logs in with MAGNE_BROKER_EMBEDDED_PASSWORD.
 const passwordUser = "magne"
-
-const warnNotListening = "not_listening"
 
 const listenVariable = "MAGNE_BROKER_EMBEDDED_LISTEN"
 
@@ -50,7 +49,7 @@ func (in *Instance) listenerNode() actors.Service {
 	inspect := func(n *supervisor.Node) {
 		if err := in.listenErr.Load(); err != nil {
 			n.Warnings = append(n.Warnings, supervisor.Warning{
-				Kind: warnNotListening, Name: "broker",
+				Kind: warning.NotListening, Name: "broker",
 				Cause:  fmt.Sprintf("Other processes cannot send jobs to this program: %v.", *err),
 				Remedy: "Set " + listenVariable + " to a free address, or unset it, and restart the program.",
 			})

@@ -10,13 +10,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
-)
-
-// The kinds of warning for a definition that is not in force because another instance's is.
-const (
-	WarnScheduleOverruled = "schedule_overruled"
-	WarnThrottleOverruled = "throttle_overruled"
 )
 
 // overruledGrace is how long a definition may be overruled without a warning. It is enough to
@@ -151,7 +146,7 @@ func scheduleOverruled(name, by string, winner, own json.RawMessage) supervisor.
 		ours = "the same, but with other arguments or options"
 	}
 	return supervisor.Warning{
-		Kind: WarnScheduleOverruled, Name: name,
+		Kind: warning.ScheduleOverruled, Name: name,
 		Cause: fmt.Sprintf("This instance's schedule %q does not fire, because the definition of %s is in force: %s. This instance defines %s.", name, by, theirs, ours),
 		Remedy: "If these are different schedules, rename one of them. Otherwise give all instances the same definition. " +
 			"If only the queues differ, name the schedule's queue. During a deployment the warning ends when all instances have been replaced.",
@@ -170,7 +165,7 @@ func describeSchedule(def json.RawMessage) string {
 
 func throttleOverruled(name, by string, winner, own json.RawMessage) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: WarnThrottleOverruled, Name: name,
+		Kind: warning.ThrottleOverruled, Name: name,
 		Cause: fmt.Sprintf("This instance's throttle %q is not in force, because the definition of %s is: %s. This instance defines %s.", name, by, describeThrottle(winner), describeThrottle(own)),
 		Remedy: "All instances of a virtual host share a throttle by its name. If these are different limits, rename one of them. " +
 			"Otherwise give all instances the same definition. During a deployment the warning ends when all instances have been replaced.",

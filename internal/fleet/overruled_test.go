@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -140,7 +141,7 @@ func TestAnOverruledScheduleRaisesAWarning(t *testing.T) {
 		r.want("only the arguments differ", strings.HasSuffix(causes(a)[0], "the same, but with other arguments or options."), true)
 		r.stop(b)
 		r.want("warnings after the other instance has stopped", causes(a), []string(nil))
-		r.want("log lines, and secrets in them", []int{strings.Count(log.String(), WarnScheduleOverruled), strings.Count(log.String(), "secret")}, []int{1, 0})
+		r.want("log lines, and secrets in them", []int{strings.Count(log.String(), warning.ScheduleOverruled), strings.Count(log.String(), "secret")}, []int{1, 0})
 	})
 }
 

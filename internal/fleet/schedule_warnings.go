@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -55,7 +56,7 @@ func (s *ScheduleStatus) Warnings() (all []supervisor.Warning) {
 
 func unknownTaskWarning(name, cause string) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: "schedule_task_unknown", Name: name,
+		Kind: warning.ScheduleTaskUnknown, Name: name,
 		Cause:  fmt.Sprintf("The runs of schedule %s become dead letters: %s.", name, cause),
 		Remedy: "Correct the schedule's task or queue, or deploy a worker that has the task.",
 	}
@@ -63,7 +64,7 @@ func unknownTaskWarning(name, cause string) supervisor.Warning {
 
 func failingWarning(name, why string) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: "schedule_failing", Name: name,
+		Kind: warning.ScheduleFailing, Name: name,
 		Cause:  fmt.Sprintf("Schedule %s cannot send its job: %s.", name, why),
 		Remedy: "Make sure that its queue exists and accepts messages, or correct the schedule. The leader tries again every 5 s.",
 	}
@@ -71,7 +72,7 @@ func failingWarning(name, why string) supervisor.Warning {
 
 func missedWarning(name string, first time.Time) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: "schedule_missed", Name: name,
+		Kind: warning.ScheduleMissed, Name: name,
 		Cause: fmt.Sprintf("Schedule %s missed its run of %s and has sent nothing since. "+
 			"No instance could send it in time, and `missed: skip` or `expires` drops late runs.", name, first.Format("2006-01-02 15:04:05 MST")),
 		Remedy: fmt.Sprintf("Run `magne-actors schedule trigger %s` to send the job now, or wait for the next run.", name),
@@ -80,7 +81,7 @@ func missedWarning(name string, first time.Time) supervisor.Warning {
 
 func legacyWarning(name, leader string) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: WarnScheduleOverruled, Name: name,
+		Kind: warning.ScheduleOverruled, Name: name,
 		Cause: fmt.Sprintf("Schedule %s is sent without its expires, priority and headers, because the leader %s runs an earlier release.",
 			name, cmp.Or(leader, "of the fleet")),
 		Remedy: "Upgrade all instances of the virtual host.",

@@ -50,9 +50,3 @@ const (
 	HeldByParking   = "parked"     // the pool's workers have crashed too often
 	HeldByNoWorkers = "no_workers" // no worker is up yet
 )
-
-// WarnStream is the kind of the warning on a router whose queue is a stream.
-const WarnStream = "queue_is_stream"
-
-// WarnStoreLost is the kind of the warnings that the job store is damaged, or was deleted or replaced.
-const WarnStoreLost = "store_lost"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -49,7 +50,7 @@ func (r *Resumer) BacklogWarnings() (all []supervisor.Warning) {
 	for _, g := range r.abandonedGroups() {
 		if problem, found := r.problems.Load(g.Queue); found && problem != "" {
 			all = append(all, supervisor.Warning{
-				Kind: warnJobsOverdue, Name: g.Queue,
+				Kind: warning.JobsOverdue, Name: g.Queue,
 				Cause:  fmt.Sprintf("Jobs wait in the job store for the queue %s, which has no pool with records, and they cannot return to it: %s.", g.Queue, problem),
 				Remedy: "Start a pool for that queue, or delete the jobs with `magne-actors delayed cancel --queue " + g.Queue + "`.",
 			})

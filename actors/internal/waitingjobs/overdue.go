@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -21,8 +22,7 @@ const (
 	countPausePerJob  = 500 * time.Microsecond
 	countAtLeastEvery = time.Minute
 
-	warnJobsOverdue = "jobs_overdue"
-	overdueAfter    = 30 * time.Second
+	overdueAfter = 30 * time.Second
 )
 
 // Watch keeps the store's counts of suspended jobs and the warnings up to date. It blocks until ctx ends.
@@ -75,7 +75,7 @@ func (r *Resumer) warn(stuck map[string]stuckJob, all []supervisor.Warning, now 
 	for queue, j := range stuck {
 		if now.Sub(j.seen) >= overdueAfter {
 			all = append(all, supervisor.Warning{
-				Kind: warnJobsOverdue, Name: queue,
+				Kind: warning.JobsOverdue, Name: queue,
 				Cause: fmt.Sprintf("A job that sleeps or waits was due at %s, and has not returned to the queue %s: %s.", j.due.Format(time.RFC3339), queue, r.cause(queue)),
 				Remedy: "Check that the queue exists and that this user may publish to it. " +
 					"The job is safe in the job store, and is tried again every 10 s.",
@@ -180,7 +180,7 @@ func (u *unconsumed) warnings(now time.Time) (all []supervisor.Warning) {
 	for queue, since := range u.queues {
 		if w := u.woken[queue]; w.Count > 0 && now.Sub(since) >= overdueAfter {
 			all = append(all, supervisor.Warning{
-				Kind: warnJobsOverdue, Name: queue,
+				Kind: warning.JobsOverdue, Name: queue,
 				Cause: fmt.Sprintf("The queue %s has no consumer, so the jobs that have returned to it after a wait do not continue: %d in all, such as %q.", queue, w.Count, w.ID),
 				Remedy: fmt.Sprintf("Start a pool for that queue, or move its jobs with `magne-actors dlq replay %s --as-is --all --to QUEUE`. "+
 					"They keep their steps. If a job's message is gone, use `magne-actors job cancel ID`.", queue),

@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/queuemode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -197,7 +198,7 @@ func hasOwnLimit(q *broker.Queue) bool {
 
 func droppedJobs(p *actors.PoolStats, reasons map[string]int64) supervisor.Warning {
 	causes := map[string]string{"expired": "a message-ttl", "maxlen": "a length limit", "delivery_limit": "the delivery limit"}
-	w := supervisor.Warning{Kind: "jobs_dropped", Name: p.Pool, Cause: "The broker has moved jobs of the queue " + p.Queue + " to the dead-letter queue by itself:"}
+	w := supervisor.Warning{Kind: warning.JobsDropped, Name: p.Pool, Cause: "The broker has moved jobs of the queue " + p.Queue + " to the dead-letter queue by itself:"}
 	separator := ""
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
 		w.Cause += fmt.Sprintf("%s %s because of %s", separator, display.Quantity(reasons[reason], "job"), causes[reason])
@@ -212,7 +213,7 @@ func droppedJobs(p *actors.PoolStats, reasons map[string]int64) supervisor.Warni
 
 func droppedLetters(p *actors.PoolStats, missing, length int64) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: "dead_letters_dropped", Name: p.Pool,
+		Kind: warning.DeadLettersDropped, Name: p.Pool,
 		Cause: fmt.Sprintf("The dead-letter queue %s stays at %s, and has lost at least %d. Unless a command has removed them, a policy with max-length or message-ttl deletes them.",
 			p.DeadQueue, display.Quantity(length, "message"), missing),
 		Remedy: "Exclude the queue from that policy. For the queues magne.v1.*, `magne-actors topology policy` prints a policy that protects them.",

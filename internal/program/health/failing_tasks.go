@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -33,7 +34,7 @@ func (f *facts) failingTasks() (all []supervisor.Warning) {
 			cause += fmt.Sprintf(" Only the first %d of %d failing tasks are shown.", maxTaskWarnings, len(tasks))
 		}
 		all = append(all, supervisor.Warning{
-			Kind: "task_keeps_failing", Name: w.Pool, Task: t.Name,
+			Kind: warning.TaskKeepsFailing, Name: w.Pool, Task: t.Name,
 			Cause: cause + detail("Last error", t.LastError), Remedy: f.failureRemedy(t.DeadLetters > 0, "--task "+display.ShellWord(t.Name)),
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -164,7 +165,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 }
 
 func readsStream(router *supervisor.Node) bool {
-	return router != nil && slices.ContainsFunc(router.Warnings, func(w supervisor.Warning) bool { return w.Kind == treenode.WarnStream })
+	return router != nil && slices.ContainsFunc(router.Warnings, func(w supervisor.Warning) bool { return w.Kind == warning.QueueIsStream })
 }
 
 // hasNoWorkersLeft reports whether all workers have ended for good, and autoscaling does not replace them. workers

@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -69,15 +70,15 @@ func (f *facts) warnings() (all []supervisor.Warning) {
 		kind  string
 		check func() (cause, remedy string)
 	}{
-		{"pool_stopped", f.stopped},
-		{"pool_stuck", f.stuck},
-		{"tasks_ignore_timeout", f.ignoringTimeout},
-		{"tasks_hanging", f.hanging},
-		{"workers_crashing", f.crashing},
-		{"tasks_failing", f.failing},
-		{"falling_behind", f.behind},
-		{"backlog_deferred", f.deferred},
-		{"delays_early", f.early},
+		{warning.PoolStopped, f.stopped},
+		{warning.PoolStuck, f.stuck},
+		{warning.TasksIgnoreTimeout, f.ignoringTimeout},
+		{warning.TasksHanging, f.hanging},
+		{warning.WorkersCrashing, f.crashing},
+		{warning.TasksFailing, f.failing},
+		{warning.FallingBehind, f.behind},
+		{warning.BacklogDeferred, f.deferred},
+		{warning.DelaysEarly, f.early},
 	} {
 		if cause, remedy := rule.check(); cause != "" {
 			all = append(all, supervisor.Warning{Kind: rule.kind, Name: f.work.Pool, Cause: cause, Remedy: remedy})

@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -41,7 +42,7 @@ func (s *Server) overridden() (all []supervisor.Warning) {
 	for _, p := range s.system.Stats() {
 		if change := s.overrides.describe(&p); change != "" {
 			all = append(all, supervisor.Warning{
-				Kind: "pool_overridden", Name: p.Pool, Cause: "An operator has changed the pool: " + change + ".",
+				Kind: warning.PoolOverridden, Name: p.Pool, Cause: "An operator has changed the pool: " + change + ".",
 				Remedy: "Undo the command, or change the program's options. A restart returns to the earlier value.",
 			})
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -75,12 +76,12 @@ func (w *workers) addTree(who fleet.Identity, tree *supervisor.Node) {
 	routers := routersOf(tree)
 	w.routers = append(w.routers, routers...)
 	status := control.StatusOf(who, tree)
-	for _, warning := range status.Warnings {
-		i := slices.IndexFunc(routers, func(r *supervisor.Node) bool { return poolOf(r) == warning.Name })
-		if i >= 0 && web.IsAboutPool(warning) {
-			warning.Name = queueOf(routers[i])
+	for _, x := range status.Warnings {
+		i := slices.IndexFunc(routers, func(r *supervisor.Node) bool { return poolOf(r) == x.Name })
+		if i >= 0 && web.IsAboutPool(x) {
+			x.Name = queueOf(routers[i])
 		}
-		w.warnings = append(w.warnings, warning)
+		w.warnings = append(w.warnings, x)
 	}
 	if len(status.Problems) > 0 { // the Fleet view has the others
 		first := status.Problems[0]
@@ -171,9 +172,9 @@ func (o *observation) condition(p *control.PoolWork, routers []*supervisor.Node)
 		return control.Paused, "An operator has paused it."
 	case !slices.ContainsFunc(active, takesJobs):
 		return control.Stuck, "No instance takes jobs from this queue."
-	case warned("tasks_failing"):
+	case warned(warning.TasksFailing):
 		return control.Failing, running
-	case warned("falling_behind"):
+	case warned(warning.FallingBehind):
 		return control.Behind, running
 	case p.Waiting()+p.Backlog.Total() > 0:
 		return control.Busy, running

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -44,7 +45,7 @@ func waitsForWorkers(w *control.PoolWork, s *actors.PoolStats, warnings []superv
 	hanging := w.Overdue+s.Abandoned > 0
 	allUp := s.Workers >= s.Size
 	slowServer := slices.ContainsFunc(warnings, func(x supervisor.Warning) bool {
-		return x.Kind == "store_slow" || x.Kind == "store_unavailable" || x.Kind == "publishing_failing"
+		return x.Kind == warning.StoreSlow || x.Kind == warning.StoreUnavailable || x.Kind == warning.PublishingFailing
 	})
 	return working && w.Waiting() > s.Running && allUp && !limited && !hanging && !slowServer
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -37,7 +38,7 @@ func WarnIfStoreIsLost(database string, o *actors.Options, log *slog.Logger) {
 		return
 	}
 	l := &lostStore{file: file, id: id, log: log, warning: supervisor.Warning{
-		Kind: treenode.WarnStoreLost, Name: "store",
+		Kind: warning.StoreLost, Name: "store",
 		Cause: fmt.Sprintf("The job store %s was deleted or replaced. Jobs that were suspended or waited for a limit in it will not continue, "+
 			"its results are gone, and queued jobs run even if they were cancelled.", database),
 		Remedy: fmt.Sprintf("Stop the instance. Put the old file back, or restore %s. To keep the new store instead, delete %s.", dbfault.Backup, file),

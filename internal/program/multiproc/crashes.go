@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -57,7 +58,7 @@ func (g *Group) warnings(now time.Time) []supervisor.Warning {
 		remedy += " A replica killed by SIGKILL has often run out of memory."
 	}
 	return []supervisor.Warning{{
-		Kind: "replicas_crashing", Name: "copies", Remedy: remedy,
+		Kind: warning.ReplicasCrashing, Name: "copies", Remedy: remedy,
 		Cause: fmt.Sprintf("Replicas have crashed %d times in the last %s. Last crash: %s", len(all), display.Span(crashWindow), last.text),
 	}}
 }

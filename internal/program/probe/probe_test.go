@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/internal/warning"
 )
 
 // fixture is an embedded broker with a running probe, on the clock of a synctest bubble.
@@ -136,8 +137,8 @@ func TestBlockedPublishers(t *testing.T) {
 		f.quiet(time.Minute)
 
 		unblock = f.faults.BlockPublishers("low on disk")
-		f.after(22*time.Second, probe.PublishingFailing)
-		f.after(10*time.Minute, probe.PublishingFailing)
+		f.after(22*time.Second, warning.PublishingFailing)
+		f.after(10*time.Minute, warning.PublishingFailing)
 		if r := f.Result(); !r.Blocked || r.PublishError != "low on disk" {
 			f.Errorf("got %+v, want the broker's reason", r)
 		}
@@ -149,7 +150,7 @@ func TestBlockedPublishers(t *testing.T) {
 func TestNoConfirms(t *testing.T) {
 	withProbe(t, func(f *fixture) {
 		f.faults.DelayConfirms(time.Minute)
-		f.after(40*time.Second, probe.PublishingFailing)
+		f.after(40*time.Second, warning.PublishingFailing)
 		if r := f.Result(); r.PublishingFails(time.Now()) {
 			f.Error("got a warning for failures from before the pools had connected")
 		}
@@ -192,11 +193,11 @@ func TestPartlyDeclaredDelayQueues(t *testing.T) {
 		part.Queues, part.Bindings = part.Queues[:100], nil
 		f.apply(part)
 		f.quiet(25 * time.Second) // they may still be being declared
-		f.after(10*time.Second, probe.DelaysMissing)
+		f.after(10*time.Second, warning.DelaysMissing)
 		if r := probe.Once(f.Context(), amqp.Local(f.broker.Dial)); len(r.Missing) != 105 {
 			f.Errorf("Once: got %+v, want 105 queues that are missing or not bound", r)
 		}
-		f.after(time.Hour, probe.DelaysMissing)
+		f.after(time.Hour, warning.DelaysMissing)
 		f.apply(delayqueue.Topology())
 		f.after(25 * time.Second)
 	})
@@ -211,7 +212,7 @@ func TestDeletedDelayQueue(t *testing.T) {
 			_, err := a.Delete(f.Context(), name, false, false)
 			return err
 		})
-		f.after(330*time.Second, probe.DelaysMissing)
+		f.after(330*time.Second, warning.DelaysMissing)
 		if got := f.Result().Missing; !slices.Equal(got, []string{name}) {
 			f.Errorf("got %v, want %v", got, name)
 		}
@@ -225,7 +226,7 @@ func TestMessagesDoNotComeBack(t *testing.T) {
 			return b.Exchange == delayqueue.DelayExchange(2) && b.ToExchange != ""
 		})
 		f.apply(broken)
-		f.after(35*time.Second, probe.DelaysLate)
+		f.after(35*time.Second, warning.DelaysLate)
 		if r := f.Result(); len(r.Late) != 15 || r.Late[0] != delayqueue.DelayQueue(3, 1) || !r.OthersWork {
 			f.Errorf("got %+v, want the 15 queues of level 3", r)
 		}
@@ -233,7 +234,7 @@ func TestMessagesDoNotComeBack(t *testing.T) {
 			f.Errorf("Once: got %+v, want 15 late queues", r)
 		}
 		f.faults.DropConnections()
-		f.after(time.Hour, probe.DelaysLate)
+		f.after(time.Hour, warning.DelaysLate)
 		f.apply(delayqueue.Topology())
 		f.after(6 * time.Minute)
 	})
@@ -262,7 +263,7 @@ func TestIdleProbeFindsFaults(t *testing.T) {
 	withInterval(t, time.Minute, func(f *fixture) {
 		f.quiet(10 * time.Minute)
 		unblock := f.faults.BlockPublishers("low on disk")
-		f.after(80*time.Second, probe.PublishingFailing)
+		f.after(80*time.Second, warning.PublishingFailing)
 		unblock()
 		f.after(6 * time.Second)
 
@@ -278,7 +279,7 @@ func TestIdleProbeFindsFaults(t *testing.T) {
 		longest := delayqueue.TopologyFor(time.Minute)
 		longest.Bindings = slices.DeleteFunc(longest.Bindings, func(b broker.Binding) bool { return b.ToExchange != "" })
 		f.apply(longest)
-		f.after(6*time.Minute, probe.DelaysLate)
+		f.after(6*time.Minute, warning.DelaysLate)
 	})
 }
 

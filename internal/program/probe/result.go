@@ -9,15 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
-)
-
-// The kinds of the probe's warnings.
-const (
-	PublishingFailing = "publishing_failing"
-	DelaysMissing     = "delays_missing"
-	DelaysLate        = "delays_late"
-	ConnectionLimit   = "connection_limit"
 )
 
 // UntestedRemedy says what the probe needs from the broker; see Result.Untested.
@@ -56,7 +49,7 @@ func (r *Result) PublishingFails(after time.Time) bool {
 // PublishWarning describes the failure to publish.
 func (r *Result) PublishWarning() supervisor.Warning {
 	const effect = ". No application can send jobs, and retries, dead letters and schedules wait."
-	w := supervisor.Warning{Kind: PublishingFailing, Name: "broker", Cause: "The broker blocks all publishers: " + r.PublishError + effect}
+	w := supervisor.Warning{Kind: warning.PublishingFailing, Name: "broker", Cause: "The broker blocks all publishers: " + r.PublishError + effect}
 	switch {
 	case !r.Blocked:
 		w.Cause = "The broker does not accept a test message on a new connection: " + r.PublishError + ". Sending jobs, retries and dead letters may fail too."
@@ -85,7 +78,7 @@ func (r *Result) shrinkLog() string {
 // LimitWarning describes that the broker has refused a connection for monitoring with err.
 func LimitWarning(err error) supervisor.Warning {
 	return supervisor.Warning{
-		Kind: ConnectionLimit, Name: "broker",
+		Kind: warning.ConnectionLimit, Name: "broker",
 		Cause: "Jobs run, but the broker has no connection to spare for the health checks, so some faults raise no warning: " + strings.TrimPrefix(err.Error(), "amqp: ") + ".",
 		Remedy: "Raise the broker's limit on connections (broker.embedded.limits.connections for the embedded broker), or run fewer senders or instances. " +
 			"With control.probe_interval: 0s, each instance needs one connection less.",
@@ -104,7 +97,7 @@ func (r *Result) applyCommand() string {
 func (r *Result) DelayWarnings() (all []supervisor.Warning) {
 	if len(r.Missing) > 0 {
 		all = append(all, supervisor.Warning{
-			Kind: DelaysMissing, Name: "broker",
+			Kind: warning.DelaysMissing, Name: "broker",
 			Cause: fmt.Sprintf("The set of delay queues is incomplete, so some delayed jobs and retries cannot be delivered. Missing or not bound: %s.", clip.List(r.Missing, 3)),
 			Remedy: fmt.Sprintf("Run %s as a user who may configure magne.v1.*. The delay queues need room for %d queues under the max-queues limit of the virtual host.",
 				r.applyCommand(), len(delayqueue.QueuesOf(r.Levels))+1),
@@ -127,7 +120,7 @@ func (r *Result) DelayWarnings() (all []supervisor.Warning) {
 		remedy = full + policy + stopped + deleted
 	}
 	return append(all, supervisor.Warning{
-		Kind: DelaysLate, Name: "broker", Remedy: strings.TrimSpace(remedy),
+		Kind: warning.DelaysLate, Name: "broker", Remedy: strings.TrimSpace(remedy),
 		Cause: fmt.Sprintf("Delayed jobs and retries are not delivered when they are due. Test messages have not come back from %s: %s.",
 			display.Count(len(r.Late), "delay queue"), clip.List(r.Late, 3)),
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/monitor"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -75,7 +76,7 @@ func (d *drift) check(reloaded bool) {
 // compareFile returns a warning if a reload or a restart would change something.
 func (d *drift) compareFile() []supervisor.Warning {
 	r := d.reloads
-	w := supervisor.Warning{Kind: "config_differs", Name: r.file}
+	w := supervisor.Warning{Kind: warning.ConfigDiffers, Name: r.file}
 	next, options, err := r.next(r.read())
 	if err != nil {
 		w.Cause = "The file is not valid, so the instance runs an earlier configuration, and a restart would fail: " + firstLine(err.Error())
@@ -120,7 +121,7 @@ func (d *drift) overrides() (all []supervisor.Warning) {
 			text = strings.Replace(text, "the file says", "it was started with", 1)
 			remedy = "Undo the command, or change how the instance is started, for example its concurrency option. A restart returns to the earlier value."
 		}
-		all = append(all, supervisor.Warning{Kind: "pool_overridden", Name: p.Name, Cause: "An operator has changed the pool" + text + ".", Remedy: remedy})
+		all = append(all, supervisor.Warning{Kind: warning.PoolOverridden, Name: p.Name, Cause: "An operator has changed the pool" + text + ".", Remedy: remedy})
 	}
 	return all
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // This file warns about unfinished jobs in local data that nothing will run.
 
 const (
-	warnLeftBehind = "jobs_left_behind"
 	// leftBehindEvery is how often an instance looks. It reads data only after a change.
 	leftBehindEvery = 5 * time.Second
 )
@@ -103,7 +103,7 @@ func (l *leftBehind) inUnusedDirs(ctx context.Context) (all []supervisor.Warning
 		s, _ := localdata.Unused(l.config, dir)
 		if jobs := l.count(ctx, s, versionOf(s)).Total().String(); jobs != "" {
 			all = append(all, supervisor.Warning{
-				Kind: warnLeftBehind, Name: dir,
+				Kind: warning.JobsLeftBehind, Name: dir,
 				Cause:  fmt.Sprintf("%s holds %s, which no instance reads.", cmp.Or(s.Broker, s.Store), jobs),
 				Remedy: remedyForDir(dir, s, l.config.HasStore()),
 			})
@@ -144,7 +144,7 @@ func (l *leftBehind) inUnusedQueues(ctx context.Context) (all []supervisor.Warni
 		counts.Dead = 0 // dead letters need no pool
 		if jobs := counts.String(); jobs != "" {
 			all = append(all, supervisor.Warning{
-				Kind: warnLeftBehind, Name: name,
+				Kind: warning.JobsLeftBehind, Name: name,
 				Cause: fmt.Sprintf("The queue %s has %s, and no pool consumes it any more.", name, jobs),
 				Remedy: fmt.Sprintf("Keep a pool for it until they have run. Under `run PROGRAM`, one task with this queue is enough. "+
 					"If nobody needs them, run `magne-actors queue delete %s`.", name),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -56,7 +57,7 @@ func (c *changedStore) check(ctx context.Context) []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: warnLeftBehind, Name: "store",
+		Kind: warning.JobsLeftBehind, Name: "store",
 		Cause:  fmt.Sprintf("The pools are paused, because the job store has changed and %s still has the records of unfinished jobs.", old.Store),
 		Remedy: fmt.Sprintf("Run `magne-actors migrate %s`, and the pools continue. `magne-actors resume POOL` runs the jobs without their records.", c.dir),
 	}}

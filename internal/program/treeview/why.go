@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -71,7 +72,7 @@ func (w *why) warnings(n *supervisor.Node) {
 		pool, _, _ := strings.Cut(poolOf(n), "@")
 		for _, x := range supervisor.Warnings(w.root) {
 			about := pool
-			if x.Kind == "throttle_overruled" && n.Throttle != nil {
+			if x.Kind == warning.ThrottleOverruled && n.Throttle != nil {
 				about = n.Throttle.Name
 			}
 			if x.Name == about && !strings.HasPrefix(x.Kind, "schedule_") {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -159,7 +160,7 @@ func (w *why) ended(router *supervisor.Node) {
 		}
 	}
 	for _, x := range supervisor.Warnings(w.root) {
-		if x.Kind == "store_slow" && router.ID == "router:"+x.Name {
+		if x.Kind == warning.StoreSlow && router.ID == "router:"+x.Name {
 			return // that warning names the cause
 		}
 	}

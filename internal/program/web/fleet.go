@@ -35,7 +35,7 @@ type member struct {
 	Tone, Health string // Health is one word, such as "Degraded"
 	Note         string // a sentence that explains Health
 	Problems     []control.Problem
-	Warnings     []warning
+	Warnings     []warningView
 	More         int64 // problems and warnings that are not shown
 }
 
@@ -51,7 +51,7 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	if f.Fleet == nil {
 		return nil
 	}
-	v := &fleetView{Status: f.Fleet, onlySends: f.OnlySends, Warnings: listWarnings(r, f.Warnings, warning.onFleetView)}
+	v := &fleetView{Status: f.Fleet, onlySends: f.OnlySends, Warnings: listWarnings(r, f.Warnings, warningView.onFleetView)}
 	report := p.peers.latest()
 	if report == nil {
 		f.coming = true
@@ -65,7 +65,7 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	for i := range f.Pools {
 		if w := &f.Pools[i]; w.Throttle != nil {
 			t := v.add(w.Pool, w.Throttle)
-			t.Warned = t.Warned || len(selectWarnings(f.Warnings, func(one warning) bool { return one.onFleetView() && one.concerns(w) })) > 0
+			t.Warned = t.Warned || len(selectWarnings(f.Warnings, func(one warningView) bool { return one.onFleetView() && one.concerns(w) })) > 0
 		}
 	}
 	return v
@@ -105,7 +105,7 @@ func (m *member) report(h peerHealth, self bool) {
 		m.Tone = "warn"
 		m.Health = display.Quantity(n, "warning")
 	}
-	warnings := selectWarnings(h.warnings, func(w warning) bool { return !self || !w.onFleetView() })
+	warnings := selectWarnings(h.warnings, func(w warningView) bool { return !self || !w.onFleetView() })
 	if above := int64(len(h.warnings) - len(warnings)); above > 0 {
 		m.Note = display.Quantity(above, "warning") + display.Plural(above, " is", " are") + " shown at the top of this view."
 	}

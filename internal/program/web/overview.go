@@ -95,7 +95,7 @@ func (r poolRow) place() int {
 }
 
 func (p *Page) overview(f *frame, r *http.Request) any {
-	v := &overview{Warnings: listWarnings(r, f.Warnings, func(warning) bool { return true })}
+	v := &overview{Warnings: listWarnings(r, f.Warnings, func(warningView) bool { return true })}
 	for _, w := range f.ListedPools() {
 		v.Rows = append(v.Rows, rowOf(f, w))
 	}

@@ -49,7 +49,7 @@ func (p *Page) pool(f *frame, r *http.Request) any {
 	}
 	f.Title += ": " + w.Condition.Word()
 	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: eventRows(p.o.Source.Events.About(w.Pool))}
-	v.Warnings = listWarnings(r, f.Warnings, func(one warning) bool { return one.concerns(w) })
+	v.Warnings = listWarnings(r, f.Warnings, func(one warningView) bool { return one.concerns(w) })
 	v.Parts, v.Pager = p.treeRows(w, r)
 	return v
 }

@@ -32,7 +32,7 @@ type scheduleRow struct {
 func (p *Page) schedules(f *frame, r *http.Request) any {
 	f.Title = "Schedules"
 	v := &schedulesView{HasStore: p.o.Source.Jobs != nil}
-	v.Warnings = listWarnings(r, f.Warnings, func(w warning) bool { return w.About() == aboutSchedule })
+	v.Warnings = listWarnings(r, f.Warnings, func(w warningView) bool { return w.About() == aboutSchedule })
 	if f.Fleet == nil {
 		return v
 	}
@@ -48,7 +48,7 @@ func (p *Page) schedules(f *frame, r *http.Request) any {
 
 // scheduleTone returns the CSS class for the state of a schedule.
 func scheduleTone(s *fleet.ScheduleStatus, warnings []supervisor.Warning) string {
-	warned := slices.ContainsFunc(warnings, func(w supervisor.Warning) bool { return warning(w).is(aboutSchedule, s.Name) })
+	warned := slices.ContainsFunc(warnings, func(w supervisor.Warning) bool { return warningView(w).is(aboutSchedule, s.Name) })
 	switch {
 	case warned || s.State == fleet.ScheduleFailing:
 		return "warn"

@@ -106,7 +106,7 @@ func (r *taskRow) setHours(from time.Time, done, failed []int64) {
 }
 
 // TaskOf returns the row of the task that a warning is about, if the records show it as failing too.
-func (v *overview) TaskOf(w warning) *taskRow {
+func (v *overview) TaskOf(w warningView) *taskRow {
 	if v.Tasks == nil {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/internal/warning"
 )
 
 // probed reports what has become of the probe's test messages.
@@ -27,7 +28,7 @@ func (o *findings) probed(f *Facts) {
 	faults := r.DelayWarnings()
 	for _, w := range faults {
 		severity := Error
-		if w.Kind == probe.DelaysMissing {
+		if w.Kind == warning.DelaysMissing {
 			severity = Warning // another client may be declaring them just now
 		}
 		o.add(severity, "delays", "", w.Remedy, "%s", w.Cause)

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -119,7 +120,7 @@ func (b *Beat) Inspect(n *supervisor.Node) {
 	n.Detail = s.detail
 	if s.problem != "" {
 		n.Warnings = append(n.Warnings, supervisor.Warning{
-			Kind: "schedule_failing", Name: b.Role(), Cause: "Celery's beat sends no periodic tasks: " + s.problem + ".",
+			Kind: warning.ScheduleFailing, Name: b.Role(), Cause: "Celery's beat sends no periodic tasks: " + s.problem + ".",
 			Remedy: "Fix the cause; `magne-actors logs` has the details. Beat then starts by itself.",
 		})
 	}
