@@ -96,7 +96,7 @@ func Project() Rules {
 			Dir: "actors",
 			Files: []string{
 				"broker", "broker_connection", "broker_consumer", "broker_pump", "pool", "run", "router", "router_dispatch",
-				"router_ledger", "router_settle", "router_complete", "router_retry", "worker", "disposition",
+				"router_ledger", "router_settle", "router_complete", "router_retry", "worker", "worker_goroutines", "disposition",
 			},
 			Features: []string{
 				"record", "records", "recorded", "recording", "recorder", "store", "stored", "claim", "claimed", "lease", "leased",
