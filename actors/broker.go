@@ -8,7 +8,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 )
 
@@ -161,5 +160,3 @@ func closeSoon(f func(context.Context) error) {
 	defer cancel()
 	_ = f(ctx) // unsettled deliveries return to the queue even if closing fails
 }
-
-func isDone(c <-chan struct{}) bool { return chans.IsClosed(c) }

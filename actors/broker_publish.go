@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -41,7 +42,7 @@ type failedPrepare struct {
 // all other publications wait meanwhile. Requests made before a failure therefore get the same error
 // instead of trying again.
 func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish) error {
-	if m.consumer != nil && isDone(m.consumer.Done()) { // whoever receives the redelivery will publish the message
+	if m.consumer != nil && chans.IsClosed(m.consumer.Done()) { // whoever receives the redelivery will publish the message
 		return broker.ErrStale
 	}
 	if !m.delayed {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 // This file repairs a pool whose queue was deleted, and whose consumer the broker may have dropped silently.
@@ -71,7 +73,7 @@ func (b *brokerActor) onStarving(m *starving) {
 
 // replaceConsumer cancels the intake's consumer and subscribes again.
 func (b *brokerActor) replaceConsumer(in *intake, why error) {
-	if in.pool.isDraining() || isDone(in.consumer.Done()) {
+	if in.pool.isDraining() || chans.IsClosed(in.consumer.Done()) {
 		return
 	}
 	in.pool.log.Error("replacing a consumer that receives no messages", "queue", in.pool.Queue.Name, "tag", in.consumer.Tag(), "err", why)

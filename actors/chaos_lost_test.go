@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -142,10 +143,10 @@ type lateConsumer struct {
 }
 
 func (c *lateConsumer) Settle(tag uint64, v broker.Verdict) error {
-	if c.late.deaf.Load() && !isDone(c.Done()) {
+	if c.late.deaf.Load() && !chans.IsClosed(c.Done()) {
 		c.deaf.Store(true)
 	}
-	if c.deaf.Load() && !isDone(c.Done()) {
+	if c.deaf.Load() && !chans.IsClosed(c.Done()) {
 		c.late.swallowed.Add(1)
 		c.settled(1)
 		return nil

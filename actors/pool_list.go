@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -93,7 +94,7 @@ func (l *poolList) noteReady(ready chan struct{}) {
 	idle := func(p *pool) bool {
 		return p.health.consumer.Load().state != LiveConsuming && p.overrides.pauseOf(p) == nil
 	}
-	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
+	if !chans.IsClosed(ready) && !slices.ContainsFunc(l.all(), idle) {
 		close(ready)
 	}
 }

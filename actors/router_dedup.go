@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/poison"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
@@ -123,7 +124,7 @@ func (r *redeliveryCache) recall(x *run) (*jobCompletion, bool) {
 // about a cancelled consumer.
 func (r *redeliveryCache) findLost() {
 	for _, s := range r.memory.Consumers() {
-		if isDone(s.consumer.Done()) {
+		if chans.IsClosed(s.consumer.Done()) {
 			r.lost(s)
 		}
 	}

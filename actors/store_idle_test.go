@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
@@ -86,7 +87,7 @@ func TestOutageBetweenTwoChecksStopsThePoolsImmediately(t *testing.T) {
 func TestFirstRecordOnlyPoolStartsTheObserver(t *testing.T) {
 	withIdlePool(t, func(r *stepsRig) {
 		wait(idleFor)
-		r.want("the observer runs", isDone(r.system.records.observer.needed), false)
+		r.want("the observer runs", chans.IsClosed(r.system.records.observer.needed), false)
 		mux := handlers(map[string]task.HandlerFunc{"block": func(ctx context.Context, _ *task.Message) error {
 			<-ctx.Done()
 			return ctx.Err()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
@@ -80,7 +81,7 @@ func (b *observer) written(batch []jobrecord.Observation) {
 
 // startIfNeeded starts the periodic work when the first pool has RecordOnly. The caller holds storeMonitor.updating.
 func (b *observer) startIfNeeded() {
-	if !isDone(b.needed) && slices.ContainsFunc(b.pools.all(), func(p *pool) bool { return p.RecordOnly }) {
+	if !chans.IsClosed(b.needed) && slices.ContainsFunc(b.pools.all(), func(p *pool) bool { return p.RecordOnly }) {
 		close(b.needed)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/internal/osproc"
@@ -217,7 +218,7 @@ func (s *System) Run(ctx context.Context) error {
 	if !over {
 		early = d.awaitEnd()
 	}
-	if isDone(s.abort) {
+	if chans.IsClosed(s.abort) {
 		return ErrAborted
 	}
 	return errors.Join(err, early)

@@ -2,6 +2,8 @@ package actors
 
 import (
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
 const (
@@ -50,11 +52,11 @@ func (s drainer) run() (over bool, err error) {
 // finish waits for the running tasks of draining pools, and cancels those that take too long.
 func (s drainer) finish(pools []*pool, within time.Duration) (drainEnd, error) {
 	why, err := s.awaitDrained(pools, s.abort, within)
-	if why == drainLate && !isDone(s.abort) {
+	if why == drainLate && !chans.IsClosed(s.abort) {
 		s.cancelTasks(pools, ErrShutdown, gracefulCancelWait)
 		why, err = s.awaitDrained(pools, s.abort, 2*gracefulCancelWait)
 	}
-	if why == drainLate && isDone(s.abort) {
+	if why == drainLate && chans.IsClosed(s.abort) {
 		s.cancelTasks(pools, ErrAborted, forcedCancelWait)
 		why, err = s.awaitDrained(pools, nil, 2*forcedCancelWait)
 	}

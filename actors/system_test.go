@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -154,7 +155,7 @@ func holdsWhenIdle(holds func() bool) bool {
 func TestReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Pool{Mux: naps(time.Second)}, func(o *Options) { o.Dialer.(*fakebroker.Broker).Deny(errors.New("down")) })
-		if isDone(r.system.Ready()) {
+		if chans.IsClosed(r.system.Ready()) {
 			t.Error("ready without a broker")
 		}
 		r.broker.Deny(nil)
