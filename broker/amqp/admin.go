@@ -112,7 +112,7 @@ func (a *Admin) Blocked() string { return a.blocked }
 // Queue returns the message and consumer counts of an existing queue.
 func (a *Admin) Queue(ctx context.Context, name string) (Counts, error) {
 	var q amqp091.Queue
-	err := a.step(ctx, fmt.Sprintf("look at queue %q", name), func(ch *amqp091.Channel) (err error) {
+	err := a.step(ctx, newOperation(needsConfigure, "look at queue %q", name), func(ch *amqp091.Channel) (err error) {
 		q, err = ch.QueueDeclarePassive(name, false, false, false, false, nil)
 		return err
 	})
@@ -127,7 +127,7 @@ func (a *Admin) Declare(ctx context.Context, spec QueueSpec) (Counts, error) {
 		return Counts{}, fmt.Errorf("amqp: arguments of queue %q: %w", spec.Name, err)
 	}
 	var q amqp091.Queue
-	err = a.step(ctx, fmt.Sprintf("declare queue %q", spec.Name), func(ch *amqp091.Channel) (err error) {
+	err = a.step(ctx, declaring(aQueue, spec.Name), func(ch *amqp091.Channel) (err error) {
 		q, err = ch.QueueDeclare(spec.Name, spec.Durable, spec.AutoDelete, false, false, args)
 		return err
 	})
@@ -141,7 +141,7 @@ func (a *Admin) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool)
 	if _, err := a.Queue(ctx, name); err != nil {
 		return 0, err
 	}
-	err = a.step(ctx, fmt.Sprintf("delete queue %q", name), func(ch *amqp091.Channel) (err error) {
+	err = a.step(ctx, newOperation(needsConfigure, "delete queue %q", name), func(ch *amqp091.Channel) (err error) {
 		messages, err = ch.QueueDelete(name, ifUnused, ifEmpty, false)
 		return err
 	})
@@ -157,7 +157,7 @@ func refusesConditions(reply *amqp091.Error) bool {
 // Purge removes the ready messages of a queue and returns their number. Unsettled deliveries are not
 // removed.
 func (a *Admin) Purge(ctx context.Context, name string) (messages int, err error) {
-	err = a.step(ctx, fmt.Sprintf("purge queue %q", name), func(ch *amqp091.Channel) (err error) {
+	err = a.step(ctx, newOperation(needsRead, "purge queue %q", name), func(ch *amqp091.Channel) (err error) {
 		messages, err = ch.QueuePurge(name, false)
 		return err
 	})
@@ -165,7 +165,7 @@ func (a *Admin) Purge(ctx context.Context, name string) (messages int, err error
 }
 
 // step calls try and translates its error with explain.
-func (a *Admin) step(ctx context.Context, what string, f func(*amqp091.Channel) error) error {
+func (a *Admin) step(ctx context.Context, what operation, f func(*amqp091.Channel) error) error {
 	return a.explain(what, a.try(ctx, f))
 }
 
@@ -186,7 +186,7 @@ func (a *Admin) try(ctx context.Context, f func(*amqp091.Channel) error) error {
 }
 
 // explain adds the name of the operation to err, and wraps the matching sentinel error.
-func (a *Admin) explain(what string, err error) error {
+func (a *Admin) explain(what operation, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -88,7 +88,7 @@ func (a *applier) run(t broker.Topology) error {
 // PRECONDITION_FAILED, so exists has to confirm that the object is there.
 func (a *applier) accept(err error, exists func(*amqp091.Channel) error) error {
 	reply, refused := errors.AsType[*broker.ReplyError](err)
-	if !a.lenient || !refused || reply.Code != amqp091.PreconditionFailed || a.step("check", exists) != nil {
+	if !a.lenient || !refused || reply.Code != amqp091.PreconditionFailed || a.step(newOperation(needsConfigure, "check"), exists) != nil {
 		return err
 	}
 	if _, logged := a.s.accepted.LoadOrStore(reply.Text, true); !logged {
@@ -100,7 +100,7 @@ func (a *applier) accept(err error, exists func(*amqp091.Channel) error) error {
 }
 
 // step runs one declaration. If the broker refuses it, the broker also closes the channel.
-func (a *applier) step(what string, f func(*amqp091.Channel) error) error {
+func (a *applier) step(what operation, f func(*amqp091.Channel) error) error {
 	if err := a.ctx.Err(); err != nil {
 		return fmt.Errorf("amqp: %s: %w", what, err)
 	}
@@ -123,7 +123,7 @@ func (a *applier) exchange(x *broker.Exchange) error {
 	if err != nil {
 		return fmt.Errorf("amqp: arguments of exchange %q: %w", x.Name, err)
 	}
-	return a.step(fmt.Sprintf("declare exchange %q", x.Name), func(ch *amqp091.Channel) error {
+	return a.step(declaring(anExchange, x.Name), func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclare(x.Name, x.Kind, x.Durable, x.AutoDelete, x.Internal, false, args)
 	})
 }
@@ -144,7 +144,7 @@ func (a *applier) queue(q *broker.Queue) error {
 	if err := a.creator.create(q, args); err != nil {
 		return err
 	}
-	return a.step(fmt.Sprintf("declare queue %q", q.Name), func(ch *amqp091.Channel) error {
+	return a.step(declaring(aQueue, q.Name), func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, q.Exclusive, false, args)
 		return err
 	})
@@ -156,18 +156,18 @@ func (a *applier) bind(b *broker.Binding) error {
 		return fmt.Errorf("amqp: arguments of a binding of exchange %q: %w", b.Exchange, err)
 	}
 	if b.ToExchange != "" {
-		return a.step(fmt.Sprintf("bind exchange %q to exchange %q with key %q", b.ToExchange, b.Exchange, b.Key), func(ch *amqp091.Channel) error {
+		return a.step(newOperation(needsWriteAndRead, "bind exchange %q to exchange %q with key %q", b.ToExchange, b.Exchange, b.Key), func(ch *amqp091.Channel) error {
 			return ch.ExchangeBind(b.ToExchange, b.Key, b.Exchange, false, args)
 		})
 	}
-	return a.step(fmt.Sprintf("bind queue %q to exchange %q with key %q", b.Queue, b.Exchange, b.Key), func(ch *amqp091.Channel) error {
+	return a.step(newOperation(needsWriteAndRead, "bind queue %q to exchange %q with key %q", b.Queue, b.Exchange, b.Key), func(ch *amqp091.Channel) error {
 		return ch.QueueBind(b.Queue, b.Key, b.Exchange, false, args)
 	})
 }
 
 // classifyDeclare is like classify, but its advice is for callers that declare a topology without
 // consuming from it.
-func classifyDeclare(what string, err error) error {
+func classifyDeclare(what operation, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -180,7 +180,7 @@ func classifyDeclare(what string, err error) error {
 		return fmt.Errorf("amqp: %s: %w: %s; declare it first", what, broker.ErrTopology, errorText(err))
 	case amqp091.PreconditionFailed, amqp091.CommandInvalid:
 		advice := "correct the declaration"
-		if isConflict(reply) && namesOwnObject(what) {
+		if isConflict(reply) && what.isOwn {
 			advice = "it exists with other arguments: delete it when it is not in use"
 		} else if isConflict(reply) {
 			advice = "it exists with other arguments: declare it with those, or choose another name"

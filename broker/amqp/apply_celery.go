@@ -88,7 +88,7 @@ func (a *applier) tolerate(r role, err error, exists func(*amqp091.Channel) erro
 		return fmt.Errorf("amqp: Celery needs 28 delay queues before any job runs, or retries would be lost: %w", err)
 	case !forbidden:
 		return err
-	case exists != nil && broker.ErrorCode(a.step("check", exists)) == amqp091.NotFound:
+	case exists != nil && broker.ErrorCode(a.step(newOperation(needsConfigure, "check"), exists)) == amqp091.NotFound:
 		return err
 	}
 	// Some versions of RabbitMQ refuse the check too. A retry then fails with an error if the exchange is missing.

@@ -45,7 +45,7 @@ func (a *Admin) LookQueue(ctx context.Context, want QueueSpec) (Seen, error) {
 		return Seen{}, fmt.Errorf("amqp: arguments of queue %q: %w", want.Name, err)
 	}
 	var seen Seen
-	what := fmt.Sprintf("look at queue %q", want.Name)
+	what := newOperation(needsConfigure, "look at queue %q", want.Name)
 	err = a.try(ctx, func(ch *amqp091.Channel) error {
 		q, err := ch.QueueDeclarePassive(want.Name, want.Durable, want.AutoDelete, false, false, nil)
 		seen.Ready = q.Messages
@@ -67,14 +67,14 @@ func (a *Admin) LookExchange(ctx context.Context, want broker.Exchange) (Seen, e
 	err = a.try(ctx, func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclarePassive(want.Name, want.Kind, want.Durable, false, false, false, nil)
 	})
-	return a.compare(ctx, fmt.Sprintf("look at exchange %q", want.Name), Seen{}, err, func(ch *amqp091.Channel) error {
+	return a.compare(ctx, newOperation(needsConfigure, "look at exchange %q", want.Name), Seen{}, err, func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclare(want.Name, want.Kind, want.Durable, false, false, false, args)
 	})
 }
 
 // compare determines the Presence of an object. exists is the result of a passive declaration. If the
 // object exists, compare calls declare to check its settings.
-func (a *Admin) compare(ctx context.Context, what string, seen Seen, exists error, declare func(*amqp091.Channel) error) (Seen, error) {
+func (a *Admin) compare(ctx context.Context, what operation, seen Seen, exists error, declare func(*amqp091.Channel) error) (Seen, error) {
 	err := exists
 	if err == nil {
 		seen.Exists = true
@@ -111,7 +111,7 @@ func (a *Admin) DeclareExchange(ctx context.Context, e broker.Exchange) error {
 	if err != nil {
 		return fmt.Errorf("amqp: arguments of exchange %q: %w", e.Name, err)
 	}
-	return a.step(ctx, fmt.Sprintf("declare exchange %q", e.Name), func(ch *amqp091.Channel) error {
+	return a.step(ctx, declaring(anExchange, e.Name), func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclare(e.Name, e.Kind, e.Durable, false, false, false, args)
 	})
 }
@@ -119,10 +119,10 @@ func (a *Admin) DeclareExchange(ctx context.Context, e broker.Exchange) error {
 // Bind creates bindings in order on one channel, and stops at the first one that the broker refuses.
 // It returns how many succeeded. Existing bindings are left unchanged.
 func (a *Admin) Bind(ctx context.Context, list []broker.Binding) (made int, err error) {
-	what := "bind"
+	what := newOperation(needsWriteAndRead, "bind")
 	err = a.try(ctx, func(ch *amqp091.Channel) error {
 		for _, b := range list {
-			what = fmt.Sprintf("bind %q to exchange %q with key %q", b.Destination(), b.Exchange, b.Key)
+			what = newOperation(needsWriteAndRead, "bind %q to exchange %q with key %q", b.Destination(), b.Exchange, b.Key)
 			args, err := toTable(b.Args)
 			if err != nil {
 				return err

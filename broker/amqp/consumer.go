@@ -161,7 +161,7 @@ func (c *consumer) start() error {
 		err = c.each(c.channels[1:], c.subscribe)
 	}
 	if err != nil {
-		return classify(fmt.Sprintf("consume %q", c.queue), err)
+		return classify(newOperation(needsRead, "consume %q", c.queue), err)
 	}
 	return nil
 }

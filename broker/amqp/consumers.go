@@ -13,7 +13,7 @@ func (s *session) QueueCounts(ctx context.Context, queue string) (ready, consume
 	var found amqp091.Queue
 	result := make(chan error, 1) // amqp091-go's calls take no context
 	err = s.spawn(func() {
-		result <- s.explain(declaration{s: s}.step(fmt.Sprintf("check queue %q", queue), func(ch *amqp091.Channel) error {
+		result <- s.explain(declaration{s: s}.step(newOperation(needsConfigure, "check queue %q", queue), func(ch *amqp091.Channel) error {
 			q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
 			found = q
 			return err

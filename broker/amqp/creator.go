@@ -39,7 +39,7 @@ func (c *creator) create(q *broker.Queue, args amqp091.Table) error {
 	if q.Exclusive || !c.s.connection.isRabbitMQ() || !c.tried && !c.isMissing(q.Name) {
 		return nil
 	}
-	what := fmt.Sprintf("declare queue %q", q.Name)
+	what := declaring(aQueue, q.Name)
 	// The setting cannot change until the node restarts, which ends the session.
 	if denial := c.s.transientDenial.Load(); denial != nil && !q.Durable && c.isMissing(q.Name) {
 		return featureDenied(what, denial)
@@ -71,7 +71,7 @@ func (c *creator) create(q *broker.Queue, args amqp091.Table) error {
 }
 
 func (c *creator) isMissing(queue string) bool {
-	err := declaration{s: c.s}.step("check queue", func(ch *amqp091.Channel) error {
+	err := declaration{s: c.s}.step(newOperation(needsConfigure, "check queue"), func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
 		return err
 	})

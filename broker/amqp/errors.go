@@ -58,8 +58,8 @@ func isExclusiveUse(reply *amqp091.Error) bool {
 }
 
 // classify wraps an error from a declaration or basic.consume with the matching sentinel error, and
-// adds advice. what names the operation and its object. The result always includes the broker's text.
-func classify(what string, err error) error {
+// adds advice. The result always includes the broker's text.
+func classify(what operation, err error) error {
 	reply, ok := replyOf(err)
 	if !ok {
 		return fmt.Errorf("amqp: %s: %w", what, err)
@@ -89,17 +89,14 @@ func classify(what string, err error) error {
 	return &taggedError{fmt.Errorf("amqp: %s: %w: %w%s", what, sentinel, toReplyError(reply), advice), broker.ErrChannelClosed}
 }
 
-// namesOwnObject reports whether an operation concerns one of the runtime's own queues or exchanges.
-func namesOwnObject(what string) bool { return strings.Contains(what, `"`+ownPrefix) }
-
 // useExisting names the setting for a queue that another application has declared.
 const useExisting = "declare: existing (broker.DeclareExisting in Go)"
 
 // missingHint returns advice for a missing queue or exchange. One that belongs to another application must
 // not be created with our arguments, because that application's own declaration would then fail.
-func missingHint(what string) string {
+func missingHint(what operation) string {
 	const apply = "run `magne-actors topology apply` to create it"
-	if namesOwnObject(what) {
+	if what.isOwn {
 		return "; " + apply
 	}
 	return "; if another application declares it, start that application; otherwise " + apply
@@ -110,15 +107,15 @@ func missingHint(what string) string {
 func isConflict(reply *amqp091.Error) bool { return strings.Contains(reply.Reason, "inequivalent arg") }
 
 // conflictHint returns advice for the reply PRECONDITION_FAILED.
-func conflictHint(what string, reply *amqp091.Error) string {
+func conflictHint(what operation, reply *amqp091.Error) string {
 	switch {
-	case !isConflict(reply) && strings.HasPrefix(what, "declare queue"):
+	case !isConflict(reply) && what.declares == aQueue:
 		return "; correct the pool's queue_arguments or durable, or set x-queue-type in queue_arguments to a type that supports them"
 	case !isConflict(reply):
 		return ""
 	}
 	setting := useExisting
-	if strings.HasPrefix(what, "declare exchange") { // the queue may not exist yet
+	if what.declares == anExchange { // the queue may not exist yet
 		setting = "declare: passive, run `magne-actors topology apply`"
 	}
 	advice := "; it exists with other arguments: to use it as it is, give the pool " + setting + ", and reload or restart the instance"
@@ -144,7 +141,7 @@ func mayBeClusterNotFormed(reply *amqp091.Error) bool {
 
 // notCreated returns the error for a missing queue that the broker does not create, although the
 // declaration is valid and permitted.
-func notCreated(what string, reply *amqp091.Error) error {
+func notCreated(what operation, reply *amqp091.Error) error {
 	advice := "see the broker's log"
 	switch {
 	case isQueueLimit(reply):
@@ -155,24 +152,13 @@ func notCreated(what string, reply *amqp091.Error) error {
 	return &taggedError{fmt.Errorf("amqp: %s: the broker does not create it: %w; %s", what, toReplyError(reply), advice), broker.ErrTopology}
 }
 
-// permissionHint returns advice that names the permission needed for a refused operation, based on
-// the first word of what. RabbitMQ up to 3.x does not say which permission is missing.
-func permissionHint(what string) string {
-	verb, _, _ := strings.Cut(what, " ")
-	var permission string
-	switch verb {
-	case "consume", "peek", "take", "get", "purge", "read":
-		permission = "read"
-	case "declare", "delete", "look", "check":
-		permission = "configure"
-	case "publish", "write":
-		permission = "write"
-	case "bind":
-		permission = "write (on what is bound) and read (on the exchange)"
-	default:
+// permissionHint returns advice that names the permission needed for a refused operation. RabbitMQ up to 3.x
+// does not say which permission is missing.
+func permissionHint(what operation) string {
+	if what.permission == needsNothing {
 		return ""
 	}
-	return "; the user needs the permission " + permission + " for that name: `magne-actors topology permissions` prints what each kind of user needs"
+	return "; the user needs the permission " + string(what.permission) + " for that name: `magne-actors topology permissions` prints what each kind of user needs"
 }
 
 // toReplyError converts amqp091-go's error type to that of package broker.

@@ -75,11 +75,36 @@ func TestClassify(t *testing.T) {
 		{amqp091.Error{Code: 405, Server: true}, nil},
 		{amqp091.Error{Code: 404, Server: false}, nil},
 	} {
-		err := classify("declare", &c.reply)
+		err := classify(declaring(aQueue, "q"), &c.reply)
 		for _, meaning := range []error{broker.ErrTopology, broker.ErrForbidden} {
 			if errors.Is(err, meaning) != (meaning == c.want) { //nolint:errorlint // the very value is compared
 				t.Errorf("%+v: got %v, want %v", c.reply, err, c.want)
 			}
+		}
+	}
+}
+
+func TestAdviceDependsOnTheOperationAndNotOnItsWording(t *testing.T) {
+	refused := amqp091.Error{Code: amqp091.AccessRefused, Server: true}
+	missing := amqp091.Error{Code: amqp091.NotFound, Server: true}
+	invalid := amqp091.Error{Code: amqp091.PreconditionFailed, Server: true}
+	conflict := amqp091.Error{Code: amqp091.PreconditionFailed, Server: true, Reason: "inequivalent arg 'durable'"}
+	for _, c := range []struct {
+		what  operation
+		reply amqp091.Error
+		want  string
+	}{
+		{newOperation(needsRead, "renew the consumer of %q", "q"), refused, "; the user needs the permission read for"},
+		{newOperation(needsWriteAndRead, "check %q", "q"), refused, "; the user needs the permission write (on what is bound)"},
+		{declaring(aQueue, "q"), refused, "; the user needs the permission configure for"},
+		{declaring(aQueue, "q"), missing, "; if another application declares it"},
+		{newOperation(needsWriteAndRead, "bind %q to %q", "q", ownPrefix+"deliver"), missing, "; run `magne-actors topology apply`"},
+		{declaring(aQueue, "q"), invalid, "; correct the pool's queue_arguments"},
+		{declaring(aQueue, "q"), conflict, "give the pool declare: existing"},
+		{declaring(anExchange, "x"), conflict, "give the pool declare: passive"},
+	} {
+		if got := classify(c.what, &c.reply).Error(); !strings.Contains(got, c.want) {
+			t.Errorf("got %q, want it to contain %q", got, c.want)
 		}
 	}
 }

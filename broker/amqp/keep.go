@@ -180,7 +180,7 @@ func (k *keeper) endTrial(trial time.Duration) {
 		return
 	}
 	name := "magne.v1.unused." + rand.Text()
-	err := declaration{s: k.s}.step("declare the test queue", func(ch *amqp091.Channel) error {
+	err := declaration{s: k.s}.step(newOperation(needsConfigure, "declare the test queue"), func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare(name, false, false, true, false, nil)
 		return err
 	})
@@ -193,7 +193,7 @@ func (k *keeper) endTrial(trial time.Duration) {
 
 // checkTestQueue records whether the test queue still exists. The check counts as use of the queue.
 func (k *keeper) checkTestQueue(trial time.Duration) {
-	err := declaration{s: k.s}.step("check the test queue", func(ch *amqp091.Channel) error {
+	err := declaration{s: k.s}.step(newOperation(needsConfigure, "check the test queue"), func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclarePassive(k.test, false, false, true, false, nil)
 		return err
 	})

@@ -81,7 +81,7 @@ func (a *Admin) declareLock(ctx context.Context, name string, timeout time.Durat
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		err := a.step(ctx, "lock a queue", func(ch *amqp091.Channel) error {
+		err := a.step(ctx, newOperation(needsConfigure, "lock a queue"), func(ch *amqp091.Channel) error {
 			_, err := ch.QueueDeclare(name, false, false, true, false, amqp091.Table{"x-queue-type": "classic"})
 			return err
 		})

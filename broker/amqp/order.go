@@ -72,7 +72,7 @@ func (c *consumer) awaitDeliveries(ctx context.Context) {
 func (c *consumer) hasBacklog(ctx context.Context) bool {
 	var q amqp091.Queue
 	err := c.callWithContext(ctx, func() error {
-		return declaration{s: c.s}.step("count the messages", func(ch *amqp091.Channel) (err error) {
+		return declaration{s: c.s}.step(newOperation(needsConfigure, "count the messages"), func(ch *amqp091.Channel) (err error) {
 			q, err = ch.QueueDeclarePassive(c.queue, false, false, false, false, nil)
 			return err
 		})

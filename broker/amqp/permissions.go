@@ -76,7 +76,7 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 	case err == nil:
 		return Unclear, "the broker unexpectedly accepted the test request", nil
 	case !isReply:
-		return Unclear, "", a.explain("check the permission "+r.String(), err)
+		return Unclear, "", a.explain(operation{text: "check the permission " + r.String()}, err)
 	case reply.Code == amqp091.AccessRefused && !isExclusiveUse(reply):
 		return Refused, errorText(err), nil
 	case reply.Code == amqp091.PreconditionFailed, reply.Code == amqp091.NotFound, isExclusiveUse(reply):

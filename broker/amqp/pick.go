@@ -25,7 +25,7 @@ func (a *Admin) Pick(ctx context.Context, queue string, ids []string) (*Taking, 
 	}
 	t.picked = true
 	if err := t.pick(ids); err != nil {
-		err = t.failed("look at", err)
+		err = t.failed(newOperation(needsConfigure, "look at queue %q", t.queue), err)
 		t.unlock()
 		t.release()
 		return nil, err

@@ -45,7 +45,7 @@ func (c *consumer) renewNext() bool {
 	each := (credit + len(c.channels) - 1) / len(c.channels)
 	err := c.each(c.channels, func(l *consumerChannel) error { return c.renewChannel(l, min(each, l.prefetch)) })
 	if err != nil {
-		c.terminate(classify(fmt.Sprintf("renew the consumer of %q", c.queue), err))
+		c.terminate(classify(newOperation(needsRead, "renew the consumer of %q", c.queue), err))
 	}
 	return true
 }

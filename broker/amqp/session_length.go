@@ -15,7 +15,7 @@ func (s *session) QueueLength(ctx context.Context, name string) (int, error) {
 	var q amqp091.Queue
 	result := make(chan error, 1) // amqp091-go's calls take no context
 	err := s.spawn(func() {
-		result <- declaration{s: s}.step("check queue", func(ch *amqp091.Channel) (err error) {
+		result <- declaration{s: s}.step(newOperation(needsConfigure, "check queue"), func(ch *amqp091.Channel) (err error) {
 			q, err = ch.QueueDeclarePassive(name, false, false, false, false, nil)
 			return err
 		})

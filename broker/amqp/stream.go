@@ -27,7 +27,7 @@ func (d declaration) isStream() bool {
 	if !d.s.connection.isRabbitMQ() {
 		return false
 	}
-	err := d.step("check the type", func(ch *amqp091.Channel) error { return askRead(ch, d.q.Name) })
+	err := d.step(newOperation(needsRead, "check the type"), func(ch *amqp091.Channel) error { return askRead(ch, d.q.Name) })
 	return err != nil && strings.Contains(err.Error(), "of queue type rabbit_stream_queue")
 }
 

@@ -104,7 +104,7 @@ func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 	if err != nil {
 		t.unlock()
 		t.release()
-		return nil, t.failed("look at", err)
+		return nil, t.failed(newOperation(needsConfigure, "look at queue %q", t.queue), err)
 	}
 	if t.Ready > 0 {
 		if err := t.prepare(); err != nil {
@@ -174,7 +174,7 @@ func (t *Taking) ahead() int {
 // fetch receives n messages through a short-lived consumer. It receives fewer if other consumers have
 // taken the rest or they have expired.
 func (t *Taking) fetch(n int) error {
-	what := "get messages of"
+	what := newOperation(needsRead, "get messages of queue %q", t.queue)
 	if err := t.ch.Qos(n, 0, false); err != nil {
 		return t.failed(what, err)
 	}
@@ -243,7 +243,7 @@ func (t *Taking) get() error {
 	}
 	d, ok, err := t.ch.Get(t.queue, false)
 	if err != nil {
-		return t.failed("get a message of", err)
+		return t.failed(newOperation(needsRead, "get a message of queue %q", t.queue), err)
 	}
 	t.unconfirmedAcks = 0
 	if ok {
@@ -295,7 +295,7 @@ func (t *Taking) Ack(tag uint64) error {
 // are held.
 func (t *Taking) ack(list ...uint64) error {
 	if err := t.ch.Ack(list[len(list)-1], len(list) > 1); err != nil {
-		return t.failed("ack a message of", err)
+		return t.failed(newOperation(needsNothing, "ack a message of queue %q", t.queue), err)
 	}
 	for _, tag := range list {
 		t.held.remove(tag)
@@ -339,14 +339,14 @@ func (t *Taking) Close() error {
 		err = t.ch.Close() // waits until the broker has processed all earlier commands
 	}
 	if err != nil {
-		return t.failed("put messages back in", err)
+		return t.failed(newOperation(needsNothing, "put messages back in queue %q", t.queue), err)
 	}
 	return notCopied
 }
 
-func (t *Taking) failed(what string, err error) error {
+func (t *Taking) failed(what operation, err error) error {
 	if t.ctx.Err() != nil {
 		err = context.Cause(t.ctx)
 	}
-	return t.admin.explain(fmt.Sprintf("%s queue %q", what, t.queue), err)
+	return t.admin.explain(what, err)
 }

@@ -38,7 +38,7 @@ func deniesTransient(reply *amqp091.Error) bool {
 
 // featureDenied is the error for a reply for which deniesFeature is true. It shows only the
 // first line of the reply: the rest is a general text, cut off after 255 bytes.
-func featureDenied(what string, reply *amqp091.Error) error {
+func featureDenied(what operation, reply *amqp091.Error) error {
 	text, _, _ := strings.Cut(reply.Reason, "\n")
 	if !deniesTransient(reply) {
 		feature := deprecatedFeature.FindStringSubmatch(reply.Reason)[1]
