@@ -1,8 +1,8 @@
 // Command magne-actors consumes jobs from its embedded broker or from RabbitMQ and runs them under a
 // supervision tree. `magne-actors --help` lists its commands.
 //
-// root.go assembles the commands. They are in packages below internal, which handle only flags and
-// output:
+// root.go assembles the commands. They are in packages below internal, with the code that only commands
+// need. Whatever an instance or the web UI also needs is in internal/program at the root of the module.
 //
 //   - runcmd: run, celery, dramatiq and broker
 //   - instancecmd: commands that inspect or change a running instance
