@@ -20,11 +20,11 @@ step() { # COMMAND...
 # failures FILE: prints the first lines of each failed test, or else the end of the output.
 failures() {
 	if grep -aqE '^(--- FAIL|panic:|fatal error:)' "$1"; then
-		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |SKIPPED:|FAILED:)'
+		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |Progress:|SKIPPED:|FAILED:)'
 		grep -a -A 8 '^testenv: the shared RabbitMQ' "$1"
 		grep -a '^FAILED:' "$1"
 	else
-		grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 40
+		grep -avE '^(ok |Progress:|SKIPPED:)' "$1" | tail -n 40
 	fi | cut -c 1-300 || true
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+const modulePath = "github.com/magne-actors/magne-actors"
+
 // The folders of the two modules.
 const (
 	mainModule = "."
@@ -47,6 +49,13 @@ func plan(packages []pkg) []command {
 		commands[i].packages = append(commands[i].packages, p.path)
 	}
 	return slices.DeleteFunc(commands, func(c command) bool { return len(c.packages) == 0 })
+}
+
+func countPackages(commands []command) (n int) {
+	for _, c := range commands {
+		n += len(c.packages)
+	}
+	return n
 }
 
 // planRemaining returns a command for each package with tests that have not run yet. Packages with

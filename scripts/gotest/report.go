@@ -24,6 +24,8 @@ type report struct {
 	skipped map[string][]string            // the names of skipped tests, by reason
 	results []result
 
+	progress progress
+
 	crashes map[string]string // the crashLine of each failed package
 }
 
@@ -31,6 +33,7 @@ func newReport(out io.Writer, verbose bool) *report {
 	return &report{
 		out: out, verbose: verbose,
 		pending: map[string]map[string][]string{}, skipped: map[string][]string{}, crashes: map[string]string{},
+		progress: progress{running: map[string]bool{}},
 	}
 }
 
@@ -57,8 +60,9 @@ func (r *report) read(events io.Reader) {
 func (r *report) handle(e event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.progress.note(e.result)
 	switch {
-	case e.Action == "pass" || e.Action == "fail" || e.Action == "skip":
+	case e.isEnd():
 		r.end(e.result)
 	case e.Package == "": // from the compiler
 		fmt.Fprint(r.out, e.Output)

@@ -17,6 +17,8 @@ type result struct {
 	Test    string
 }
 
+func (r result) isEnd() bool { return r.Action == "pass" || r.Action == "fail" || r.Action == "skip" }
+
 // readResults reads a file with one JSON object for each result. A missing file has no results.
 func readResults(file string) ([]result, error) {
 	text, err := os.ReadFile(file)
