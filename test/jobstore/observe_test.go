@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-func observe(t *testing.T, s *store.Store, all ...durable.Observation) {
+func observe(t *testing.T, s *store.Store, all ...jobrecord.Observation) {
 	t.Helper()
 	if err := s.Runtime(private.Access{}).Observe(t.Context(), all); err != nil {
 		t.Fatal(err)
