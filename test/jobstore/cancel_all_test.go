@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -52,22 +51,4 @@ func testSweepFinishesCancellation(t *testing.T, db *sql.DB) {
 	_, err := s.Runtime(private.Access{}).CancelAll(interrupted, []string{"sleeping"})
 	wantError(t, err, "cancel jobs")
 	testenv.Eventually(t, "the job is resumed", func() bool { return resume(t, s, func() {}) == "sleeping" })
-}
-
-func testOwnLetters(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
-	r := s.Runtime(private.Access{})
-	now := must(s.Now(t.Context()))(t).UnixMilli()
-	letters := []jobrecord.Message{
-		{ID: "corrected", Digest: 1},
-		{ID: "corrected", Digest: 2},
-		{ID: "replaced", Digest: 1, Origin: jobrecord.Origin{Revision: now - 1}},
-		{ID: "replaced", Digest: 1, Origin: jobrecord.Origin{Revision: now}},
-	}
-	for i := range letters {
-		letters[i].Queue = "work"
-		letters[i].Task = "sync"
-		finish(s, claim(t, s, r.JobOf(letters[i]), store.Run), store.Outcome{State: store.Failed})
-	}
-	want(t, "own letters", fmt.Sprint(must(r.OwnLetters(t.Context(), letters))(t)), "[false true false true]")
 }

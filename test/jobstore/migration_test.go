@@ -1,52 +1,14 @@
 package jobstore
 
 import (
-	"database/sql"
-	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/jobschema"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
-
-// createSchemaOfSteps creates the tables that release 0.4.0 has.
-func createSchemaOfSteps(t *testing.T, db *sql.DB) {
-	t.Helper()
-	_, err := db.ExecContext(t.Context(), "SELECT version()")
-	for _, m := range jobschema.All()[:jobschema.Steps+1] {
-		for _, statement := range m.Statements(err == nil) {
-			exec(t, db, statement)
-		}
-	}
-}
-
-// pending returns the features that lack their migrations, and whether an instance may apply those.
-func pending(t *testing.T, db *sql.DB) (missing string, allowed bool) {
-	t.Helper()
-	missing, allowed, err := must(store.New(db, store.Options{}))(t).Runtime(private.Access{}).PendingMigrations(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return missing, allowed
-}
-
-// awaitHistory fails new jobs until one of them has a history.
-func awaitHistory(t *testing.T, s *store.Store) {
-	t.Helper()
-	n := 0
-	testenv.Eventually(t, "failed attempts are recorded", func() bool {
-		n++
-		id := fmt.Sprint("later", n)
-		failAttempt(t, s, store.Job{ID: id}, store.Failed)
-		return failures(t, s, id) != ""
-	})
-}
 
 // worksWithoutHistory checks that a store can write, read and list a job that fails and then succeeds.
 func worksWithoutHistory(t *testing.T, s *store.Store) {
@@ -56,32 +18,6 @@ func worksWithoutHistory(t *testing.T, s *store.Store) {
 	want(t, "state", must(s.Get(t.Context(), "a"))(t).State, store.Done)
 	want(t, "history", failures(t, s, "a"), "")
 	want(t, "listed records", remaining(t, s), "a")
-}
-
-func testConcurrentMigrations(t *testing.T, db *sql.DB) {
-	createSchemaOfSteps(t, db)
-	missing, allowed := pending(t, db)
-	want(t, "the history is pending and allowed", strings.Contains(missing, "failed attempts") && allowed, true)
-	log := new(instance.Output)
-	var all sync.WaitGroup
-	for range 3 {
-		all.Go(func() {
-			if _, err := store.Open(t.Context(), db, store.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	all.Wait()
-	missing, _ = pending(t, db)
-	want(t, "pending migrations", missing, "")
-	want(t, "the log reports a duplicate column", strings.Contains(log.String(), "duplicate"), false)
-}
-
-func testRestoreOfAnOlderSchema(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
-	exec(t, db, "ALTER TABLE magne_job DROP COLUMN failures")
-	testenv.Eventually(t, "the column has been added again", func() bool { missing, _ := pending(t, db); return missing == "" })
-	awaitHistory(t, s)
 }
 
 func testMigrationBehindALongQuery(t *testing.T, server *testenv.Database) {

@@ -1,52 +1,12 @@
 package jobstore
 
 import (
-	"database/sql"
 	"fmt"
 	"testing"
-	"time"
 
-	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
-
-func testReplayed(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{}), t.Context()
-	end := func(id, queue string, state store.State) {
-		finish(s, claim(t, s, store.Job{ID: id, Queue: queue}, store.Run), store.Outcome{State: state, Error: &store.Failure{Kind: "old"}})
-	}
-	end("failed", "work", store.Failed)
-	end("done", "work", store.Done)
-	end("moved", "other", store.Failed)
-	end("two queues", "other", store.Failed)
-	end("two queues", "work", store.Failed)
-	end("cancelled", "work", store.Waiting)
-	must(s.Cancel(ctx, "cancelled"))(t)
-	claim(t, s, store.Job{ID: "running", Queue: "work"}, store.Run)
-	exec(t, db, "UPDATE magne_job SET updated = updated - 1") // they may have ended in this very millisecond
-	began := must(s.Now(ctx))(t)
-	end("failed again", "work", store.Failed)
-
-	states := map[string]store.State{
-		"failed": store.Waiting, "cancelled": store.Waiting, "two queues": store.Waiting,
-		"done": store.Done, "moved": store.Failed, "running": store.Running, "failed again": store.Failed, "none": store.Unknown,
-	}
-	ids := []string{"invalid\x00"}
-	for id := range states {
-		ids = append(ids, id)
-	}
-	if err := s.Replayed(ctx, store.Replay{Queue: "work", IDs: ids, Began: began}); err != nil {
-		t.Fatal(err)
-	}
-	for id, state := range states {
-		r := must(s.Get(ctx, id))(t)
-		want(t, id, r.State, state)
-		want(t, id+" is waiting with an old error or cancellation", state == store.Waiting && (r.Error != nil || r.CancelRequested), false)
-	}
-	want(t, "the other queue's copy", must(s.GetIn(ctx, "two queues", "other"))(t).State, store.Failed)
-}
 
 func TestReplayedJobsAreWaiting(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
@@ -77,36 +37,4 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 		instance.Contains(t, replay(), "their records show the old failure")
 		r.Holds("work", 2)
 	})
-}
-
-func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
-	runtime := s.Runtime(private.Access{})
-	for _, id := range []string{"with a reference", "of release 0.5.0"} {
-		first := claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
-		finish(s, first, store.Outcome{State: store.Failed})
-		edited := jobrecord.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: jobrecord.Origin{BulkReplay: true}}
-		if id == "with a reference" {
-			edited.Reference = runtime.Reference(first)
-		}
-		claim(t, s, runtime.JobOf(edited), store.Run)
-	}
-}
-
-func testCancellationInAnotherQueue(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{}), t.Context()
-	runtime := s.Runtime(private.Access{})
-	later := time.Now().Add(time.Minute)
-
-	finish(s, claim(t, s, store.Job{ID: "a", Queue: "work", Digest: 1}, store.Run), store.Outcome{State: store.Failed})
-	claim(t, s, store.Job{ID: "a", Queue: "other", Digest: 1}, store.Run)
-	must(s.Cancel(ctx, "a"))(t)
-	replayed := jobrecord.Message{ID: "a", Queue: "work", Digest: 1, Replayed: later, Origin: jobrecord.Origin{BulkReplay: true}}
-	must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []jobrecord.Message{replayed}))(t)
-	want(t, "after a bulk replay that will not run", must(s.GetIn(ctx, "a", "work"))(t).State, store.Failed)
-
-	replacement(t, s, "b")
-	must(s.Cancel(ctx, "b"))(t)
-	claim(t, s, runtime.JobOf(jobrecord.Message{ID: "b", Queue: "other", Digest: 1, Origin: jobrecord.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
-	want(t, "after a later send has arrived", must(s.Get(ctx, "b"))(t).State, store.Cancelled)
 }

@@ -74,14 +74,6 @@ func passTime(t *testing.T, db *sql.DB) {
 	exec(t, db, "UPDATE magne_suspended SET due = 1")
 }
 
-func rows(t *testing.T, db *sql.DB, table string) (n int) {
-	t.Helper()
-	if err := db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM "+table).Scan(&n); err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 // counted returns a step's function that counts its calls.
 func counted(n *atomic.Int64) func(context.Context) (int64, error) {
 	return func(context.Context) (int64, error) { return n.Add(1), nil }
@@ -364,27 +356,6 @@ func testDuplicateOfSuspended(t *testing.T, db *sql.DB) {
 	want(t, "due", r.Steps[0].Due, due)
 	must(magne.Signal(ctx, m, "a", "approved", "ada"))(t)
 	want(t, "result", must(f.Wait(ctx, m, "a"))(t), "ada")
-}
-
-func suspend(s *store.Store, c *store.Claim, kind store.StepKind, name string, timeout time.Duration) bool {
-	done := make(chan bool, 1)
-	wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: name}, Number: 1, Timeout: timeout}
-	s.Suspend(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte(name)}, func(written bool) { done <- written })
-	return <-done
-}
-
-// resume returns the messages of the due jobs. during runs between their publication and its confirmation.
-func resume(t *testing.T, s *store.Store, during func()) string {
-	t.Helper()
-	var messages []string
-	must(s.ResumeDue(t.Context(), func(due []store.DueJob) []store.DueJob {
-		for _, j := range due {
-			messages = append(messages, string(j.Message))
-		}
-		during()
-		return due
-	}))(t)
-	return strings.Join(messages, " ")
 }
 
 func testSuspendedTwice(t *testing.T, db *sql.DB) {

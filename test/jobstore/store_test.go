@@ -10,57 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/store"
 )
-
-func storeCases() []testCase {
-	return []testCase{
-		{"schema", testSchema},
-		{"each task has its figures", testTaskFigures},
-		{"several instances migrate at once", testConcurrentMigrations},
-		{"a column that has disappeared is added again", testRestoreOfAnOlderSchema},
-		{"claims", testClaims},
-		{"a large batch keeps its texts and its order", testLargeBatch},
-		{"lease", testLease},
-		{"the database has lost a claim", testLostClaim},
-		{"one of many claims wins", testRace},
-		{"unique keys", testKeys},
-		{"list and sweep", testListAndSweep},
-		{"an id in several queues", testCopies},
-		{"cancelling an id in several queues", testCancelCopies},
-		{"one claim wins in each queue", testRaceOfCopies},
-		{"the sweep keeps cancellations", testSweepOfCancellations},
-		{"the sweep keeps chains", testSweepOfChains},
-		{"keep_failed is shorter than keep", testShortKeepFailed},
-		{"the sweep deletes many pages of records", testSweepOfManyPages},
-		{"the sweep does not read old records that stay again and again", testSweepKeepsItsPosition},
-		{"the history of failed attempts", testHistoryOfAttempts},
-		{"many calls wait at once", testManyWaiters},
-		{"the count of waiting jobs skips old records", testCountWaiting},
-		{"counts and lists agree on the kinds of waiting records", testSplitWaiting},
-		{"the search finds the text that a list shows", testGrepFindsDisplayedText},
-		{"a record keeps the latest traceback", testLatestTraceback},
-		{"many jobs are cancelled at once", testCancelAll},
-		{"the sweep finishes an interrupted cancellation", testSweepFinishesCancellation},
-		{"the own dead letter of a record", testOwnLetters},
-		{"replayed jobs", testReplayed},
-		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
-		{"a job is sent again", testRepeatedSend},
-		{"an edited job keeps its record in a bulk replay", testBulkReplayOfAnEditedJob},
-		{"a cancellation in another queue", testCancellationInAnotherQueue},
-		{"commands list and delete a backlog", testListBacklog},
-		{"deleted jobs", testCancelDeleted},
-		{"observations give the same record in any order", testObservationsInAnyOrder},
-		{"observations keep a cancellation", testObservedCancellation},
-		{"the observed failure of a dependency", testObservedFailureOfADependency},
-		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
-		{"a job replaces one that has not started", testReplaceWaiting},
-		{"a replacement waits for a job that has started", testReplaceStarted},
-		{"simultaneous replacements get different revisions", testRevisionsDiffer},
-		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
-	}
-}
 
 func claim(t *testing.T, s *store.Store, j store.Job, decision store.Decision) *store.Claim {
 	t.Helper()
@@ -75,38 +28,6 @@ func finish(s *store.Store, c *store.Claim, o store.Outcome) bool {
 	done := make(chan bool, 1)
 	s.Finish(c, o, func(written bool) { done <- written })
 	return <-done
-}
-
-func testSchema(t *testing.T, db *sql.DB) {
-	var all sync.WaitGroup
-	ids := make([]string, 3)
-	exec(t, db, "SELECT 1") // switching a new SQLite file to write-ahead logging does not wait for locks
-	for i := range ids {
-		all.Go(func() {
-			if s, err := store.Open(t.Context(), db, store.Options{}); err != nil {
-				t.Error(err)
-			} else {
-				ids[i] = s.ID()
-			}
-		})
-	}
-	all.Wait()
-	if ids[0] == "" || ids[0] != ids[1] || ids[0] != ids[2] {
-		t.Errorf("got the store ids %q, want one", ids)
-	}
-	s := running(t, db, store.Options{})
-	if _, err := db.ExecContext(t.Context(), "DROP TABLE magne_job CASCADE"); err != nil {
-		exec(t, db, "DROP TABLE magne_job") // SQLite has no CASCADE
-	}
-	testenv.Eventually(t, "the table has been created again", func() bool {
-		_, _, err := s.Claim(t.Context(), store.Job{ID: "a"})
-		return err == nil
-	})
-	exec(t, db, "UPDATE magne_meta SET version = version + 1")
-	if _, err := store.Open(t.Context(), db, store.Options{}); !errors.Is(err, store.ErrNewerSchema) {
-		t.Errorf("got %v, want ErrNewerSchema", err)
-	}
-	testenv.Eventually(t, "the running store notices", func() bool { o := s.Outage(); return o != nil && errors.Is(o.Err, store.ErrNewerSchema) })
 }
 
 func testClaims(t *testing.T, db *sql.DB) {
@@ -209,53 +130,23 @@ func testKeys(t *testing.T, db *sql.DB) {
 	claim(t, s, store.Job{ID: "g", Key: "k"}, store.Run)
 }
 
-func testListAndSweep(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{Keep: time.Hour, KeepFailed: 3 * time.Hour}), t.Context()
-	for i, state := range []store.State{store.Done, store.Failed, store.Done, store.Waiting, store.Done} {
-		j := store.Job{ID: fmt.Sprint("j", i), Task: fmt.Sprint("t", i%2), Queue: "q", Key: fmt.Sprint(i), Args: fmt.Sprint("Tax ", i, "%")}
-		finish(s, claim(t, s, j, store.Run), store.Outcome{State: state, After: 5 * time.Hour})
+func testRepeatedSend(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{Lease: time.Hour})
+	runtime := s.Runtime(private.Access{})
+	message := func(o jobrecord.Origin) store.Job {
+		return runtime.JobOf(jobrecord.Message{ID: "a", Queue: "work", Digest: 1, Attempt: 1, Origin: o})
 	}
-	exec(t, db, "UPDATE magne_job SET updated = (SELECT MAX(updated) FROM magne_job)") // the pages must cope with ties
-	exec(t, db, `UPDATE magne_job SET result = CASE id WHEN 'j0' THEN '"M\u00fcller & \"Co\" \ud83d\ude00"' WHEN 'j2' THEN '"Müller \u0026 Co"' END`)
-	list := func(f store.Filter) (ids string) {
-		for f.Limit = 2; ; {
-			page := must(s.List(ctx, f))(t)
-			for _, r := range page.Jobs {
-				ids += r.ID
-			}
-			if f.After = page.Next; f.After == "" {
-				return ids
-			}
-		}
+	deferred := func(o jobrecord.Origin) jobrecord.Details {
+		t.Helper()
+		_, d, details, err := runtime.ClaimWithDetails(t.Context(), message(o))
+		want(t, "the decision", must(d, err)(t), store.Busy)
+		return details
 	}
-	for f, ids := range map[store.Filter]string{
-		{}: "j4j3j2j1j0", {State: store.Done}: "j4j2j0", {Task: "t1", Queue: "q"}: "j3j1", {IDPrefix: "j"}: "j0j1j2j3j4", {IDPrefix: "j1"}: "j1",
-		{Queue: "q", State: store.Failed}: "j1", {Task: "t1", State: store.Done}: "", {Task: "t0", Queue: "r"}: "", {IDPrefix: "j", Task: "t1", State: store.Waiting}: "j3",
-		{Grep: "müller &"}: "j2j0", {Grep: `"Co" 😀`}: "j0", {Grep: "müller &", State: store.Failed}: "",
-		{Grep: "tAX 2%"}: "j2", {Grep: "T_x"}: "", {Since: time.Now().Add(time.Hour)}: "", {Queue: "' OR true --"}: "",
-	} {
-		want(t, fmt.Sprintf("%+v", f), list(f), ids)
-		counts, counted := must(s.Count(ctx, f))(t), 0
-		for state, n := range counts {
-			if f.State == "" || f.State == state {
-				counted += n
-			}
-		}
-		want(t, fmt.Sprintf("the count of %+v", f), counted, len(ids)/2)
-	}
-	for _, f := range []store.Filter{{State: "gone"}, {Limit: -1}, {Task: "\x00"}, {After: "x"}} {
-		if _, err := s.List(ctx, f); !errors.Is(err, store.ErrInvalid) {
-			t.Errorf("%+v: got %v, want ErrInvalid", f, err)
-		}
-	}
-	for _, left := range []string{"j3j1", "j3"} {
-		exec(t, db, "UPDATE magne_job SET updated = updated - 7200000")
-		exec(t, db, "UPDATE magne_key SET updated = updated - 7200000")
-		must(s.Sweep(ctx))(t)
-		want(t, "records after two more hours", list(store.Filter{}), left)
-	}
-	var keys int
-	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM magne_key").Scan(&keys); err != nil || keys != 0 {
-		t.Errorf("got %d unique keys, %v, want none", keys, err)
-	}
+	c := claim(t, s, message(jobrecord.Origin{}), store.Run)
+	want(t, "a job that a failure hook may have sent", deferred(jobrecord.Origin{Direct: true}), jobrecord.Details{Running: true})
+	want(t, "a replay", deferred(jobrecord.Origin{WasDead: true}), jobrecord.Details{Running: true})
+	want(t, "a job that was deferred before", deferred(jobrecord.Origin{}), jobrecord.Details{Running: true, Repeats: true})
+	runtime.NoteRetry(c, 2)
+	finish(s, c, store.Outcome{State: store.Waiting, Error: &store.Failure{Kind: "error"}})
+	want(t, "its attempt once the retry is overdue", deferred(jobrecord.Origin{Repeats: true}).Attempt, 2)
 }

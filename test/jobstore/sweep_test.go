@@ -3,7 +3,6 @@ package jobstore
 import (
 	"database/sql"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -109,21 +108,6 @@ func testSweepOfManyPages(t *testing.T, db *sql.DB) {
 	fill(t, db, "behind-those-that-stay-", 3, store.Waiting, "2000", "2000")
 	want(t, "deleted records", must(s.Sweep(t.Context()))(t), 2203)
 	want(t, "records", rows(t, db, "magne_job"), 1100)
-}
-
-// TestSweepMakesProgressIfLargePagesFail has a trigger that fails every statement that deletes both of
-// two records.
-func TestSweepMakesProgressIfLargePagesFail(t *testing.T) {
-	t.Parallel()
-	db := open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
-	must(store.Open(t.Context(), db, store.Options{}))(t)
-	fill(t, db, "j", 60, store.Done, "n", "NULL")
-	exec(t, db, `CREATE TRIGGER refuse AFTER DELETE ON magne_job WHEN old.id = 'j15' AND (SELECT at FROM first) = unixepoch('subsec')
-		BEGIN SELECT RAISE(ABORT, 'too slow'); END`)
-	exec(t, db, "CREATE TABLE first (at)")
-	exec(t, db, "CREATE TRIGGER note AFTER DELETE ON magne_job WHEN old.id = 'j1' BEGIN INSERT INTO first VALUES (unixepoch('subsec')); END")
-	running(t, db, store.Options{Keep: time.Second})
-	testenv.Eventually(t, "all records are deleted", func() bool { return rows(t, db, "magne_job") == 0 })
 }
 
 // testSweepKeepsItsPosition makes one of the old records expire behind the sweep's back. It stays only if

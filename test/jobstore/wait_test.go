@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,23 +45,4 @@ func testManyWaitRequests(t *testing.T, db *sql.DB) {
 	})
 	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
 	must(work.Send(ctx, m, 17, magne.ID("a")))(t)
-}
-
-func testManyWaiters(t *testing.T, db *sql.DB) {
-	s, other, ctx := running(t, db, store.Options{}), must(store.Open(t.Context(), db, store.Options{}))(t), limited(t)
-	var all sync.WaitGroup
-	for i := range 2000 {
-		all.Go(func() {
-			if r, err := []*store.Store{s, other}[i%2].Wait(ctx, fmt.Sprint(i%25)); err != nil || string(r.Result) != fmt.Sprint(i%25) {
-				t.Errorf("job %d: got %+v, %v, want its result", i%25, r, err)
-			}
-		})
-	}
-	for i := range 25 {
-		finish(s, claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
-	}
-	all.Wait()
-	ended, cancel := context.WithCancel(ctx)
-	cancel()
-	want(t, "the state after the context has ended", must(s.Wait(ended, "none"))(t).State, store.Unknown)
 }

@@ -1,0 +1,62 @@
+package jobstore
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testListAndSweep(t *testing.T, db *sql.DB) {
+	s, ctx := running(t, db, store.Options{Keep: time.Hour, KeepFailed: 3 * time.Hour}), t.Context()
+	for i, state := range []store.State{store.Done, store.Failed, store.Done, store.Waiting, store.Done} {
+		j := store.Job{ID: fmt.Sprint("j", i), Task: fmt.Sprint("t", i%2), Queue: "q", Key: fmt.Sprint(i), Args: fmt.Sprint("Tax ", i, "%")}
+		finish(s, claim(t, s, j, store.Run), store.Outcome{State: state, After: 5 * time.Hour})
+	}
+	exec(t, db, "UPDATE magne_job SET updated = (SELECT MAX(updated) FROM magne_job)") // the pages must cope with ties
+	exec(t, db, `UPDATE magne_job SET result = CASE id WHEN 'j0' THEN '"M\u00fcller & \"Co\" \ud83d\ude00"' WHEN 'j2' THEN '"Müller \u0026 Co"' END`)
+	list := func(f store.Filter) (ids string) {
+		for f.Limit = 2; ; {
+			page := must(s.List(ctx, f))(t)
+			for _, r := range page.Jobs {
+				ids += r.ID
+			}
+			if f.After = page.Next; f.After == "" {
+				return ids
+			}
+		}
+	}
+	for f, ids := range map[store.Filter]string{
+		{}: "j4j3j2j1j0", {State: store.Done}: "j4j2j0", {Task: "t1", Queue: "q"}: "j3j1", {IDPrefix: "j"}: "j0j1j2j3j4", {IDPrefix: "j1"}: "j1",
+		{Queue: "q", State: store.Failed}: "j1", {Task: "t1", State: store.Done}: "", {Task: "t0", Queue: "r"}: "", {IDPrefix: "j", Task: "t1", State: store.Waiting}: "j3",
+		{Grep: "müller &"}: "j2j0", {Grep: `"Co" 😀`}: "j0", {Grep: "müller &", State: store.Failed}: "",
+		{Grep: "tAX 2%"}: "j2", {Grep: "T_x"}: "", {Since: time.Now().Add(time.Hour)}: "", {Queue: "' OR true --"}: "",
+	} {
+		want(t, fmt.Sprintf("%+v", f), list(f), ids)
+		counts, counted := must(s.Count(ctx, f))(t), 0
+		for state, n := range counts {
+			if f.State == "" || f.State == state {
+				counted += n
+			}
+		}
+		want(t, fmt.Sprintf("the count of %+v", f), counted, len(ids)/2)
+	}
+	for _, f := range []store.Filter{{State: "gone"}, {Limit: -1}, {Task: "\x00"}, {After: "x"}} {
+		if _, err := s.List(ctx, f); !errors.Is(err, store.ErrInvalid) {
+			t.Errorf("%+v: got %v, want ErrInvalid", f, err)
+		}
+	}
+	for _, left := range []string{"j3j1", "j3"} {
+		exec(t, db, "UPDATE magne_job SET updated = updated - 7200000")
+		exec(t, db, "UPDATE magne_key SET updated = updated - 7200000")
+		must(s.Sweep(ctx))(t)
+		want(t, "records after two more hours", list(store.Filter{}), left)
+	}
+	var keys int
+	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM magne_key").Scan(&keys); err != nil || keys != 0 {
+		t.Errorf("got %d unique keys, %v, want none", keys, err)
+	}
+}

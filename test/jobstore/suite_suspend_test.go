@@ -1,0 +1,30 @@
+package jobstore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func suspend(s *store.Store, c *store.Claim, kind store.StepKind, name string, timeout time.Duration) bool {
+	done := make(chan bool, 1)
+	wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: name}, Number: 1, Timeout: timeout}
+	s.Suspend(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte(name)}, func(written bool) { done <- written })
+	return <-done
+}
+
+// resume returns the messages of the due jobs. during runs between their publication and its confirmation.
+func resume(t *testing.T, s *store.Store, during func()) string {
+	t.Helper()
+	var messages []string
+	must(s.ResumeDue(t.Context(), func(due []store.DueJob) []store.DueJob {
+		for _, j := range due {
+			messages = append(messages, string(j.Message))
+		}
+		during()
+		return due
+	}))(t)
+	return strings.Join(messages, " ")
+}

@@ -1,0 +1,69 @@
+package jobstore
+
+import (
+	"database/sql"
+	"testing"
+)
+
+// testCase is a test that runs on an empty database of each kind.
+type testCase struct {
+	name string
+	run  func(t *testing.T, db *sql.DB)
+}
+
+func runAll(t *testing.T, cases []testCase, empty func(*testing.T) *sql.DB) {
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(t, empty(t))
+		})
+	}
+}
+
+func storeCases() []testCase {
+	return []testCase{
+		{"schema", testSchema},
+		{"each task has its figures", testTaskFigures},
+		{"several instances migrate at once", testConcurrentMigrations},
+		{"a column that has disappeared is added again", testRestoreOfAnOlderSchema},
+		{"claims", testClaims},
+		{"a large batch keeps its texts and its order", testLargeBatch},
+		{"lease", testLease},
+		{"the database has lost a claim", testLostClaim},
+		{"one of many claims wins", testRace},
+		{"unique keys", testKeys},
+		{"list and sweep", testListAndSweep},
+		{"an id in several queues", testCopies},
+		{"cancelling an id in several queues", testCancelCopies},
+		{"one claim wins in each queue", testRaceOfCopies},
+		{"the sweep keeps cancellations", testSweepOfCancellations},
+		{"the sweep keeps chains", testSweepOfChains},
+		{"keep_failed is shorter than keep", testShortKeepFailed},
+		{"the sweep deletes many pages of records", testSweepOfManyPages},
+		{"the sweep does not read old records that stay again and again", testSweepKeepsItsPosition},
+		{"the history of failed attempts", testHistoryOfAttempts},
+		{"many calls wait at once", testManyWaiters},
+		{"the count of waiting jobs skips old records", testCountWaiting},
+		{"counts and lists agree on the kinds of waiting records", testSplitWaiting},
+		{"the search finds the text that a list shows", testGrepFindsDisplayedText},
+		{"a record keeps the latest traceback", testLatestTraceback},
+		{"many jobs are cancelled at once", testCancelAll},
+		{"the sweep finishes an interrupted cancellation", testSweepFinishesCancellation},
+		{"the own dead letter of a record", testOwnLetters},
+		{"replayed jobs", testReplayed},
+		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
+		{"a job is sent again", testRepeatedSend},
+		{"an edited job keeps its record in a bulk replay", testBulkReplayOfAnEditedJob},
+		{"a cancellation in another queue", testCancellationInAnotherQueue},
+		{"commands list and delete a backlog", testListBacklog},
+		{"deleted jobs", testCancelDeleted},
+		{"observations give the same record in any order", testObservationsInAnyOrder},
+		{"observations keep a cancellation", testObservedCancellation},
+		{"the observed failure of a dependency", testObservedFailureOfADependency},
+		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
+		{"a job replaces one that has not started", testReplaceWaiting},
+		{"a replacement waits for a job that has started", testReplaceStarted},
+		{"simultaneous replacements get different revisions", testRevisionsDiffer},
+		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
+	}
+}

@@ -1,0 +1,30 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testManyWaiters(t *testing.T, db *sql.DB) {
+	s, other, ctx := running(t, db, store.Options{}), must(store.Open(t.Context(), db, store.Options{}))(t), limited(t)
+	var all sync.WaitGroup
+	for i := range 2000 {
+		all.Go(func() {
+			if r, err := []*store.Store{s, other}[i%2].Wait(ctx, fmt.Sprint(i%25)); err != nil || string(r.Result) != fmt.Sprint(i%25) {
+				t.Errorf("job %d: got %+v, %v, want its result", i%25, r, err)
+			}
+		})
+	}
+	for i := range 25 {
+		finish(s, claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
+	}
+	all.Wait()
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	want(t, "the state after the context has ended", must(s.Wait(ended, "none"))(t).State, store.Unknown)
+}
