@@ -15,7 +15,7 @@ func partitionOf(limit, key string) jobrecord.Partition {
 }
 
 // indexOf returns an Index that has stored a job of each partition, in this order.
-func indexOf(names ...durable.Partition) *Index {
+func indexOf(names ...jobrecord.Partition) *Index {
 	x := NewIndex()
 	for _, name := range names {
 		x.Adding(name)
@@ -25,7 +25,7 @@ func indexOf(names ...durable.Partition) *Index {
 }
 
 // wantReads checks which partitions x reads, if each limit may have one lease.
-func wantReads(t *testing.T, x *Index, now time.Time, want ...durable.Partition) {
+func wantReads(t *testing.T, x *Index, now time.Time, want ...jobrecord.Partition) {
 	t.Helper()
 	var got []jobrecord.Partition
 	for _, r := range x.Reads(now, 1, func(string) int { return 1 }) {
