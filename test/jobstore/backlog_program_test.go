@@ -66,7 +66,7 @@ func (l *limitedApp) storeBacklog(a *instance.App) {
 func (l *limitedApp) awaitStored(least, most int) {
 	l.t.Helper()
 	if l.db == nil {
-		l.db = open(l.t, l.url)
+		l.db = Open(l.t, l.url)
 	}
 	testenv.Eventually(l.t, fmt.Sprintf("the store has %d to %d messages", least, most), func() (bool, any) {
 		var messages, details int

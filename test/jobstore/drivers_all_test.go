@@ -17,14 +17,14 @@ import (
 // slow to compile.
 
 func TestDriverGoSQLite3(t *testing.T) {
-	cases := append(allCases(), testCase{"outbox", func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.SQLiteSchema) }})
-	runAll(t, cases, func(t *testing.T) *sql.DB {
+	cases := append(allCases(), Case{Name: "outbox", Run: func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.SQLiteSchema) }})
+	Run(t, cases, func(t *testing.T) *sql.DB {
 		return openWith(t, "sqlite3", filepath.Join(t.TempDir(), "jobs.db")+"?_journal_mode=WAL&_txlock=immediate&_synchronous=FULL")
 	})
 }
 
 func TestDriverPQ(t *testing.T) {
 	url := testenv.StartPostgres(t).URL
-	admin := open(t, url)
-	runAll(t, allCases(), func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+newSchema(t, admin)) })
+	admin := Open(t, url)
+	Run(t, allCases(), func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+NewSchema(t, admin)) })
 }

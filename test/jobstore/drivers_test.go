@@ -30,17 +30,15 @@ func openWith(t *testing.T, driver, source string) *sql.DB {
 }
 
 func testPQ(t *testing.T, url string, admin *sql.DB) {
-	runAll(t, []testCase{
-		{"schema", testSchema},
-		{"migrations", testRestoreOfAnOlderSchema},
-		{"a large batch", testLargeBatch},
-		{"steps", testOrder},
-		{"outbox", func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.PostgresSchema) }},
-	}, func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+newSchema(t, admin)) })
+	cases := append(DriverCases(),
+		Case{Name: "steps", Run: testOrder},
+		Case{Name: "outbox", Run: func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.PostgresSchema) }},
+	)
+	Run(t, cases, func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+NewSchema(t, admin)) })
 	t.Run("the dump of a release", func(t *testing.T) {
-		exec(t, admin, "CREATE DATABASE stored_pq")
+		Exec(t, admin, "CREATE DATABASE stored_pq")
 		url := strings.Replace(url, "/postgres?", "/stored_pq?", 1)
-		exec(t, open(t, url), string(storedSteps(t, "postgres.sql")))
+		Exec(t, Open(t, url), string(storedSteps(t, "postgres.sql")))
 		testStoredSteps(t, openWith(t, "postgres", url), "postgres.jsonl")
 	})
 	t.Run("a read-only server", func(t *testing.T) {
@@ -51,11 +49,11 @@ func testPQ(t *testing.T, url string, admin *sql.DB) {
 
 // testOutbox runs each statement of the outbox.
 func testOutbox(t *testing.T, db *sql.DB, schema string) {
-	ctx := limited(t)
+	ctx := Context(t)
 	table := must(outbox.Open(ctx, db))(t)
 	cause, _ := outbox.Explain(table.CheckAccess(ctx))
 	instance.Contains(t, cause, "the table magne_outbox does not exist")
-	exec(t, db, schema)
+	Exec(t, db, schema)
 	want(t, "access", table.CheckAccess(ctx), nil)
 	for _, row := range []string{"not a job", `{"queue": "greet", "task": "greet", "id": "a", "args": ["Müller"]}`} {
 		must(db.ExecContext(ctx, outbox.Insert, row))(t)

@@ -260,7 +260,7 @@ func TestMigrateMovesEvents(t *testing.T) {
 	s.emit("billing.other", `{"p":2}`, nil)
 	s.emit("billing.dead", "text", nil)
 	s.ran("billing.other {'p': 2}")
-	db := open(t, "sqlite:"+file)
+	db := Open(t, "sqlite:"+file)
 	testenv.Eventually(t, "the limited event waits in the store", func() bool {
 		return db.QueryRowContext(t.Context(), "SELECT 1 FROM magne_backlog").Scan(new(int)) == nil
 	})

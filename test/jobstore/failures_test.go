@@ -16,7 +16,7 @@ import (
 func testRuntimeRecordsFailedAttempts(t *testing.T, db *sql.DB) {
 	var runs atomic.Int64
 	work := magne.Job[bool]{Name: "work"}
-	ctx := limited(t)
+	ctx := Context(t)
 	began := time.Now().Add(-time.Second)
 	m := start(t, "", db, work.Do(func(_ context.Context, recovers bool) error {
 		switch n := runs.Add(1); {

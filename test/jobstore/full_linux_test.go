@@ -34,8 +34,8 @@ func TestFullDisk(t *testing.T) {
 	}
 	want(t, "mount", syscall.Mount("small", dir, "tmpfs", 0, "size=16m"), nil)
 	path := filepath.Join(dir, "jobs.db")
-	db := open(t, "sqlite:"+path)
-	s := running(t, db, store.Options{})
+	db := Open(t, "sqlite:"+path)
+	s := Start(t, db, store.Options{})
 	result := []byte(strconv.Quote(strings.Repeat("x", 60_000)))
 	for i := 0; s.Outage() == nil; i++ {
 		if c, _, err := s.Claim(t.Context(), store.Job{ID: strconv.Itoa(i), Queue: "q"}); err == nil {
@@ -50,7 +50,7 @@ func TestFullDisk(t *testing.T) {
 		return o != nil
 	})
 
-	running(t, db, store.Options{Keep: time.Millisecond})
+	Start(t, db, store.Options{Keep: time.Millisecond})
 	testenv.Eventually(t, "the store works and has freed disk space", func() (bool, any) {
 		size := must(os.Stat(path))(t).Size()
 		return s.Outage() == nil && size < 6<<20, size

@@ -20,7 +20,7 @@ func observe(t *testing.T, s *store.Store, all ...jobrecord.Observation) {
 
 // A retry may run on another instance, which may write first.
 func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	at := func(minutes time.Duration) time.Time { return time.Now().Add(minutes*time.Minute - time.Hour) }
 	life := []jobrecord.Observation{
 		{State: "running", Attempt: 1, Args: "(<hidden>)", Started: at(0), At: at(0)},
@@ -43,15 +43,15 @@ func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
 				}
 			}
 			observe(t, s, batch...)
-			r := must(s.Get(t.Context(), id))(t)
+			r := Must(s.Get(t.Context(), id))(t)
 			got := fmt.Sprint(r.State, r.Attempt, r.Args, string(r.Result), r.Error, r.Updated.Sub(r.Started).Round(time.Minute), len(r.Failures), r.Failures[0].Traceback)
-			want(t, id, got, fmt.Sprint(store.Done, 2, "(<hidden>)", "3", (*store.Failure)(nil), 3*time.Minute, 1, "line 7"))
+			Want(t, id, got, fmt.Sprint(store.Done, 2, "(<hidden>)", "3", (*store.Failure)(nil), 3*time.Minute, 1, "line 7"))
 		}
 	}
 }
 
 func testObservedCancellation(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	pending := func(since time.Time) string {
 		all, _, err := s.Runtime(private.Access{}).Cancellations(t.Context(), since)
 		if err != nil {
@@ -63,34 +63,34 @@ func testObservedCancellation(t *testing.T, db *sql.DB) {
 		}
 		return fmt.Sprint(states)
 	}
-	must(s.Cancel(t.Context(), "a"))(t)
+	Must(s.Cancel(t.Context(), "a"))(t)
 	for _, state := range []string{"waiting", "running", "waiting"} {
 		observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: state, Attempt: 1, At: time.Now()})
-		want(t, "after the job was seen "+state, pending(time.Time{}), "[true]")
+		Want(t, "after the job was seen "+state, pending(time.Time{}), "[true]")
 	}
 	retry := jobrecord.Observation{ID: "a", Task: "add", State: "waiting", Attempt: 1, At: time.Now(), Kind: "KeyError"}
 	observe(t, s, retry, retry)
-	want(t, "after a failed attempt", pending(time.Time{}), "[true]")
+	Want(t, "after a failed attempt", pending(time.Time{}), "[true]")
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: "cancelled", Attempt: 1, At: time.Now(), Kind: "cancelled", Reason: "cancelled"})
-	want(t, "for an instance that starts", pending(time.Time{}), "[]")
-	want(t, "for a running instance", pending(time.Now().Add(-time.Hour)), "[false]")
+	Want(t, "for an instance that starts", pending(time.Time{}), "[]")
+	Want(t, "for a running instance", pending(time.Now().Add(-time.Hour)), "[false]")
 }
 
 func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	j := store.Job{ID: "a", Task: "charge", Digest: 1, Attempt: 1}
-	finish(s, claim(t, s, j, store.Run), store.Outcome{State: store.Done})
+	Finish(s, Claim(t, s, j, store.Run), store.Outcome{State: store.Done})
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: "failed", Attempt: 2, At: time.Now()})
-	claim(t, s, j, store.AlreadyDone)
+	Claim(t, s, j, store.AlreadyDone)
 }
 
 // The first task of a replacing chain may fail on another instance, which may write first.
 func testObservedFailureOfADependency(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	began := time.Now().Add(-time.Hour)
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "failed", At: began.Add(time.Minute), Kind: "KeyError", Reason: jobrecord.ReasonDependency})
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "replaced", State: "waiting", Attempt: 1, Started: began, At: began})
-	want(t, "after an earlier observation", must(s.Get(t.Context(), "a"))(t).State, store.Failed)
+	Want(t, "after an earlier observation", Must(s.Get(t.Context(), "a"))(t).State, store.Failed)
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "done", Attempt: 1, Started: time.Now(), At: time.Now()})
-	want(t, "after a replay", must(s.Get(t.Context(), "a"))(t).State, store.Done)
+	Want(t, "after a replay", Must(s.Get(t.Context(), "a"))(t).State, store.Done)
 }

@@ -46,8 +46,8 @@ func TestReplaceMovesAReminder(t *testing.T) {
 		}
 
 		_, err := magne.Job[string]{Name: "hello", Queue: "plain"}.Send(t.Context(), p, "", magne.ID("h"), magne.Replace())
-		wantError(t, err, `the pool "plain" keeps no records`)
+		WantError(t, err, `the pool "plain" keeps no records`)
 		_, err = remind.Send(t.Context(), p, "", magne.Replace())
-		wantError(t, err, "needs the option ID")
+		WantError(t, err, "needs the option ID")
 	})
 }

@@ -37,7 +37,7 @@ func TestRotation(t *testing.T) {
 		serverCert, serverKey := selfSigned(t)
 		clientCert, clientKey := selfSigned(t)
 		password := rand.Text()
-		exec(t, open(t, server.URL), "ALTER ROLE magne PASSWORD '"+password+"'")
+		Exec(t, Open(t, server.URL), "ALTER ROLE magne PASSWORD '"+password+"'")
 		for name, data := range map[string][]byte{"server.crt": serverCert, "server.key": serverKey, "clients.crt": clientCert} {
 			server.WriteFile(name, data)
 		}

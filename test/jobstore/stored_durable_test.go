@@ -32,16 +32,16 @@ func TestStoredDurableJobsInSQLiteFinish(t *testing.T) {
 
 // testStoredDurableJobsInPostgres loads the dump into the schema public.
 func testStoredDurableJobsInPostgres(t *testing.T, url string) {
-	exec(t, open(t, url), string(must(os.ReadFile(storedDurable(t, "postgres.sql")))(t)))
+	Exec(t, Open(t, url), string(must(os.ReadFile(storedDurable(t, "postgres.sql")))(t)))
 	testStoredDurableJobs(t, url, "postgres")
 }
 
 func testStoredDurableJobs(t *testing.T, url, name string) {
-	db := open(t, url)
+	db := Open(t, url)
 	moveAndCompare(t, db, must(os.ReadFile(storedDurable(t, name+".jsonl")))(t))
 	// End the sleeps and the backoffs.
-	exec(t, db, "UPDATE magne_step SET due = at WHERE name LIKE 'sleep:%' OR name LIKE 'retry:%'")
-	exec(t, db, "UPDATE magne_suspended SET due = (SELECT MIN(s.due) FROM magne_step s WHERE s.job = magne_suspended.job AND s.value IS NULL)")
+	Exec(t, db, "UPDATE magne_step SET due = at WHERE name LIKE 'sleep:%' OR name LIKE 'retry:%'")
+	Exec(t, db, "UPDATE magne_suspended SET due = (SELECT MIN(s.due) FROM magne_step s WHERE s.job = magne_suspended.job AND s.value IS NULL)")
 
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "python3"), storedDurable(t, "app.py")},
@@ -67,7 +67,7 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 		a.Look(0, "job", "signal", s.id, s.name, strconv.Quote(s.value), "--key", s.key)
 	}
 	testenv.Eventually(t, "the job that is being replaced has ended, and its replacement has the record", func() bool {
-		return rows(t, db, `magne_job WHERE id = 'being-replaced' AND revision = latest_revision AND state = 'waiting'`) == 1
+		return CountRows(t, db, `magne_job WHERE id = 'being-replaced' AND revision = latest_revision AND state = 'waiting'`) == 1
 	})
 	want(t, "the dead letters", instance.Dial(t, broker).Ready(instance.Dead("work")), 0)
 	instance.Command(t, nil, "dlq", "import", storedDurable(t, name+"-queue.jsonl"), "--url", broker).Want(t, 0)

@@ -32,14 +32,14 @@ func TestStoredEventsInSQLiteFinish(t *testing.T) {
 
 // testStoredEventsInPostgres loads the dump into the schema public.
 func testStoredEventsInPostgres(t *testing.T, url string) {
-	exec(t, open(t, url), string(must(os.ReadFile(storedEvents(t, "postgres.sql")))(t)))
+	Exec(t, Open(t, url), string(must(os.ReadFile(storedEvents(t, "postgres.sql")))(t)))
 	testStoredEvents(t, url, "postgres")
 }
 
 func testStoredEvents(t *testing.T, url, name string) {
-	db := open(t, url)
+	db := Open(t, url)
 	moveAndCompare(t, db, must(os.ReadFile(storedEvents(t, name+".jsonl")))(t))
-	age(t, db, time.Minute) // the retry was due when it was exported
+	Age(t, db, time.Minute) // the retry was due when it was exported
 	journal := filepath.Join(t.TempDir(), "journal")
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "python3"), "-B", storedEvents(t, "app.py")},

@@ -32,12 +32,12 @@ func TestStoredQueuedJobsInSQLiteFinish(t *testing.T) {
 
 // testStoredQueuedJobsInPostgres loads the dump into the schema public.
 func testStoredQueuedJobsInPostgres(t *testing.T, url string) {
-	exec(t, open(t, url), string(must(os.ReadFile(storedQueued(t, "postgres.sql")))(t)))
+	Exec(t, Open(t, url), string(must(os.ReadFile(storedQueued(t, "postgres.sql")))(t)))
 	testStoredQueuedJobs(t, url, "postgres")
 }
 
 func testStoredQueuedJobs(t *testing.T, url, name string) {
-	moveAndCompare(t, open(t, url), must(os.ReadFile(storedQueued(t, name+".jsonl")))(t))
+	moveAndCompare(t, Open(t, url), must(os.ReadFile(storedQueued(t, name+".jsonl")))(t))
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "node"), storedQueued(t, "app.js")},
 		"env":     map[string]string{"CODE": "new", "SDK": testenv.File(t, "sdk/node")},

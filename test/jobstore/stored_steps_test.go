@@ -33,13 +33,13 @@ func TestStoredStepsInSQLiteAreReadAndTheirJobsFinish(t *testing.T) {
 	if err := os.WriteFile(path, storedSteps(t, "sqlite.db"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testStoredSteps(t, open(t, "sqlite:"+path), "sqlite.jsonl")
+	testStoredSteps(t, Open(t, "sqlite:"+path), "sqlite.jsonl")
 }
 
 // testStoredStepsInPostgres loads the dump into the schema public.
 func testStoredStepsInPostgres(t *testing.T, url string) {
-	exec(t, open(t, url), string(storedSteps(t, "postgres.sql"))) // it changes the settings of its connection
-	testStoredSteps(t, open(t, url), "postgres.jsonl")
+	Exec(t, Open(t, url), string(storedSteps(t, "postgres.sql"))) // it changes the settings of its connection
+	testStoredSteps(t, Open(t, url), "postgres.jsonl")
 }
 
 func testStoredSteps(t *testing.T, db *sql.DB, records string) {
@@ -55,9 +55,9 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) time.Duration {
 		t.Fatal(err)
 	}
 	passed := time.Since(time.UnixMilli(newest)).Truncate(time.Second)
-	age(t, db, -passed)
-	exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
-	exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
+	Age(t, db, -passed)
+	Exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
+	Exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
 
 	s := must(store.Open(t.Context(), db, store.Options{}))(t)
 	for line := range strings.Lines(string(records)) {
@@ -143,9 +143,9 @@ func testStoredJobsFinish(t *testing.T, db *sql.DB) {
 		}
 		return members[0].Result + "; " + members[1].Result, nil
 	})
-	exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:trial'")
-	exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'sleeper'")
-	m, ctx := start(t, startBroker(t), db, approval.Do(approve), failing.Do(charge), sleeper, parent), limited(t)
+	Exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:trial'")
+	Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'sleeper'")
+	m, ctx := start(t, startBroker(t), db, approval.Do(approve), failing.Do(charge), sleeper, parent), Context(t)
 
 	must(magne.Signal(ctx, m, "approval", "approved", "bob"))(t)
 	must(magne.Signal(ctx, m, "parent/orders/2", "approved", "eve"))(t)

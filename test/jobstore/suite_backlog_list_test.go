@@ -14,7 +14,7 @@ import (
 
 func testListBacklog(t *testing.T, db *sql.DB) {
 	ctx := t.Context()
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	r := s.Runtime(private.Access{})
 	partition := jobrecord.NewPartition("q", 0, "task:t", "")
 	add := func(from, n int) {
@@ -23,24 +23,24 @@ func testListBacklog(t *testing.T, db *sql.DB) {
 			jobs = append(jobs, jobrecord.NewBacklogJob{Partition: partition, Arrived: int64(i+2) / 3, Limit: "task:t", ID: fmt.Sprint(i), Task: "t", Encoded: []byte("{}")})
 		}
 		jobs[0].Expires = time.Unix(1, 0)
-		want(t, "the error", r.AddToBacklog(ctx, "q", jobs), nil)
+		Want(t, "the error", r.AddToBacklog(ctx, "q", jobs), nil)
 	}
-	list := func(q jobrecord.BacklogQuery) jobrecord.BacklogListing { return must(r.ListBacklog(ctx, q))(t) }
-	want(t, "an empty backlog", len(list(jobrecord.BacklogQuery{}).Jobs), 0)
+	list := func(q jobrecord.BacklogQuery) jobrecord.BacklogListing { return Must(r.ListBacklog(ctx, q))(t) }
+	Want(t, "an empty backlog", len(list(jobrecord.BacklogQuery{}).Jobs), 0)
 	add(0, 510)
 	first := list(jobrecord.BacklogQuery{})
 	add(600, 1)
 	second := list(jobrecord.BacklogQuery{After: *first.Next})
-	want(t, "the jobs from before the listing", len(first.Jobs)+len(second.Jobs), 510)
-	want(t, "which jobs have expired", [2]bool{first.Jobs[0].Expired, first.Jobs[1].Expired}, [2]bool{true, false})
-	want(t, "the next page", second.Next, nil)
-	want(t, "another queue's jobs", len(list(jobrecord.BacklogQuery{Queues: []string{"other"}}).Jobs), 0)
-	want(t, "another task's jobs", len(list(jobrecord.BacklogQuery{Tasks: []string{"other"}}).Jobs), 0)
-	want(t, "another queue has jobs", must(r.AnyInBacklog(ctx, "other"))(t), false)
+	Want(t, "the jobs from before the listing", len(first.Jobs)+len(second.Jobs), 510)
+	Want(t, "which jobs have expired", [2]bool{first.Jobs[0].Expired, first.Jobs[1].Expired}, [2]bool{true, false})
+	Want(t, "the next page", second.Next, nil)
+	Want(t, "another queue's jobs", len(list(jobrecord.BacklogQuery{Queues: []string{"other"}}).Jobs), 0)
+	Want(t, "another task's jobs", len(list(jobrecord.BacklogQuery{Tasks: []string{"other"}}).Jobs), 0)
+	Want(t, "another queue has jobs", Must(r.AnyInBacklog(ctx, "other"))(t), false)
 
-	must(r.ReadBacklog(ctx, []jobrecord.BacklogRead{{Partition: partition, Count: 4}}, func(string) bool { return false }))(t)
-	claim(t, s, store.Job{ID: "0", Queue: "q", Task: "t", Attempt: 1}, store.Run)
-	want(t, "the listed of a running and a leased job", len(list(jobrecord.BacklogQuery{IDs: []string{"0", "1"}}).Jobs), 1)
-	deleted := must(r.DeleteListed(ctx, []string{first.Jobs[0].Key, first.Jobs[1].Key}))(t)
-	want(t, "the deleted job", strings.Join(deleted, " "), first.Jobs[1].Key)
+	Must(r.ReadBacklog(ctx, []jobrecord.BacklogRead{{Partition: partition, Count: 4}}, func(string) bool { return false }))(t)
+	Claim(t, s, store.Job{ID: "0", Queue: "q", Task: "t", Attempt: 1}, store.Run)
+	Want(t, "the listed of a running and a leased job", len(list(jobrecord.BacklogQuery{IDs: []string{"0", "1"}}).Jobs), 1)
+	deleted := Must(r.DeleteListed(ctx, []string{first.Jobs[0].Key, first.Jobs[1].Key}))(t)
+	Want(t, "the deleted job", strings.Join(deleted, " "), first.Jobs[1].Key)
 }

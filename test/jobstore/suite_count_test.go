@@ -12,52 +12,53 @@ import (
 )
 
 func testCountWaiting(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{}), t.Context()
+	s := Start(t, db, store.Options{})
+	ctx := t.Context()
 	r := s.Runtime(private.Access{})
 	var cursor jobrecord.CountCursor
 	counts := func() string {
-		w := must(r.CountWaiting(ctx, &cursor))(t)["q"]
+		w := Must(r.CountWaiting(ctx, &cursor))(t)["q"]
 		return fmt.Sprint(w.Retries, w.Replacements)
 	}
 	waits := func(id string, failure *store.Failure) {
-		finish(s, claim(t, s, store.Job{ID: id, Queue: "q"}, store.Run), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
-		exec(t, db, "UPDATE magne_job SET updated = updated - 3600000")
+		Finish(s, Claim(t, s, store.Job{ID: id, Queue: "q"}, store.Run), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
+		Exec(t, db, "UPDATE magne_job SET updated = updated - 3600000")
 	}
 	waits("oldest", nil)
 	waits("retry", &store.Failure{Message: "failed"})
-	want(t, "at first", counts(), "1 0")
-	exec(t, db, "UPDATE magne_job SET error = '{}' WHERE id = 'oldest'") // shows whether the record is read
-	want(t, "the second time", counts(), "1 0")
+	Want(t, "at first", counts(), "1 0")
+	Exec(t, db, "UPDATE magne_job SET error = '{}' WHERE id = 'oldest'") // shows whether the record is read
+	Want(t, "the second time", counts(), "1 0")
 
-	exec(t, db, "UPDATE magne_job SET error = NULL WHERE id = 'oldest'")
-	revision := must(r.NextRevision(ctx, "oldest", "q"))(t)
-	want(t, "error", r.Replace(ctx, jobrecord.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
-	want(t, "after a replacement", counts(), "1 1")
+	Exec(t, db, "UPDATE magne_job SET error = NULL WHERE id = 'oldest'")
+	revision := Must(r.NextRevision(ctx, "oldest", "q"))(t)
+	Want(t, "error", r.Replace(ctx, jobrecord.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
+	Want(t, "after a replacement", counts(), "1 1")
 }
 
 func testSplitWaiting(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	r := s.Runtime(private.Access{})
 	started := func(id string) *store.Claim {
-		return claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
+		return Claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
 	}
-	replacement(t, s, "queued")
+	Replacement(t, s, "queued")
 	started("running")
 	for _, id := range []string{"only-signal", "queued"} {
-		must(s.Signal(t.Context(), id, "paid", []byte("1")))(t)
+		Must(s.Signal(t.Context(), id, "paid", []byte("1")))(t)
 	}
 	failure := &store.Failure{Message: `failed with "snoozed":true`}
 	snoozed := started("snoozed")
 	r.NoteSnooze(snoozed, true)
-	finish(s, snoozed, store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not yet"}})
-	finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
-	finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
-	finish(s, started("retry-due"), store.Outcome{State: store.Waiting, Error: failure})
-	suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
-	suspend(s, started("resumed"), store.StepSleep, "short", 0)
-	want(t, "resumed", resume(t, s, func() {}), "short")
+	Finish(s, snoozed, store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not yet"}})
+	Finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
+	Finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
+	Finish(s, started("retry-due"), store.Outcome{State: store.Waiting, Error: failure})
+	Suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
+	Suspend(s, started("resumed"), store.StepSleep, "short", 0)
+	Want(t, "resumed", Resume(t, s, func() {}), "short")
 	limitedJob := jobrecord.NewBacklogJob{Partition: jobrecord.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
-	want(t, "the error", r.AddToBacklog(t.Context(), "q", []jobrecord.NewBacklogJob{limitedJob}), nil)
+	Want(t, "the error", r.AddToBacklog(t.Context(), "q", []jobrecord.NewBacklogJob{limitedJob}), nil)
 
 	kindOf := map[string]jobrecord.WaitingKind{
 		"queued": jobrecord.WaitingQueued, "resumed": jobrecord.WaitingQueued, "retry-due": jobrecord.WaitingQueued, "later": jobrecord.WaitingScheduled,
@@ -65,24 +66,24 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 		"snoozed": jobrecord.WaitingScheduled, "only-signal": jobrecord.WaitingSignalled,
 	}
 	for id, kind := range kindOf {
-		want(t, "the kind of "+id, must(r.WaitingKind(t.Context(), id))(t), kind)
+		Want(t, "the kind of "+id, Must(r.WaitingKind(t.Context(), id))(t), kind)
 	}
 	for f, total := range map[store.Filter]int64{{}: 9, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
 		counts := jobrecord.WaitingRecords{}
-		for _, kinds := range must(r.SplitWaiting(t.Context(), f))(t) {
+		for _, kinds := range Must(r.SplitWaiting(t.Context(), f))(t) {
 			for kind, n := range kinds {
 				counts[kind] += n
 				total -= n
 			}
 		}
-		want(t, fmt.Sprintf("%+v: the records that were not counted", f), total, 0)
+		Want(t, fmt.Sprintf("%+v: the records that were not counted", f), total, 0)
 		for kind, n := range counts {
 			page, kinds, err := r.ListWithKinds(t.Context(), f, kind)
-			want(t, "the error", err, nil)
-			want(t, fmt.Sprintf("%+v: the length of the list %s", f, kind), int64(len(page.Jobs)), n)
+			Want(t, "the error", err, nil)
+			Want(t, fmt.Sprintf("%+v: the length of the list %s", f, kind), int64(len(page.Jobs)), n)
 			for i, j := range page.Jobs {
-				want(t, "the list of "+j.ID, kind, kindOf[j.ID])
-				want(t, "the listed kind of "+j.ID, kinds[i], kind)
+				Want(t, "the list of "+j.ID, kind, kindOf[j.ID])
+				Want(t, "the listed kind of "+j.ID, kinds[i], kind)
 			}
 		}
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 func testOwnLetters(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	r := s.Runtime(private.Access{})
-	now := must(s.Now(t.Context()))(t).UnixMilli()
+	now := Must(s.Now(t.Context()))(t).UnixMilli()
 	letters := []jobrecord.Message{
 		{ID: "corrected", Digest: 1},
 		{ID: "corrected", Digest: 2},
@@ -23,7 +23,7 @@ func testOwnLetters(t *testing.T, db *sql.DB) {
 	for i := range letters {
 		letters[i].Queue = "work"
 		letters[i].Task = "sync"
-		finish(s, claim(t, s, r.JobOf(letters[i]), store.Run), store.Outcome{State: store.Failed})
+		Finish(s, Claim(t, s, r.JobOf(letters[i]), store.Run), store.Outcome{State: store.Failed})
 	}
-	want(t, "own letters", fmt.Sprint(must(r.OwnLetters(t.Context(), letters))(t)), "[false true false true]")
+	Want(t, "own letters", fmt.Sprint(Must(r.OwnLetters(t.Context(), letters))(t)), "[false true false true]")
 }

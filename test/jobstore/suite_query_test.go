@@ -11,16 +11,17 @@ import (
 )
 
 func testListAndSweep(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{Keep: time.Hour, KeepFailed: 3 * time.Hour}), t.Context()
+	s := Start(t, db, store.Options{Keep: time.Hour, KeepFailed: 3 * time.Hour})
+	ctx := t.Context()
 	for i, state := range []store.State{store.Done, store.Failed, store.Done, store.Waiting, store.Done} {
 		j := store.Job{ID: fmt.Sprint("j", i), Task: fmt.Sprint("t", i%2), Queue: "q", Key: fmt.Sprint(i), Args: fmt.Sprint("Tax ", i, "%")}
-		finish(s, claim(t, s, j, store.Run), store.Outcome{State: state, After: 5 * time.Hour})
+		Finish(s, Claim(t, s, j, store.Run), store.Outcome{State: state, After: 5 * time.Hour})
 	}
-	exec(t, db, "UPDATE magne_job SET updated = (SELECT MAX(updated) FROM magne_job)") // the pages must cope with ties
-	exec(t, db, `UPDATE magne_job SET result = CASE id WHEN 'j0' THEN '"M\u00fcller & \"Co\" \ud83d\ude00"' WHEN 'j2' THEN '"Müller \u0026 Co"' END`)
+	Exec(t, db, "UPDATE magne_job SET updated = (SELECT MAX(updated) FROM magne_job)") // the pages must cope with ties
+	Exec(t, db, `UPDATE magne_job SET result = CASE id WHEN 'j0' THEN '"M\u00fcller & \"Co\" \ud83d\ude00"' WHEN 'j2' THEN '"Müller \u0026 Co"' END`)
 	list := func(f store.Filter) (ids string) {
 		for f.Limit = 2; ; {
-			page := must(s.List(ctx, f))(t)
+			page := Must(s.List(ctx, f))(t)
 			for _, r := range page.Jobs {
 				ids += r.ID
 			}
@@ -35,14 +36,15 @@ func testListAndSweep(t *testing.T, db *sql.DB) {
 		{Grep: "müller &"}: "j2j0", {Grep: `"Co" 😀`}: "j0", {Grep: "müller &", State: store.Failed}: "",
 		{Grep: "tAX 2%"}: "j2", {Grep: "T_x"}: "", {Since: time.Now().Add(time.Hour)}: "", {Queue: "' OR true --"}: "",
 	} {
-		want(t, fmt.Sprintf("%+v", f), list(f), ids)
-		counts, counted := must(s.Count(ctx, f))(t), 0
+		Want(t, fmt.Sprintf("%+v", f), list(f), ids)
+		counts := Must(s.Count(ctx, f))(t)
+		counted := 0
 		for state, n := range counts {
 			if f.State == "" || f.State == state {
 				counted += n
 			}
 		}
-		want(t, fmt.Sprintf("the count of %+v", f), counted, len(ids)/2)
+		Want(t, fmt.Sprintf("the count of %+v", f), counted, len(ids)/2)
 	}
 	for _, f := range []store.Filter{{State: "gone"}, {Limit: -1}, {Task: "\x00"}, {After: "x"}} {
 		if _, err := s.List(ctx, f); !errors.Is(err, store.ErrInvalid) {
@@ -50,10 +52,10 @@ func testListAndSweep(t *testing.T, db *sql.DB) {
 		}
 	}
 	for _, left := range []string{"j3j1", "j3"} {
-		exec(t, db, "UPDATE magne_job SET updated = updated - 7200000")
-		exec(t, db, "UPDATE magne_key SET updated = updated - 7200000")
-		must(s.Sweep(ctx))(t)
-		want(t, "records after two more hours", list(store.Filter{}), left)
+		Exec(t, db, "UPDATE magne_job SET updated = updated - 7200000")
+		Exec(t, db, "UPDATE magne_key SET updated = updated - 7200000")
+		Must(s.Sweep(ctx))(t)
+		Want(t, "records after two more hours", list(store.Filter{}), left)
 	}
 	var keys int
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM magne_key").Scan(&keys); err != nil || keys != 0 {

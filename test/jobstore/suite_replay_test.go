@@ -11,9 +11,10 @@ import (
 )
 
 func testReplayed(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{}), t.Context()
+	s := Start(t, db, store.Options{})
+	ctx := t.Context()
 	end := func(id, queue string, state store.State) {
-		finish(s, claim(t, s, store.Job{ID: id, Queue: queue}, store.Run), store.Outcome{State: state, Error: &store.Failure{Kind: "old"}})
+		Finish(s, Claim(t, s, store.Job{ID: id, Queue: queue}, store.Run), store.Outcome{State: state, Error: &store.Failure{Kind: "old"}})
 	}
 	end("failed", "work", store.Failed)
 	end("done", "work", store.Done)
@@ -21,10 +22,10 @@ func testReplayed(t *testing.T, db *sql.DB) {
 	end("two queues", "other", store.Failed)
 	end("two queues", "work", store.Failed)
 	end("cancelled", "work", store.Waiting)
-	must(s.Cancel(ctx, "cancelled"))(t)
-	claim(t, s, store.Job{ID: "running", Queue: "work"}, store.Run)
-	exec(t, db, "UPDATE magne_job SET updated = updated - 1") // they may have ended in this very millisecond
-	began := must(s.Now(ctx))(t)
+	Must(s.Cancel(ctx, "cancelled"))(t)
+	Claim(t, s, store.Job{ID: "running", Queue: "work"}, store.Run)
+	Exec(t, db, "UPDATE magne_job SET updated = updated - 1") // they may have ended in this very millisecond
+	began := Must(s.Now(ctx))(t)
 	end("failed again", "work", store.Failed)
 
 	states := map[string]store.State{
@@ -39,41 +40,42 @@ func testReplayed(t *testing.T, db *sql.DB) {
 		t.Fatal(err)
 	}
 	for id, state := range states {
-		r := must(s.Get(ctx, id))(t)
-		want(t, id, r.State, state)
-		want(t, id+" is waiting with an old error or cancellation", state == store.Waiting && (r.Error != nil || r.CancelRequested), false)
+		r := Must(s.Get(ctx, id))(t)
+		Want(t, id, r.State, state)
+		Want(t, id+" is waiting with an old error or cancellation", state == store.Waiting && (r.Error != nil || r.CancelRequested), false)
 	}
-	want(t, "the other queue's copy", must(s.GetIn(ctx, "two queues", "other"))(t).State, store.Failed)
+	Want(t, "the other queue's copy", Must(s.GetIn(ctx, "two queues", "other"))(t).State, store.Failed)
 }
 
 func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	runtime := s.Runtime(private.Access{})
 	for _, id := range []string{"with a reference", "of release 0.5.0"} {
-		first := claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
-		finish(s, first, store.Outcome{State: store.Failed})
+		first := Claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
+		Finish(s, first, store.Outcome{State: store.Failed})
 		edited := jobrecord.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: jobrecord.Origin{BulkReplay: true}}
 		if id == "with a reference" {
 			edited.Reference = runtime.Reference(first)
 		}
-		claim(t, s, runtime.JobOf(edited), store.Run)
+		Claim(t, s, runtime.JobOf(edited), store.Run)
 	}
 }
 
 func testCancellationInAnotherQueue(t *testing.T, db *sql.DB) {
-	s, ctx := running(t, db, store.Options{}), t.Context()
+	s := Start(t, db, store.Options{})
+	ctx := t.Context()
 	runtime := s.Runtime(private.Access{})
 	later := time.Now().Add(time.Minute)
 
-	finish(s, claim(t, s, store.Job{ID: "a", Queue: "work", Digest: 1}, store.Run), store.Outcome{State: store.Failed})
-	claim(t, s, store.Job{ID: "a", Queue: "other", Digest: 1}, store.Run)
-	must(s.Cancel(ctx, "a"))(t)
+	Finish(s, Claim(t, s, store.Job{ID: "a", Queue: "work", Digest: 1}, store.Run), store.Outcome{State: store.Failed})
+	Claim(t, s, store.Job{ID: "a", Queue: "other", Digest: 1}, store.Run)
+	Must(s.Cancel(ctx, "a"))(t)
 	replayed := jobrecord.Message{ID: "a", Queue: "work", Digest: 1, Replayed: later, Origin: jobrecord.Origin{BulkReplay: true}}
-	must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []jobrecord.Message{replayed}))(t)
-	want(t, "after a bulk replay that will not run", must(s.GetIn(ctx, "a", "work"))(t).State, store.Failed)
+	Must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []jobrecord.Message{replayed}))(t)
+	Want(t, "after a bulk replay that will not run", Must(s.GetIn(ctx, "a", "work"))(t).State, store.Failed)
 
-	replacement(t, s, "b")
-	must(s.Cancel(ctx, "b"))(t)
-	claim(t, s, runtime.JobOf(jobrecord.Message{ID: "b", Queue: "other", Digest: 1, Origin: jobrecord.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
-	want(t, "after a later send has arrived", must(s.Get(ctx, "b"))(t).State, store.Cancelled)
+	Replacement(t, s, "b")
+	Must(s.Cancel(ctx, "b"))(t)
+	Claim(t, s, runtime.JobOf(jobrecord.Message{ID: "b", Queue: "other", Digest: 1, Origin: jobrecord.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
+	Want(t, "after a later send has arrived", Must(s.Get(ctx, "b"))(t).State, store.Cancelled)
 }

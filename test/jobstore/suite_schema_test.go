@@ -11,48 +11,49 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// createSchemaOfSteps creates the tables that release 0.4.0 has.
-func createSchemaOfSteps(t *testing.T, db *sql.DB) {
+// Goroutines: each test waits for its calls of store.Open. A panic ends the test binary.
+
+// CreateSchemaOfSteps creates the tables that release 0.4.0 has.
+func CreateSchemaOfSteps(t *testing.T, db *sql.DB) {
 	t.Helper()
 	_, err := db.ExecContext(t.Context(), "SELECT version()")
 	for _, m := range jobschema.All()[:jobschema.Steps+1] {
 		for _, statement := range m.Statements(err == nil) {
-			exec(t, db, statement)
+			Exec(t, db, statement)
 		}
 	}
 }
 
-// pending returns the features that lack their migrations, and whether an instance may apply those.
-func pending(t *testing.T, db *sql.DB) (missing string, allowed bool) {
+// PendingMigrations returns the features that lack their migrations, and whether an instance may apply those.
+func PendingMigrations(t *testing.T, db *sql.DB) (missing string, allowed bool) {
 	t.Helper()
-	missing, allowed, err := must(store.New(db, store.Options{}))(t).Runtime(private.Access{}).PendingMigrations(t.Context())
+	missing, allowed, err := Must(store.New(db, store.Options{}))(t).Runtime(private.Access{}).PendingMigrations(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return missing, allowed
 }
 
-// awaitHistory fails new jobs until one of them has a history.
-func awaitHistory(t *testing.T, s *store.Store) {
+// AwaitHistory fails new jobs until one of them has a history.
+func AwaitHistory(t *testing.T, s *store.Store) {
 	t.Helper()
 	n := 0
 	testenv.Eventually(t, "failed attempts are recorded", func() bool {
 		n++
 		id := fmt.Sprint("later", n)
-		failAttempt(t, s, store.Job{ID: id}, store.Failed)
-		return failures(t, s, id) != ""
+		FailAttempt(t, s, store.Job{ID: id}, store.Failed)
+		return Failures(t, s, id) != ""
 	})
 }
 
 func testSchema(t *testing.T, db *sql.DB) {
 	var all sync.WaitGroup
 	ids := make([]string, 3)
-	exec(t, db, "SELECT 1") // switching a new SQLite file to write-ahead logging does not wait for locks
+	Exec(t, db, "SELECT 1") // switching a new SQLite file to write-ahead logging does not wait for locks
 	for i := range ids {
 		all.Go(func() {
 			if s, err := store.Open(t.Context(), db, store.Options{}); err != nil {
@@ -66,15 +67,15 @@ func testSchema(t *testing.T, db *sql.DB) {
 	if ids[0] == "" || ids[0] != ids[1] || ids[0] != ids[2] {
 		t.Errorf("got the store ids %q, want one", ids)
 	}
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	if _, err := db.ExecContext(t.Context(), "DROP TABLE magne_job CASCADE"); err != nil {
-		exec(t, db, "DROP TABLE magne_job") // SQLite has no CASCADE
+		Exec(t, db, "DROP TABLE magne_job") // SQLite has no CASCADE
 	}
 	testenv.Eventually(t, "the table has been created again", func() bool {
 		_, _, err := s.Claim(t.Context(), store.Job{ID: "a"})
 		return err == nil
 	})
-	exec(t, db, "UPDATE magne_meta SET version = version + 1")
+	Exec(t, db, "UPDATE magne_meta SET version = version + 1")
 	if _, err := store.Open(t.Context(), db, store.Options{}); !errors.Is(err, store.ErrNewerSchema) {
 		t.Errorf("got %v, want ErrNewerSchema", err)
 	}
@@ -82,27 +83,28 @@ func testSchema(t *testing.T, db *sql.DB) {
 }
 
 func testConcurrentMigrations(t *testing.T, db *sql.DB) {
-	createSchemaOfSteps(t, db)
-	missing, allowed := pending(t, db)
-	want(t, "the history is pending and allowed", strings.Contains(missing, "failed attempts") && allowed, true)
-	log := new(instance.Output)
+	CreateSchemaOfSteps(t, db)
+	missing, allowed := PendingMigrations(t, db)
+	Want(t, "the history is pending and allowed", strings.Contains(missing, "failed attempts") && allowed, true)
+	var log strings.Builder
+	logger := slog.New(slog.NewTextHandler(&log, nil)) // one handler, which writes one record at a time
 	var all sync.WaitGroup
 	for range 3 {
 		all.Go(func() {
-			if _, err := store.Open(t.Context(), db, store.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}); err != nil {
+			if _, err := store.Open(t.Context(), db, store.Options{Logger: logger}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	all.Wait()
-	missing, _ = pending(t, db)
-	want(t, "pending migrations", missing, "")
-	want(t, "the log reports a duplicate column", strings.Contains(log.String(), "duplicate"), false)
+	missing, _ = PendingMigrations(t, db)
+	Want(t, "pending migrations", missing, "")
+	Want(t, "the log reports a duplicate column", strings.Contains(log.String(), "duplicate"), false)
 }
 
 func testRestoreOfAnOlderSchema(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
-	exec(t, db, "ALTER TABLE magne_job DROP COLUMN failures")
-	testenv.Eventually(t, "the column has been added again", func() bool { missing, _ := pending(t, db); return missing == "" })
-	awaitHistory(t, s)
+	s := Start(t, db, store.Options{})
+	Exec(t, db, "ALTER TABLE magne_job DROP COLUMN failures")
+	testenv.Eventually(t, "the column has been added again", func() bool { missing, _ := PendingMigrations(t, db); return missing == "" })
+	AwaitHistory(t, s)
 }

@@ -8,18 +8,20 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-func suspend(s *store.Store, c *store.Claim, kind store.StepKind, name string, timeout time.Duration) bool {
+// Suspend suspends a job with one wait, and blocks until it can report whether that was written.
+// The name of the wait is also the job's message.
+func Suspend(s *store.Store, c *store.Claim, kind store.StepKind, name string, timeout time.Duration) bool {
 	done := make(chan bool, 1)
 	wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: name}, Number: 1, Timeout: timeout}
 	s.Suspend(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte(name)}, func(written bool) { done <- written })
 	return <-done
 }
 
-// resume returns the messages of the due jobs. during runs between their publication and its confirmation.
-func resume(t *testing.T, s *store.Store, during func()) string {
+// Resume returns the messages of the due jobs. during runs between their publication and its confirmation.
+func Resume(t *testing.T, s *store.Store, during func()) string {
 	t.Helper()
 	var messages []string
-	must(s.ResumeDue(t.Context(), func(due []store.DueJob) []store.DueJob {
+	Must(s.ResumeDue(t.Context(), func(due []store.DueJob) []store.DueJob {
 		for _, j := range due {
 			messages = append(messages, string(j.Message))
 		}

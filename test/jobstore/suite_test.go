@@ -5,23 +5,25 @@ import (
 	"testing"
 )
 
-// testCase is a test that runs on an empty database of each kind.
-type testCase struct {
-	name string
-	run  func(t *testing.T, db *sql.DB)
+// Case is a test that runs on an empty database of any kind.
+type Case struct {
+	Name string
+	Run  func(t *testing.T, db *sql.DB)
 }
 
-func runAll(t *testing.T, cases []testCase, empty func(*testing.T) *sql.DB) {
+// Run runs the cases as parallel subtests of t. Each case calls empty to get a database of its own.
+func Run(t *testing.T, cases []Case, empty func(*testing.T) *sql.DB) {
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
-			c.run(t, empty(t))
+			c.Run(t, empty(t))
 		})
 	}
 }
 
-func storeCases() []testCase {
-	return []testCase{
+// Cases returns all cases of the suite.
+func Cases() []Case {
+	return []Case{
 		{"schema", testSchema},
 		{"each task has its figures", testTaskFigures},
 		{"several instances migrate at once", testConcurrentMigrations},
@@ -65,5 +67,14 @@ func storeCases() []testCase {
 		{"a replacement waits for a job that has started", testReplaceStarted},
 		{"simultaneous replacements get different revisions", testRevisionsDiffer},
 		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
+	}
+}
+
+// DriverCases returns the few cases that depend most on the database driver, for a quick test of one.
+func DriverCases() []Case {
+	return []Case{
+		{"schema", testSchema},
+		{"migrations", testRestoreOfAnOlderSchema},
+		{"a large batch", testLargeBatch},
 	}
 }

@@ -10,8 +10,13 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
+// Goroutines: testManyWaiters waits for its calls of Wait, which end with their context at the latest.
+// A panic ends the test binary.
+
 func testManyWaiters(t *testing.T, db *sql.DB) {
-	s, other, ctx := running(t, db, store.Options{}), must(store.Open(t.Context(), db, store.Options{}))(t), limited(t)
+	s := Start(t, db, store.Options{})
+	other := Must(store.Open(t.Context(), db, store.Options{}))(t)
+	ctx := Context(t)
 	var all sync.WaitGroup
 	for i := range 2000 {
 		all.Go(func() {
@@ -21,10 +26,10 @@ func testManyWaiters(t *testing.T, db *sql.DB) {
 		})
 	}
 	for i := range 25 {
-		finish(s, claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
+		Finish(s, Claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
 	}
 	all.Wait()
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	want(t, "the state after the context has ended", must(s.Wait(ended, "none"))(t).State, store.Unknown)
+	Want(t, "the state after the context has ended", Must(s.Wait(ended, "none"))(t).State, store.Unknown)
 }

@@ -12,19 +12,19 @@ import (
 
 // testLargeBatch finishes the jobs while the writer reports another outcome, so that they form one batch.
 func testLargeBatch(t *testing.T, db *sql.DB) {
-	s := running(t, db, store.Options{})
+	s := Start(t, db, store.Options{})
 	var texts, reported []string
 	var claims []*store.Claim
 	for _, suffix := range []string{"", "1", "2"} {
 		for _, text := range []string{"null", "NULL", `"`, `\`, `\"`, "{a,b}", "}", ",", " a ", "'", "a\n\t\x01", "Müller 😀", `\u0041`} {
 			texts = append(texts, text+suffix)
-			claims = append(claims, claim(t, s, store.Job{ID: text + suffix, Task: text + suffix, Args: text + suffix}, store.Run))
+			claims = append(claims, Claim(t, s, store.Job{ID: text + suffix, Task: text + suffix, Args: text + suffix}, store.Run))
 		}
 	}
-	result := func(text string) string { return string(must(json.Marshal(text))(t)) }
+	result := func(text string) string { return string(Must(json.Marshal(text))(t)) }
 	var outcomes sync.WaitGroup
 	outcomes.Add(len(claims))
-	s.Finish(claim(t, s, store.Job{ID: "first"}, store.Run), store.Outcome{State: store.Done}, func(bool) {
+	s.Finish(Claim(t, s, store.Job{ID: "first"}, store.Run), store.Outcome{State: store.Done}, func(bool) {
 		for i, c := range claims {
 			s.Finish(c, store.Outcome{State: store.Done, Result: []byte(result(texts[i]))}, func(bool) {
 				reported = append(reported, texts[i])
@@ -33,9 +33,9 @@ func testLargeBatch(t *testing.T, db *sql.DB) {
 		}
 	})
 	outcomes.Wait()
-	want(t, "the order of the reports", fmt.Sprintf("%q", reported), fmt.Sprintf("%q", texts))
+	Want(t, "the order of the reports", fmt.Sprintf("%q", reported), fmt.Sprintf("%q", texts))
 	for _, text := range texts {
-		r := must(s.Get(t.Context(), text))(t)
-		want(t, "record", [4]string{string(r.State), r.Task, r.Args, string(r.Result)}, [4]string{"done", text, text, result(text)})
+		r := Must(s.Get(t.Context(), text))(t)
+		Want(t, "record", [4]string{string(r.State), r.Task, r.Args, string(r.Result)}, [4]string{"done", text, text, result(text)})
 	}
 }

@@ -13,13 +13,13 @@ import (
 // two records.
 func TestSweepMakesProgressIfLargePagesFail(t *testing.T) {
 	t.Parallel()
-	db := open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
+	db := Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
 	must(store.Open(t.Context(), db, store.Options{}))(t)
-	fill(t, db, "j", 60, store.Done, "n", "NULL")
-	exec(t, db, `CREATE TRIGGER refuse AFTER DELETE ON magne_job WHEN old.id = 'j15' AND (SELECT at FROM first) = unixepoch('subsec')
+	Fill(t, db, "j", 60, store.Done, "n", "NULL")
+	Exec(t, db, `CREATE TRIGGER refuse AFTER DELETE ON magne_job WHEN old.id = 'j15' AND (SELECT at FROM first) = unixepoch('subsec')
 		BEGIN SELECT RAISE(ABORT, 'too slow'); END`)
-	exec(t, db, "CREATE TABLE first (at)")
-	exec(t, db, "CREATE TRIGGER note AFTER DELETE ON magne_job WHEN old.id = 'j1' BEGIN INSERT INTO first VALUES (unixepoch('subsec')); END")
-	running(t, db, store.Options{Keep: time.Second})
-	testenv.Eventually(t, "all records are deleted", func() bool { return rows(t, db, "magne_job") == 0 })
+	Exec(t, db, "CREATE TABLE first (at)")
+	Exec(t, db, "CREATE TRIGGER note AFTER DELETE ON magne_job WHEN old.id = 'j1' BEGIN INSERT INTO first VALUES (unixepoch('subsec')); END")
+	Start(t, db, store.Options{Keep: time.Second})
+	testenv.Eventually(t, "all records are deleted", func() bool { return CountRows(t, db, "magne_job") == 0 })
 }

@@ -14,21 +14,21 @@ import (
 
 func testTaskFigures(t *testing.T, db *sql.DB) {
 	const task = "shop:it's $1 {now}"
-	s := running(t, db, store.Options{Keep: 100 * time.Hour})
+	s := Start(t, db, store.Options{Keep: 100 * time.Hour})
 	r := s.Runtime(private.Access{})
 	from := time.Now().Truncate(time.Second).Add(-3 * time.Hour)
 	at := func(minute int) time.Time { return from.Add(time.Duration(minute) * time.Minute) }
 	// record ends a job at the given minute, after an attempt of the given minutes.
 	record := func(task string, state store.State, minute, minutes int) {
 		id := fmt.Sprint("job", minute)
-		c := claim(t, s, store.Job{ID: id, Queue: "work", Task: task}, store.Run)
+		c := Claim(t, s, store.Job{ID: id, Queue: "work", Task: task}, store.Run)
 		outcome := store.Outcome{State: state, After: time.Hour}
 		if state != store.Done {
 			outcome.Error = &store.Failure{Kind: "KeyError", Message: id}
 			r.NoteFailure(c, outcome.Error, at(minute-minutes))
 		}
-		finish(s, c, outcome)
-		must(db.Exec(fmt.Sprintf("UPDATE magne_job SET started = %d, updated = %d WHERE id = '%s'", at(minute-minutes).UnixMilli(), at(minute).UnixMilli(), id)))(t)
+		Finish(s, c, outcome)
+		Must(db.Exec(fmt.Sprintf("UPDATE magne_job SET started = %d, updated = %d WHERE id = '%s'", at(minute-minutes).UnixMilli(), at(minute).UnixMilli(), id)))(t)
 	}
 	record("old", store.Done, -20, 1)
 	record("unfinished", store.Waiting, -10, 1)
@@ -40,54 +40,54 @@ func testTaskFigures(t *testing.T, db *sql.DB) {
 	record(task, store.Waiting, 135, 100) // it failed before the last success
 	record(task, store.Waiting, 140, 70)
 
-	want(t, "names", fmt.Sprint(must(r.TaskNames(t.Context(), from))(t)), "["+task+" unfinished]")
+	Want(t, "names", fmt.Sprint(Must(r.TaskNames(t.Context(), from))(t)), "["+task+" unfinished]")
 	count := func(state store.State, minute int) string {
-		counts := must(r.CountHour(t.Context(), []string{"old", task}, state, at(minute)))(t)
+		counts := Must(r.CountHour(t.Context(), []string{"old", task}, state, at(minute)))(t)
 		return fmt.Sprint(counts["old"], counts[task])
 	}
-	want(t, "done before the period", count(store.Done, -60), "1 0")
-	want(t, "done in the first hour", count(store.Done, 0), "0 2")
-	want(t, "done in the second hour", count(store.Done, 60), "0 1")
-	want(t, "failed", count(store.Failed, 0), "0 1")
-	brief := must(store.Open(t.Context(), db, store.Options{Keep: 170 * time.Minute}))(t).Runtime(private.Access{})
-	want(t, "done within a short keep", must(brief.CountHour(t.Context(), []string{task}, store.Done, from))(t)[task], 1)
-	want(t, "failed within that time", must(brief.CountHour(t.Context(), []string{task}, store.Failed, from))(t)[task], 0)
-	got := must(r.SummarizeTask(t.Context(), task, from))(t)
-	want(t, "the summary", fmt.Sprint(got), fmt.Sprint(jobrecord.TaskSummary{
+	Want(t, "done before the period", count(store.Done, -60), "1 0")
+	Want(t, "done in the first hour", count(store.Done, 0), "0 2")
+	Want(t, "done in the second hour", count(store.Done, 60), "0 1")
+	Want(t, "failed", count(store.Failed, 0), "0 1")
+	brief := Must(store.Open(t.Context(), db, store.Options{Keep: 170 * time.Minute}))(t).Runtime(private.Access{})
+	Want(t, "done within a short keep", Must(brief.CountHour(t.Context(), []string{task}, store.Done, from))(t)[task], 1)
+	Want(t, "failed within that time", Must(brief.CountHour(t.Context(), []string{task}, store.Failed, from))(t)[task], 0)
+	got := Must(r.SummarizeTask(t.Context(), task, from))(t)
+	Want(t, "the summary", fmt.Sprint(got), fmt.Sprint(jobrecord.TaskSummary{
 		Retrying: 2, LastSuccess: at(60).UTC(), Earlier: []time.Duration{time.Minute}, Recent: []time.Duration{9 * time.Minute, 2 * time.Minute},
 		LastFailure: at(140).UTC(), LastError: "KeyError: job140", FailedJobs: 2, FailedNeeded: 13, FirstFailure: at(70).UTC(),
 	}))
 
 	record(task, store.Done, 150, 1)
-	want(t, "failures after a new success", must(r.SummarizeTask(t.Context(), task, from))(t).FailedJobs, 0)
+	Want(t, "failures after a new success", Must(r.SummarizeTask(t.Context(), task, from))(t).FailedJobs, 0)
 
 	for day := range 3 {
 		record("weekly", store.Failed, 160-day*7*24*60, 1)
 	}
-	want(t, "failures among which successes may have expired", must(r.SummarizeTask(t.Context(), "weekly", from))(t).FailedJobs, 1)
+	Want(t, "failures among which successes may have expired", Must(r.SummarizeTask(t.Context(), "weekly", from))(t).FailedJobs, 1)
 
 	for minute := 161; minute < 167; minute += 2 {
 		record("uneven", store.Done, minute, 0)
 		record("uneven", store.Waiting, minute+1, 0)
 	}
-	want(t, "the series for a task whose bad jobs wait", must(r.SummarizeTask(t.Context(), "uneven", from))(t).FailedNeeded, 20)
+	Want(t, "the series for a task whose bad jobs wait", Must(r.SummarizeTask(t.Context(), "uneven", from))(t).FailedNeeded, 20)
 
 	snooze := store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not ready"}}
-	finish(s, claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
-	want(t, "a task that snoozes", fmt.Sprint(must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(jobrecord.TaskSummary{Retrying: 1}))
+	Finish(s, Claim(t, s, store.Job{ID: "snoozed", Queue: "work", Task: "polls"}, store.Run), snooze)
+	Want(t, "a task that snoozes", fmt.Sprint(Must(r.SummarizeTask(t.Context(), "polls", from))(t)), fmt.Sprint(jobrecord.TaskSummary{Retrying: 1}))
 
 	suspend := func(id string, kind store.StepKind, failure *store.Failure) {
 		written := make(chan bool, 1)
 		wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: "trial"}, Timeout: time.Hour}
-		c := claim(t, s, store.Job{ID: id, Queue: "work", Task: "order"}, store.Run)
+		c := Claim(t, s, store.Job{ID: id, Queue: "work", Task: "order"}, store.Run)
 		r.SuspendWith(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte("{}")}, nil, failure, func(ok bool) { written <- ok })
-		want(t, "suspended", <-written, true)
+		Want(t, "suspended", <-written, true)
 	}
 	record("order", store.Failed, 170, 1)
 	suspend("sleeps", store.StepSleep, nil)
-	must(db.Exec("UPDATE magne_job SET updated = updated - 1000 WHERE id = 'sleeps'"))(t)
+	Must(db.Exec("UPDATE magne_job SET updated = updated - 1000 WHERE id = 'sleeps'"))(t)
 	suspend("retries a step", durable.KindRetry, &store.Failure{Message: "no stock"})
-	got = must(r.SummarizeTask(t.Context(), "order", from))(t)
-	want(t, "jobs that retry a step", got.StepRetries, 1)
-	want(t, "a sleep counts as a success", got.LastWait.After(at(170)) && got.FailedJobs == 0, true)
+	got = Must(r.SummarizeTask(t.Context(), "order", from))(t)
+	Want(t, "jobs that retry a step", got.StepRetries, 1)
+	Want(t, "a sleep counts as a success", got.LastWait.After(at(170)) && got.FailedJobs == 0, true)
 }
