@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -66,7 +67,7 @@ func (l *limitedApp) storeBacklog(a *instance.App) {
 func (l *limitedApp) awaitStored(least, most int) {
 	l.t.Helper()
 	if l.db == nil {
-		l.db = Open(l.t, l.url)
+		l.db = storetest.Open(l.t, l.url)
 	}
 	testenv.Eventually(l.t, fmt.Sprintf("the store has %d to %d messages", least, most), func() (bool, any) {
 		var messages, details int

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -25,12 +26,12 @@ const (
 
 // withOwnClock returns the URL of a new schema whose functions take precedence over PostgreSQL's.
 func withOwnClock(t *testing.T, url string) string {
-	return url + NewSchema(t, Open(t, url)) + ",pg_catalog"
+	return url + storetest.NewSchema(t, storetest.Open(t, url)) + ",pg_catalog"
 }
 
 // setClock sets the clock of a schema from withOwnClock. Each reading takes the given time.
 func setClock(t *testing.T, db *sql.DB, ahead, takes time.Duration) {
-	Exec(t, db, fmt.Sprintf(`CREATE OR REPLACE FUNCTION statement_timestamp() RETURNS timestamptz STABLE LANGUAGE sql AS $$
+	storetest.Exec(t, db, fmt.Sprintf(`CREATE OR REPLACE FUNCTION statement_timestamp() RETURNS timestamptz STABLE LANGUAGE sql AS $$
 		SELECT pg_catalog.statement_timestamp() + interval '%[1]f s'
 		FROM pg_sleep_until(pg_catalog.statement_timestamp() + interval '%[2]f s') $$`, ahead.Seconds(), takes.Seconds()))
 }
@@ -60,34 +61,34 @@ func TestDatabaseClock(t *testing.T) {
 // loggingStore returns a running store and its log.
 func loggingStore(t *testing.T, db *sql.DB) (*store.Store, *instance.Output) {
 	log := new(instance.Output)
-	return Start(t, db, store.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}), log
+	return storetest.Start(t, db, store.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}), log
 }
 
 func testSlowDatabaseWithEqualClock(t *testing.T, url string) {
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	setClock(t, db, 0, 0)
 	s, log := loggingStore(t, db)
-	Finish(s, Claim(t, s, store.Job{ID: "a", Key: "k"}, store.Run), store.Outcome{State: store.Done})
+	storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: "a", Key: "k"}, store.Run), store.Outcome{State: store.Done})
 	limit := must(s.Get(t.Context(), "a"))(t).Started.Add(-2 * time.Second)
 	setClock(t, db, 0, 1200*time.Millisecond)
 	want(t, "the offset", must(s.Runtime(private.Access{}).MeasureClock(t.Context()))(t), 0)
-	Claim(t, s, store.Job{ID: "b", Key: "k", Sent: limit.Add(-time.Millisecond)}, store.Covered)
-	Claim(t, s, store.Job{ID: "c", Key: "k", Sent: limit}, store.Run)
+	storetest.Claim(t, s, store.Job{ID: "b", Key: "k", Sent: limit.Add(-time.Millisecond)}, store.Covered)
+	storetest.Claim(t, s, store.Job{ID: "c", Key: "k", Sent: limit}, store.Run)
 	want(t, "the log reports a difference", strings.Contains(log.String(), clocksDiffer), false)
 }
 
 func testCorrectedClock(t *testing.T, url string) {
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	setClock(t, db, time.Hour, 0)
 	s, log := loggingStore(t, db)
 	instance.Contains(t, log.String(), clocksDiffer)
 	for _, id := range []string{"a", "b"} {
-		Finish(s, Claim(t, s, store.Job{ID: id, Key: "k", Sent: time.Now()}, store.Run), store.Outcome{State: store.Done})
+		storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: id, Key: "k", Sent: time.Now()}, store.Run), store.Outcome{State: store.Done})
 	}
-	Claim(t, s, store.Job{ID: "redundant", Key: "k", Sent: time.Now().Add(-10 * time.Minute)}, store.Covered)
+	storetest.Claim(t, s, store.Job{ID: "redundant", Key: "k", Sent: time.Now().Add(-10 * time.Minute)}, store.Covered)
 	setClock(t, db, 0, 0)
 	testenv.Eventually(t, "the store notices the correction", func() bool { return strings.Contains(log.String(), clocksAgree) })
-	Claim(t, s, store.Job{ID: "c", Key: "k", Sent: time.Now()}, store.Run)
+	storetest.Claim(t, s, store.Job{ID: "c", Key: "k", Sent: time.Now()}, store.Run)
 }
 
 const clockTasks = `
@@ -118,7 +119,7 @@ Jobs(sys.argv[1], queue="work").options(id=sys.argv[2], unless_pending=True).sen
 // testJobsWithClock starts this version and another program on one database, and lets each run the same jobs.
 func testJobsWithClock(t *testing.T, url string, ahead time.Duration, other, sdk string) {
 	python := testenv.Program(t, "/usr/bin/python3") // it can import Debian's pika
-	setClock(t, Open(t, url), ahead, 0)
+	setClock(t, storetest.Open(t, url), ahead, 0)
 	r := instance.Dial(t, instance.StartBroker(t).URL)
 	var apps []*instance.App
 	for _, program := range []string{instance.Program(t), other} {

@@ -9,28 +9,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
 	// The limit does not apply to a superuser. A role uses the schema of its name by default.
 	limitedTo := func(t *testing.T, role string, connections int) string {
-		Exec(t, admin, fmt.Sprintf("CREATE ROLE %s LOGIN CONNECTION LIMIT %d; CREATE SCHEMA AUTHORIZATION %[1]s", role, connections))
+		storetest.Exec(t, admin, fmt.Sprintf("CREATE ROLE %s LOGIN CONNECTION LIMIT %d; CREATE SCHEMA AUTHORIZATION %[1]s", role, connections))
 		return url + "&user=" + role
 	}
 	t.Run("the server allows one connection", func(t *testing.T) {
-		testJobsOnOneConnection(t, Open(t, limitedTo(t, "one", 1)))
+		testJobsOnOneConnection(t, storetest.Open(t, limitedTo(t, "one", 1)))
 	})
 	t.Run("the server allows a Go program one connection", func(t *testing.T) {
 		testJobsOnOneConnection(t, openWith(t, "pgx", limitedTo(t, "one_for_go", 1)))
 	})
 	t.Run("the URL allows one connection", func(t *testing.T) {
-		testJobsOnOneConnection(t, Open(t, url+NewSchema(t, admin)+"&pool_max_conns=1"))
-		testOutbox(t, Open(t, url+NewSchema(t, admin)+"&pool_max_conns=1"), outbox.PostgresSchema)
+		testJobsOnOneConnection(t, storetest.Open(t, url+storetest.NewSchema(t, admin)+"&pool_max_conns=1"))
+		testOutbox(t, storetest.Open(t, url+storetest.NewSchema(t, admin)+"&pool_max_conns=1"), outbox.PostgresSchema)
 	})
 	t.Run("the server allows no connection", func(t *testing.T) {
-		_, err := store.Open(t.Context(), Open(t, limitedTo(t, "zero", 0)), store.Options{})
-		WantError(t, err, "too many connections")
+		_, err := store.Open(t.Context(), storetest.Open(t, limitedTo(t, "zero", 0)), store.Options{})
+		storetest.WantError(t, err, "too many connections")
 		instance.Contains(t, dbfault.StoreRemedy(err), "max_connections")
 		_, remedy := outbox.Explain(err)
 		instance.Contains(t, remedy, "max_connections")
@@ -38,7 +39,7 @@ func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
 }
 
 func testJobsOnOneConnection(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := storetest.Start(t, db, store.Options{})
 	var jobs sync.WaitGroup
 	for i := range 20 {
 		jobs.Go(func() {
@@ -49,7 +50,7 @@ func testJobsOnOneConnection(t *testing.T, db *sql.DB) {
 			}
 			_, err = s.RecordStep(t.Context(), c, store.StepKey{Name: "pay", Kind: store.StepFunction}, 1, []byte("1"))
 			want(t, "the step's error", err, nil)
-			want(t, "the outcome is written", Finish(s, c, store.Outcome{State: store.Done}), true)
+			want(t, "the outcome is written", storetest.Finish(s, c, store.Outcome{State: store.Done}), true)
 		})
 	}
 	jobs.Wait()

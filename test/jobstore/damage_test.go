@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -24,7 +25,7 @@ import (
 func clearRootPage(t *testing.T, path, name string) {
 	t.Helper()
 	var page, size int
-	db := Open(t, "sqlite:"+path)
+	db := storetest.Open(t, "sqlite:"+path)
 	want(t, "query", db.QueryRowContext(t.Context(), "SELECT rootpage, page_size FROM sqlite_schema, pragma_page_size WHERE name = ?", name).Scan(&page, &size), nil)
 	want(t, "close", db.Close(), nil)
 	data := must(os.ReadFile(path))(t)
@@ -50,11 +51,11 @@ func TestEachKindOfStatementNotesDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "jobs.db")
-			db := Open(t, "sqlite:"+path)
+			db := storetest.Open(t, "sqlite:"+path)
 			must(must(store.Open(t.Context(), db, store.Options{}))(t).Cancel(t.Context(), "a"))(t)
 			want(t, "close", db.Close(), nil)
 			clearRootPage(t, path, "magne_job")
-			s := must(store.Open(t.Context(), Open(t, "sqlite:"+path), store.Options{}))(t)
+			s := must(store.Open(t.Context(), storetest.Open(t, "sqlite:"+path), store.Options{}))(t)
 			want(t, "damage before the use", damageOf(s), nil)
 			use(t, s)
 			testenv.Eventually(t, "the damage is noted", func() bool { return dbfault.IsDamaged(damageOf(s)) })
@@ -66,8 +67,8 @@ func TestALockedFileIsNotDamaged(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	url := "sqlite:" + filepath.Join(t.TempDir(), "jobs.db")
-	s := must(store.Open(t.Context(), Open(t, url), store.Options{}))(t)
-	tx := must(Open(t, url).BeginTx(t.Context(), nil))(t)
+	s := must(store.Open(t.Context(), storetest.Open(t, url), store.Options{}))(t)
+	tx := must(storetest.Open(t, url).BeginTx(t.Context(), nil))(t)
 	if _, err := s.Cancel(t.Context(), "a"); err == nil {
 		t.Error("got no error, want a locked database")
 	}

@@ -5,22 +5,26 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
+const day = 24 * time.Hour
+
 func TestSQLite(t *testing.T) {
 	t.Parallel()
-	Run(t, allCases(), func(t *testing.T) *sql.DB { return Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")) })
+	storetest.Run(t, ownCases(), func(t *testing.T) *sql.DB { return storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")) })
 	t.Run("the file is full", func(t *testing.T) {
 		t.Parallel()
-		db := Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
+		db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
 		db.SetMaxOpenConns(1) // max_page_count applies to one connection
 		testOutage(t, db, "full", func() {
-			Exec(t, db, "PRAGMA max_page_count = 1")
+			storetest.Exec(t, db, "PRAGMA max_page_count = 1")
 		}, func() {
-			Exec(t, db, "PRAGMA max_page_count = 1000000")
+			storetest.Exec(t, db, "PRAGMA max_page_count = 1000000")
 		})
 	})
 }
@@ -28,58 +32,59 @@ func TestSQLite(t *testing.T) {
 func TestPostgres(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartPostgres(t)
-	admin := Open(t, server.URL)
+	admin := storetest.Open(t, server.URL)
 	t.Run("up", func(t *testing.T) {
-		Run(t, allCases(), func(t *testing.T) *sql.DB { return Open(t, server.URL+NewSchema(t, admin)) })
+		storetest.Run(t, ownCases(), func(t *testing.T) *sql.DB { return storetest.Open(t, server.URL+storetest.NewSchema(t, admin)) })
 	})
 	t.Run("pq", func(t *testing.T) { testPQ(t, server.URL, admin) })
 	t.Run("synchronous_commit", func(t *testing.T) { testSynchronousCommit(t, server.URL, admin) })
 	t.Run("defaults", func(t *testing.T) { testPostgresDefaults(t, server.URL, admin) })
 	t.Run("connection limits", func(t *testing.T) { testConnectionLimits(t, server.URL, admin) })
 	t.Run("the encoding is not UTF-8", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
-		_, err := store.Open(t.Context(), Open(t, server.URL+"&dbname=ascii"), store.Options{})
-		WantError(t, err, "SQL_ASCII")
+		storetest.Exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
+		_, err := store.Open(t.Context(), storetest.Open(t, server.URL+"&dbname=ascii"), store.Options{})
+		storetest.WantError(t, err, "SQL_ASCII")
 	})
 	t.Run("the dump of a release", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored")
+		storetest.Exec(t, admin, "CREATE DATABASE stored")
 		testStoredPostgres(t, server.URL+"&dbname=stored")
 	})
 	t.Run("the dump of a release with steps", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_steps")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_steps")
 		testStoredStepsInPostgres(t, server.URL+"&dbname=stored_steps")
 	})
 	t.Run("the dump of a release with durable jobs", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_durable")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_durable")
 		testStoredDurableJobsInPostgres(t, server.URL+"&dbname=stored_durable")
 	})
 	t.Run("the dump of a release with limited jobs", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_limits")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_limits")
 		testStoredLimitedJobsInPostgres(t, server.URL+"&dbname=stored_limits")
 	})
 	t.Run("the dump of a release with queued jobs and losing waits", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_queued")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_queued")
 		testStoredQueuedJobsInPostgres(t, server.URL+"&dbname=stored_queued")
 	})
 	t.Run("the dump of a release with events and a traceback", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_events")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_events")
 		testStoredEventsInPostgres(t, server.URL+"&dbname=stored_events")
 	})
 	t.Run("the server is stopped", func(t *testing.T) {
-		testOutage(t, Open(t, server.URL), "connect", server.Stop, server.Start)
+		testOutage(t, storetest.Open(t, server.URL), "connect", server.Stop, server.Start)
 	})
 	t.Run("the server crashes", func(t *testing.T) { testCrashWithoutSynchronousCommit(t, server) })
 }
 
-func allCases() []Case {
-	return slices.Concat(Cases(), queuedCases(), runtimeCases(), stepCases())
+// ownCases returns the cases of this package. The tests of package store run those of storetest.
+func ownCases() []storetest.Case {
+	return slices.Concat(queuedCases(), runtimeCases(), stepCases())
 }
 
 // must and want have short names here, because hundreds of lines call them.
 
-func must[T any](v T, err error) func(*testing.T) T { return Must(v, err) }
+func must[T any](v T, err error) func(*testing.T) T { return storetest.Must(v, err) }
 
 func want[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
-	Want(t, what, got, want)
+	storetest.Want(t, what, got, want)
 }

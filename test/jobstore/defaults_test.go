@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -23,33 +24,33 @@ import (
 func testPostgresDefaults(t *testing.T, url string, admin *sql.DB) {
 	for _, driver := range []string{"pgx", "postgres"} {
 		t.Run("serializable with "+driver, func(t *testing.T) {
-			testSerializable(t, openWith(t, driver, url+NewSchema(t, admin)+"&default_transaction_isolation=serializable"))
+			testSerializable(t, openWith(t, driver, url+storetest.NewSchema(t, admin)+"&default_transaction_isolation=serializable"))
 		})
 	}
 	t.Run("the schema is applied again", func(t *testing.T) {
-		db := Open(t, url+NewSchema(t, admin))
+		db := storetest.Open(t, url+storetest.NewSchema(t, admin))
 		script := store.Schema(true) + instance.Command(t, nil, "outbox", "schema", "postgres").Want(t, 0).Stdout
-		Exec(t, db, script)
+		storetest.Exec(t, db, script)
 		vacuum := must(db.BeginTx(t.Context(), nil))(t)
 		defer func() { _ = vacuum.Rollback() }()
 		must(vacuum.ExecContext(t.Context(), "ANALYZE magne_job, magne_suspended, magne_outbox"))(t)
-		must(db.ExecContext(Context(t), script))(t)
-		want(t, "indexes", CountRows(t, db, "pg_indexes WHERE schemaname = current_schema() AND indexname IN ('magne_job_task', 'magne_outbox_due')"), 2)
+		must(db.ExecContext(storetest.Context(t), script))(t)
+		want(t, "indexes", storetest.CountRows(t, db, "pg_indexes WHERE schemaname = current_schema() AND indexname IN ('magne_job_task', 'magne_outbox_due')"), 2)
 	})
 	t.Run("the parameters of other clients", func(t *testing.T) {
-		Exec(t, admin, `CREATE SCHEMA "Shop"`)
-		must(store.Open(t.Context(), Open(t, url+"&schema=Shop&pgbouncer=true&connection_limit=1&pool_timeout=5&pool_max_conns=4"), store.Options{}))(t)
-		want(t, "rows", CountRows(t, admin, `"Shop".magne_meta`), 1)
-		Exec(t, Open(t, url+"&schema=public"), "SELECT 1")
+		storetest.Exec(t, admin, `CREATE SCHEMA "Shop"`)
+		must(store.Open(t.Context(), storetest.Open(t, url+"&schema=Shop&pgbouncer=true&connection_limit=1&pool_timeout=5&pool_max_conns=4"), store.Options{}))(t)
+		want(t, "rows", storetest.CountRows(t, admin, `"Shop".magne_meta`), 1)
+		storetest.Exec(t, storetest.Open(t, url+"&schema=public"), "SELECT 1")
 
-		_, err := store.Open(t.Context(), Open(t, url+"&colour=red"), store.Options{})
-		WantError(t, err, "colour")
+		_, err := store.Open(t.Context(), storetest.Open(t, url+"&colour=red"), store.Options{})
+		storetest.WantError(t, err, "colour")
 		want(t, "the store's remedy", dbfault.StoreRemedy(err), dbfault.RemedyParameter)
 		_, remedy := outbox.Explain(err)
 		want(t, "the outbox's remedy", remedy, dbfault.RemedyParameter)
 	})
 	t.Run("the application holds all connections", func(t *testing.T) {
-		pool := must(pgxpool.New(t.Context(), url+NewSchema(t, admin)+"&pool_max_conns=1"))(t)
+		pool := must(pgxpool.New(t.Context(), url+storetest.NewSchema(t, admin)+"&pool_max_conns=1"))(t)
 		defer pool.Close()
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
@@ -70,8 +71,8 @@ func testSerializable(t *testing.T, db *sql.DB) {
 	must(application.ExecContext(t.Context(), "SELECT 1"))(t)
 	testOutbox(t, db, outbox.PostgresSchema)
 	const locks = "pg_locks JOIN pg_class c ON c.oid = relation WHERE mode = 'SIReadLock' AND relnamespace = current_schema()::regnamespace"
-	want(t, "predicate locks", CountRows(t, db, locks), 0)
-	want(t, "the connections keep their default", CountRows(t, db, "pg_settings WHERE name = 'transaction_isolation' AND setting = 'serializable'"), 1)
+	want(t, "predicate locks", storetest.CountRows(t, db, locks), 0)
+	want(t, "the connections keep their default", storetest.CountRows(t, db, "pg_settings WHERE name = 'transaction_isolation' AND setting = 'serializable'"), 1)
 }
 
 func TestSQLiteWithoutSettings(t *testing.T) {
@@ -79,7 +80,7 @@ func TestSQLiteWithoutSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jobs.db")
 	var stores []*store.Store
 	for range 2 {
-		stores = append(stores, Start(t, openWith(t, "sqlite", path), store.Options{}))
+		stores = append(stores, storetest.Start(t, openWith(t, "sqlite", path), store.Options{}))
 	}
 	var all sync.WaitGroup
 	for worker, s := range stores {

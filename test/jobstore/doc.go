@@ -1,3 +1,6 @@
-// Package jobstore tests the job store and the runtime on top of it, on real SQLite and PostgreSQL.
-// The tests are here so that the main module's tests need not compile the database drivers.
+// Package jobstore tests the job store together with the runtime and with whole programs, on real SQLite and
+// PostgreSQL. It also tests the databases of earlier releases, PgBouncer, and faults of the database.
+//
+// The store's conformance tests are in internal/test/storetest, and the tests of package store run them.
+// This package runs them only with lib/pq and go-sqlite3, which the main module does not depend on.
 package jobstore

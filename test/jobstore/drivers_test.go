@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/failover"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -30,15 +31,15 @@ func openWith(t *testing.T, driver, source string) *sql.DB {
 }
 
 func testPQ(t *testing.T, url string, admin *sql.DB) {
-	cases := append(DriverCases(),
-		Case{Name: "steps", Run: testOrder},
-		Case{Name: "outbox", Run: func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.PostgresSchema) }},
+	cases := append(storetest.DriverCases(),
+		storetest.Case{Name: "steps", Run: testOrder},
+		storetest.Case{Name: "outbox", Run: func(t *testing.T, db *sql.DB) { testOutbox(t, db, outbox.PostgresSchema) }},
 	)
-	Run(t, cases, func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+NewSchema(t, admin)) })
+	storetest.Run(t, cases, func(t *testing.T) *sql.DB { return openWith(t, "postgres", url+storetest.NewSchema(t, admin)) })
 	t.Run("the dump of a release", func(t *testing.T) {
-		Exec(t, admin, "CREATE DATABASE stored_pq")
+		storetest.Exec(t, admin, "CREATE DATABASE stored_pq")
 		url := strings.Replace(url, "/postgres?", "/stored_pq?", 1)
-		Exec(t, Open(t, url), string(storedSteps(t, "postgres.sql")))
+		storetest.Exec(t, storetest.Open(t, url), string(storedSteps(t, "postgres.sql")))
 		testStoredSteps(t, openWith(t, "postgres", url), "postgres.jsonl")
 	})
 	t.Run("a read-only server", func(t *testing.T) {
@@ -49,11 +50,11 @@ func testPQ(t *testing.T, url string, admin *sql.DB) {
 
 // testOutbox runs each statement of the outbox.
 func testOutbox(t *testing.T, db *sql.DB, schema string) {
-	ctx := Context(t)
+	ctx := storetest.Context(t)
 	table := must(outbox.Open(ctx, db))(t)
 	cause, _ := outbox.Explain(table.CheckAccess(ctx))
 	instance.Contains(t, cause, "the table magne_outbox does not exist")
-	Exec(t, db, schema)
+	storetest.Exec(t, db, schema)
 	want(t, "access", table.CheckAccess(ctx), nil)
 	for _, row := range []string{"not a job", `{"queue": "greet", "task": "greet", "id": "a", "args": ["Müller"]}`} {
 		must(db.ExecContext(ctx, outbox.Insert, row))(t)

@@ -11,6 +11,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -21,7 +22,7 @@ import (
 
 func testDurableSignals(t *testing.T, db *sql.DB) {
 	listen := magne.Func[string, string]{Name: "listen", Durable: true}
-	ctx := Context(t)
+	ctx := storetest.Context(t)
 	m := start(t, "", db, listen.Do(func(ctx context.Context, heard string) (string, error) {
 		text, err := task.WaitFor[string](ctx, "say", time.Hour)
 		if err == nil && len(heard+text)%2 == 1 {
@@ -36,18 +37,18 @@ func testDurableSignals(t *testing.T, db *sql.DB) {
 
 	must(magne.Signal(ctx, m, "wrong type", "say", 17))(t)
 	_, err := listen.Call(ctx, m, "", magne.ID("wrong type"))
-	WantError(t, err, "does not fit the type string")
+	storetest.WantError(t, err, "does not fit the type string")
 	must(magne.Signal(ctx, m, "wrong type", "say", "ok"))(t)
 	want(t, "result", must(listen.Call(ctx, m, "", magne.ID("wrong type")))(t), "ok")
 	_, err = magne.SignalWith(ctx, m, "a", "say", 1, magne.SignalOptions{Expires: 400 * day})
-	WantError(t, err, "366 days")
+	storetest.WantError(t, err, "366 days")
 }
 
 func testDurableCancellation(t *testing.T, db *sql.DB) {
 	member, role := approval()
 	order := magne.Func[int, int]{Name: "order", Durable: true}
 	refunds := make(chan string, 1)
-	ctx := Context(t)
+	ctx := storetest.Context(t)
 	m := start(t, "", db, role, order.Do(func(ctx context.Context, _ int) (int, error) {
 		_, err := task.Step(ctx, "charge", func(context.Context) (string, error) { return "payment", nil })
 		_, gatherErr := magne.Gather(ctx, "g", time.Hour, member.With(9))
@@ -60,7 +61,7 @@ func testDurableCancellation(t *testing.T, db *sql.DB) {
 		return err
 	}))
 	must(order.Send(ctx, m, 0, magne.ID("a")))(t)
-	testenv.Eventually(t, "both jobs wait", func() bool { return CountRows(t, db, "magne_suspended") == 2 })
+	testenv.Eventually(t, "both jobs wait", func() bool { return storetest.CountRows(t, db, "magne_suspended") == 2 })
 	want(t, "waits", fmt.Sprint(must(magne.Status(ctx, m, "a"))(t).WaitsFor), "[{g gather}]")
 	must(magne.Cancel(ctx, m, "a"))(t)
 	want(t, "state of the member", must(magne.Status(ctx, m, "a/g/1"))(t).State, store.Cancelled)

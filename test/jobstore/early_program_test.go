@@ -18,6 +18,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -46,7 +47,7 @@ func newAheadApp(t *testing.T, r *instance.Queues) *aheadApp {
 	if strings.HasSuffix(t.Name(), "/RabbitMQ") {
 		p.url = testenv.StartPostgres(t).URL
 	}
-	p.db = Open(t, p.url)
+	p.db = storetest.Open(t, p.url)
 	p.short.Answer = func(http.ResponseWriter, *instance.Request) { <-time.After(shortJob) }
 	return p
 }
@@ -121,13 +122,13 @@ func (p *aheadApp) awaitFullSlots(long []string) {
 }
 
 func (p *aheadApp) hasState(id string, state store.State) bool {
-	return CountRows(p.t, p.db, fmt.Sprintf("magne_job WHERE id = '%s' AND state = '%s'", id, state)) == 1
+	return storetest.CountRows(p.t, p.db, fmt.Sprintf("magne_job WHERE id = '%s' AND state = '%s'", id, state)) == 1
 }
 
 func (p *aheadApp) awaitEnd() {
 	p.t.Helper()
 	testenv.Eventually(p.t, "all jobs have ended", func() (bool, any) {
-		n := CountRows(p.t, p.db, "magne_job WHERE state NOT IN ('waiting', 'running')")
+		n := storetest.CountRows(p.t, p.db, "magne_job WHERE state NOT IN ('waiting', 'running')")
 		return n == len(p.ids), fmt.Sprint(n, " of ", len(p.ids))
 	})
 }
@@ -267,7 +268,7 @@ func TestWavesOfShortAndLongJobsLoseNoJobToADeliveryLimit(t *testing.T) {
 	for _, id := range p.ids {
 		want(t, id+": runs", p.runs(id), 1)
 	}
-	want(t, "jobs that have succeeded in their first attempt", CountRows(t, p.db, "magne_job WHERE state = 'done' AND attempt = 1"), len(p.ids))
+	want(t, "jobs that have succeeded in their first attempt", storetest.CountRows(t, p.db, "magne_job WHERE state = 'done' AND attempt = 1"), len(p.ids))
 	want(t, "dead letters", p.queues.Ready(instance.Dead("work")), 0)
 }
 
@@ -304,7 +305,7 @@ func (p *aheadApp) runBesideStandby(n int, keys string, send func()) {
 			p.t.Fatal("the standby has received a job")
 		default:
 		}
-		return CountRows(p.t, p.db, "magne_job WHERE state = 'done'") == n
+		return storetest.CountRows(p.t, p.db, "magne_job WHERE state = 'done'") == n
 	})
 	a.Stop()
 	want(p.t, "subscriptions", strings.Count(a.Stderr.String(), `"msg":"consuming","pool":"p"`), 1)

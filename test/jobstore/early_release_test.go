@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -110,7 +111,7 @@ func (f *mixedFleet) cancel(a *instance.App, id string) {
 
 // replace notes that the old job must not start any more, unless the record says that the new job waits for it.
 func (f *mixedFleet) replace(id string) {
-	ctx := Context(f.t)
+	ctx := storetest.Context(f.t)
 	must(magne.Job[string]{Name: "short", Queue: "work"}.Send(ctx, f.sender, "new "+id, magne.ID(id), magne.Replace()))(f.t)
 	f.allowed["new "+id] = []int{1}
 	f.allowed[id] = []int{0, 1}
@@ -129,7 +130,7 @@ func (f *mixedFleet) leaveUndoneRecords(a *instance.App) (undone []string) {
 		long := f.send("long", 3*aheadSlots)
 		f.awaitFullSlots(long)
 		testenv.Eventually(f.t, "only the started jobs have claims", func() bool {
-			return CountRows(f.t, f.db, "magne_job WHERE state = 'running'") == aheadSlots
+			return storetest.CountRows(f.t, f.db, "magne_job WHERE state = 'running'") == aheadSlots
 		})
 		a.Look(0, "pause", "p")
 		f.long.Release()
@@ -155,6 +156,6 @@ func (f *mixedFleet) checkRuns() {
 			want(f.t, id+" has succeeded", f.hasState(id, store.Done), true)
 		}
 	}
-	want(f.t, "records with a failed attempt", CountRows(f.t, f.db, "magne_job WHERE state = 'done' AND (attempt > 1 OR failures IS NOT NULL)"), 0)
+	want(f.t, "records with a failed attempt", storetest.CountRows(f.t, f.db, "magne_job WHERE state = 'done' AND (attempt > 1 OR failures IS NOT NULL)"), 0)
 	f.t.Logf("%d jobs, of which %d were cancelled or replaced in time; %d answers and replacements", len(f.ids), stopped, len(f.allowed))
 }

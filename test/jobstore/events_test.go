@@ -14,6 +14,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -260,7 +261,7 @@ func TestMigrateMovesEvents(t *testing.T) {
 	s.emit("billing.other", `{"p":2}`, nil)
 	s.emit("billing.dead", "text", nil)
 	s.ran("billing.other {'p': 2}")
-	db := Open(t, "sqlite:"+file)
+	db := storetest.Open(t, "sqlite:"+file)
 	testenv.Eventually(t, "the limited event waits in the store", func() bool {
 		return db.QueryRowContext(t.Context(), "SELECT 1 FROM magne_backlog").Scan(new(int)) == nil
 	})

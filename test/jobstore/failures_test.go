@@ -10,13 +10,14 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 func testRuntimeRecordsFailedAttempts(t *testing.T, db *sql.DB) {
 	var runs atomic.Int64
 	work := magne.Job[bool]{Name: "work"}
-	ctx := Context(t)
+	ctx := storetest.Context(t)
 	began := time.Now().Add(-time.Second)
 	m := start(t, "", db, work.Do(func(_ context.Context, recovers bool) error {
 		switch n := runs.Add(1); {

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -68,7 +69,7 @@ func TestDeletedFile(t *testing.T) {
 func TestNoDurableWriteSucceedsInAMovedFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "jobs.db")
-	s := must(store.Open(t.Context(), Open(t, "sqlite:"+path), store.Options{}))(t)
+	s := must(store.Open(t.Context(), storetest.Open(t, "sqlite:"+path), store.Options{}))(t)
 	cancel := func(id string, expected error) {
 		t.Helper()
 		if _, err := s.Cancel(t.Context(), id); !errors.Is(err, expected) {
@@ -127,7 +128,7 @@ func TestFilesArePrivate(t *testing.T) {
 	a := defaultSetup().Write(t)
 	want(t, "mkdir", os.Mkdir(a.Data(), 0o755), nil)
 	want(t, "an earlier release's file", os.WriteFile(filepath.Join(a.Data(), "jobs.db"), nil, 0o644), nil)
-	Exec(t, Open(t, "sqlite:"+filepath.Join(a.Dir, "new.db")), "CREATE TABLE t (a)")
+	storetest.Exec(t, storetest.Open(t, "sqlite:"+filepath.Join(a.Dir, "new.db")), "CREATE TABLE t (a)")
 	a.Again(t, defaultSetup())
 	a.Healthy()
 	runJob(a, "a")
@@ -143,8 +144,8 @@ func TestFilesArePrivate(t *testing.T) {
 func TestLogShrinks(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "jobs.db")
-	db := Open(t, "sqlite:"+path)
-	Exec(t, db, "CREATE TABLE t AS SELECT zeroblob(10 << 20)")
-	Exec(t, db, "INSERT INTO t VALUES (1)")
+	db := storetest.Open(t, "sqlite:"+path)
+	storetest.Exec(t, db, "CREATE TABLE t AS SELECT zeroblob(10 << 20)")
+	storetest.Exec(t, db, "INSERT INTO t VALUES (1)")
 	want(t, "size of the log", must(os.Stat(path+"-wal"))(t).Size(), 8<<20)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -34,8 +35,8 @@ func TestFullDisk(t *testing.T) {
 	}
 	want(t, "mount", syscall.Mount("small", dir, "tmpfs", 0, "size=16m"), nil)
 	path := filepath.Join(dir, "jobs.db")
-	db := Open(t, "sqlite:"+path)
-	s := Start(t, db, store.Options{})
+	db := storetest.Open(t, "sqlite:"+path)
+	s := storetest.Start(t, db, store.Options{})
 	result := []byte(strconv.Quote(strings.Repeat("x", 60_000)))
 	for i := 0; s.Outage() == nil; i++ {
 		if c, _, err := s.Claim(t.Context(), store.Job{ID: strconv.Itoa(i), Queue: "q"}); err == nil {
@@ -50,7 +51,7 @@ func TestFullDisk(t *testing.T) {
 		return o != nil
 	})
 
-	Start(t, db, store.Options{Keep: time.Millisecond})
+	storetest.Start(t, db, store.Options{Keep: time.Millisecond})
 	testenv.Eventually(t, "the store works and has freed disk space", func() (bool, any) {
 		size := must(os.Stat(path))(t).Size()
 		return s.Outage() == nil && size < 6<<20, size

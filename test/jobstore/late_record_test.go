@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -31,7 +32,7 @@ func testLateRecords(t *testing.T, database string) {
 	url := instance.StartBroker(t).URL
 	a := instance.Start(t, instance.Setup{URL: url, Top: fmt.Sprintf("store: {url: %q}", database), Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}"})
 	a.Look(0, "pause", "work")
-	db := Open(t, database)
+	db := storetest.Open(t, database)
 	session := must(amqp.Dialer{URL: url}.Dial(t.Context()))(t)
 	defer session.Close(t.Context())
 	want(t, "the error", new(delayqueue.Declarer).Declare(t.Context(), session, "work", time.Hour), nil)
@@ -49,7 +50,7 @@ func testLateRecords(t *testing.T, database string) {
 	} {
 		id := fmt.Sprint("job-", i)
 		now := time.Now()
-		Exec(t, db, fmt.Sprintf(`INSERT INTO magne_job (id, state, version, claim, queue, task, attempt, started, updated, until)
+		storetest.Exec(t, db, fmt.Sprintf(`INSERT INTO magne_job (id, state, version, claim, queue, task, attempt, started, updated, until)
 VALUES ('%s', 'running', 1, 1, 'work', 'hello', 1, %d, %[2]d, %d)`, id, now.Add(-time.Minute).UnixMilli(), now.Add(time.Hour).UnixMilli()))
 		retry := &broker.Publication{RoutingKey: "work", Body: []byte(`{"task": "hello"}`)}
 		retry.MessageID = id
@@ -59,7 +60,7 @@ VALUES ('%s', 'running', 1, 1, 'work', 'hello', 1, %d, %[2]d, %d)`, id, now.Add(
 
 		args := append(strings.Fields(c.command), "--yes", "-c", a.Config)
 		instance.Contains(t, instance.Command(t, nil, args...).Want(t, 75).Stderr, "has not been recorded yet")
-		Exec(t, db, fmt.Sprintf("UPDATE magne_job SET %s WHERE id = '%s'", c.update, id))
+		storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_job SET %s WHERE id = '%s'", c.update, id))
 		instance.Contains(t, instance.Command(t, nil, args...).Want(t, 0).Stdout, c.prints)
 		record := must(jobsOf(a).Get(t.Context(), id))(t)
 		want(t, c.command+" after "+c.update, record.State, c.state)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -24,19 +25,19 @@ type heldStore struct {
 }
 
 func newHeldStore(t *testing.T, server *testenv.Database, connections int) *heldStore {
-	first := Open(t, server.URL)
-	schema := NewSchema(t, first)
+	first := storetest.Open(t, server.URL)
+	schema := storetest.NewSchema(t, first)
 	_ = first.Close()
-	h := &heldStore{t: t, name: schema[len("&search_path="):], admin: Open(t, server.URL+schema)}
-	db := Open(t, server.URL+schema+"&application_name="+h.name)
+	h := &heldStore{t: t, name: schema[len("&search_path="):], admin: storetest.Open(t, server.URL+schema)}
+	db := storetest.Open(t, server.URL+schema+"&application_name="+h.name)
 	db.SetMaxOpenConns(connections)
-	h.Store = Start(t, db, store.Options{Lease: time.Hour})
+	h.Store = storetest.Start(t, db, store.Options{Lease: time.Hour})
 	return h
 }
 
 // hold makes each write of a row that contains "held" wait until release is called.
 func (h *heldStore) hold(table string) (release func()) {
-	Exec(h.t, h.admin, `CREATE TABLE gate ();
+	storetest.Exec(h.t, h.admin, `CREATE TABLE gate ();
 		CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS
 		  'BEGIN IF CAST(NEW AS TEXT) LIKE ''%held%'' THEN PERFORM FROM gate; END IF; RETURN NEW; END';
 		CREATE TRIGGER hold BEFORE INSERT OR UPDATE ON `+table+` FOR EACH ROW EXECUTE FUNCTION hold()`)
@@ -46,7 +47,7 @@ func (h *heldStore) hold(table string) (release func()) {
 }
 
 func (h *heldStore) waiting() int {
-	return CountRows(h.t, h.admin, "pg_stat_activity WHERE wait_event_type = 'Lock' AND application_name = '"+h.name+"'")
+	return storetest.CountRows(h.t, h.admin, "pg_stat_activity WHERE wait_event_type = 'Lock' AND application_name = '"+h.name+"'")
 }
 
 func (h *heldStore) awaitWaiting(n int) {
@@ -55,11 +56,11 @@ func (h *heldStore) awaitWaiting(n int) {
 
 // runsPlainJob also checks that the job's lease is renewed.
 func (h *heldStore) runsPlainJob() {
-	c := Claim(h.t, h.Store, store.Job{ID: "plain"}, store.Run)
+	c := storetest.Claim(h.t, h.Store, store.Job{ID: "plain"}, store.Run)
 	c.SetProgress(50, "") // makes the renewal due
 	h.Renew(h.t.Context(), []*store.Claim{c})
-	want(h.t, "renewed leases", CountRows(h.t, h.admin, "magne_job WHERE id = 'plain' AND progress IS NOT NULL"), 1)
-	want(h.t, "the outcome is written", Finish(h.Store, c, store.Outcome{State: store.Done}), true)
+	want(h.t, "renewed leases", storetest.CountRows(h.t, h.admin, "magne_job WHERE id = 'plain' AND progress IS NOT NULL"), 1)
+	want(h.t, "the outcome is written", storetest.Finish(h.Store, c, store.Outcome{State: store.Done}), true)
 }
 
 // testWritesOfOtherJobs holds up one write of each kind, and then does the same for another job and runs a plain one.
@@ -83,9 +84,9 @@ func testWritesOfOtherJobs(t *testing.T, server *testenv.Database) {
 		{"resumed job", "magne_step", func(h *heldStore, name string) func() error {
 			suspended := make(chan bool, 1)
 			u := store.Suspension{Waits: []store.Wait{{StepKey: store.StepKey{Name: "pause", Kind: store.StepSleep}, Number: 1}}}
-			h.Suspend(Claim(h.t, h.Store, store.Job{ID: name}, store.Run), u, func(written bool) { suspended <- written })
+			h.Suspend(storetest.Claim(h.t, h.Store, store.Job{ID: name}, store.Run), u, func(written bool) { suspended <- written })
 			want(h.t, "suspended", <-suspended, true)
-			resumed := Claim(h.t, h.Store, store.Job{ID: name}, store.Run)
+			resumed := storetest.Claim(h.t, h.Store, store.Job{ID: name}, store.Run)
 			return func() error { _, err := h.LoadSteps(ctx, resumed); return err }
 		}},
 	} {
@@ -109,12 +110,12 @@ func testWritesOfOtherJobs(t *testing.T, server *testenv.Database) {
 
 // testHeldStep ends an attempt while its step is being written. Only that job may wait for the step.
 func testHeldStep(t *testing.T, h *heldStore) {
-	c := Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
+	c := storetest.Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
 	release := h.hold("magne_step")
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	_, err := h.RecordStep(stopped, c, store.StepKey{Name: "pay", Kind: store.StepFunction}, 1, []byte("1"))
-	WantError(t, err, "canceled")
+	storetest.WantError(t, err, "canceled")
 	h.awaitWaiting(1)
 	h.runsPlainJob()
 	ended := make(chan bool, 1)
@@ -126,7 +127,7 @@ func testHeldStep(t *testing.T, h *heldStore) {
 	}
 	release()
 	want(t, "the outcome is written", <-ended, true)
-	next := Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
+	next := storetest.Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
 	want(t, "steps of the next attempt", len(must(h.LoadSteps(t.Context(), next))(t)), 1)
 }
 
@@ -152,9 +153,9 @@ func testContendedKeys(t *testing.T, url string, connections int) {
 	var holders, starts [keys]atomic.Int64
 	var instances []*store.Store
 	for range 2 {
-		db := Open(t, url)
+		db := storetest.Open(t, url)
 		db.SetMaxOpenConns(connections)
-		instances = append(instances, Start(t, db, store.Options{Lease: time.Hour}))
+		instances = append(instances, storetest.Start(t, db, store.Options{Lease: time.Hour}))
 	}
 	var jobs sync.WaitGroup
 	for i := range 120 {
@@ -183,11 +184,11 @@ func testContendedKeys(t *testing.T, url string, connections int) {
 func TestConcurrentWritesInPostgres(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartPostgres(t)
-	admin := Open(t, server.URL)
+	admin := storetest.Open(t, server.URL)
 	testWritesOfOtherJobs(t, server)
 	for _, connections := range []int{1, 3, 8} {
 		t.Run(fmt.Sprint("contended keys with a pool of ", connections), func(t *testing.T) {
-			testContendedKeys(t, server.URL+NewSchema(t, admin), connections)
+			testContendedKeys(t, server.URL+storetest.NewSchema(t, admin), connections)
 		})
 	}
 	t.Run("contended keys behind PgBouncer", func(t *testing.T) {

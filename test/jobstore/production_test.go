@@ -17,6 +17,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -34,15 +35,15 @@ type application struct {
 }
 
 func newApplication(t *testing.T, server, name string) *application {
-	Exec(t, Open(t, server), "CREATE DATABASE "+name)
+	storetest.Exec(t, storetest.Open(t, server), "CREATE DATABASE "+name)
 	a := &application{t: t, name: name}
 	a.connect(server)
-	Exec(t, a.db, outbox.PostgresSchema)
+	storetest.Exec(t, a.db, outbox.PostgresSchema)
 	return a
 }
 
 func (a *application) connect(server string) {
-	a.db = Open(a.t, server+"&application_name=test&dbname="+a.name)
+	a.db = storetest.Open(a.t, server+"&application_name=test&dbname="+a.name)
 }
 
 // startBoth returns an application that the program serves, and one that the Go library serves. url
@@ -74,14 +75,14 @@ func (a *application) startLibrary(broker, url string) {
 	o := magne.Options{URL: broker, Outbox: db, Logger: slog.New(slog.NewTextHandler(log, nil))}
 	o.Store = must(store.Open(t.Context(), db, store.Options{Logger: o.Logger}))(t)
 	echo := magne.Func[int, []int]{Name: "work"}.Do(func(_ context.Context, n int) ([]int, error) { return []int{n}, nil })
-	m := must(magne.Start(Context(t), o, echo))(t)
+	m := must(magne.Start(storetest.Context(t), o, echo))(t)
 	t.Cleanup(func() { _ = m.Stop(context.Background()) })
 	a.log, a.warnings = log.String, func() string { return fmt.Sprint(supervisor.Warnings(m.System().Tree())) }
 }
 
 // send commits jobs to the outbox. The id and the argument of each are its number.
 func (a *application) send() {
-	Exec(a.t, a.db, fmt.Sprintf(`INSERT INTO magne_outbox (job) SELECT format('{"queue": "work", "task": "work", "id": "%%s", "args": [%%s]}', n, n)
+	storetest.Exec(a.t, a.db, fmt.Sprintf(`INSERT INTO magne_outbox (job) SELECT format('{"queue": "work", "task": "work", "id": "%%s", "args": [%%s]}', n, n)
 		FROM generate_series(%d, %d) AS n`, a.sent+1, a.sent+50))
 	a.sent += 50
 }
@@ -106,7 +107,7 @@ func (a *application) warns(texts ...string) {
 }
 
 func (a *application) disconnect() {
-	Exec(a.t, a.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name <> 'test' AND backend_type = 'client backend'")
+	storetest.Exec(a.t, a.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name <> 'test' AND backend_type = 'client backend'")
 }
 
 func each(all []*application, f func(*application)) {
@@ -144,7 +145,7 @@ func TestFailover(t *testing.T) {
 	primary.Stop() // it first sends the standbys all that it has committed
 	point(readOnly)
 	each(apps, func(a *application) { a.warns("store_unavailable", "outbox_failing", "read-only") })
-	Exec(t, Open(t, promoted.URL), "SELECT pg_promote()")
+	storetest.Exec(t, storetest.Open(t, promoted.URL), "SELECT pg_promote()")
 	point(promoted)
 	began := time.Now()
 	each(apps, func(a *application) { a.connect(promoted.URL); a.works() })
@@ -188,7 +189,7 @@ func startPgBouncer(t *testing.T, server *testenv.Database) func(database string
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
 	pooled := func(database string) string { return "postgres://magne@" + address + "/" + database }
-	db := Open(t, pooled("postgres"))
+	db := storetest.Open(t, pooled("postgres"))
 	testenv.Eventually(t, "PgBouncer answers", func() (bool, any) { err := db.PingContext(t.Context()); return err == nil, err })
 	return pooled
 }
@@ -206,17 +207,17 @@ func testPgBouncer(t *testing.T, server *testenv.Database) {
 func testGrantsAndLogin(t *testing.T, server *testenv.Database) {
 	app, file := newApplication(t, server.URL, "granted"), filepath.Join(t.TempDir(), "url")
 	url := server.URL + "&dbname=granted&user="
-	Exec(t, app.db, "CREATE ROLE first LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT SELECT, UPDATE, DELETE ON magne_outbox TO first")
-	_, err := store.Open(t.Context(), Open(t, url+"first"), store.Options{})
-	WantError(t, err, "magne-actors job schema")
+	storetest.Exec(t, app.db, "CREATE ROLE first LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT SELECT, UPDATE, DELETE ON magne_outbox TO first")
+	_, err := store.Open(t.Context(), storetest.Open(t, url+"first"), store.Options{})
+	storetest.WantError(t, err, "magne-actors job schema")
 	writeFile(t, file, []byte(url+"first"))
 	app.startProgram("", "file:"+file)
 	app.warns("magne-actors job schema")
-	Exec(t, app.db, instance.Command(t, nil, "job", "schema", "first").Want(t, 0).Stdout)
+	storetest.Exec(t, app.db, instance.Command(t, nil, "job", "schema", "first").Want(t, 0).Stdout)
 	app.works()
-	must(store.Open(t.Context(), Open(t, url+"first"), store.Options{}))(t)
+	must(store.Open(t.Context(), storetest.Open(t, url+"first"), store.Options{}))(t)
 
-	Exec(t, app.db, "CREATE ROLE second LOGIN IN ROLE first; ALTER ROLE first NOLOGIN")
+	storetest.Exec(t, app.db, "CREATE ROLE second LOGIN IN ROLE first; ALTER ROLE first NOLOGIN")
 	writeFile(t, file, []byte(url+"second"))
 	app.disconnect()
 	app.works()
@@ -224,23 +225,23 @@ func testGrantsAndLogin(t *testing.T, server *testenv.Database) {
 
 // testStepTablesWithoutGrants has the tables of release 0.3.0, and a role that may not add any.
 func testStepTablesWithoutGrants(t *testing.T, server *testenv.Database) {
-	Exec(t, Open(t, server.URL), "CREATE DATABASE upgraded")
+	storetest.Exec(t, storetest.Open(t, server.URL), "CREATE DATABASE upgraded")
 	url := server.URL + "&dbname=upgraded"
-	admin := Open(t, url)
-	Exec(t, admin, "CREATE ROLE limited LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")
+	admin := storetest.Open(t, url)
+	storetest.Exec(t, admin, "CREATE ROLE limited LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")
 	schema := instance.Command(t, nil, "job", "schema", "limited").Want(t, 0).Stdout
-	Exec(t, admin, schema)
-	Exec(t, admin, "DROP TABLE magne_start, magne_backlog, magne_step, magne_suspended")
-	ctx := Context(t) // after the command, which may have had to build the program
+	storetest.Exec(t, admin, schema)
+	storetest.Exec(t, admin, "DROP TABLE magne_start, magne_backlog, magne_step, magne_suspended")
+	ctx := storetest.Context(t) // after the command, which may have had to build the program
 	waits, role := approval()
 	plain := magne.Func[int, int]{Name: "plain"}
-	m := start(t, "", Open(t, url+"&user=limited"), role, plain.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
+	m := start(t, "", storetest.Open(t, url+"&user=limited"), role, plain.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
 	want(t, "the result of a job without steps", must(plain.Wait(ctx, m, must(plain.Send(ctx, m, 7))(t)))(t), 7)
 	must(waits.Send(ctx, m, 1, magne.ID("a")))(t)
 	testenv.Eventually(t, "the job's error names the remedy", func() bool {
 		return strings.Contains(fmt.Sprint(must(magne.Status(ctx, m, "a"))(t).Error), "job schema")
 	})
-	Exec(t, admin, schema)
+	storetest.Exec(t, admin, schema)
 	testenv.Eventually(t, "a signal is accepted", func() bool { _, err := magne.Signal(ctx, m, "a", "approved", "ada"); return err == nil })
 	want(t, "result", must(waits.Wait(ctx, m, "a"))(t), "ada")
 }
@@ -253,17 +254,17 @@ func testBrokerRestart(t *testing.T, server *testenv.Database) {
 			b, app := instance.StartBroker(t), newApplication(t, server.URL, "restart_"+name)
 			start(app, b.URL, server.URL+"&dbname="+app.name)
 			app.works()
-			client := &countingCaller{Runtime: must(magne.Start(Context(t), magne.Options{URL: b.URL, Logger: slog.New(slog.DiscardHandler)}, magne.Job[int]{Name: "work"}))(t)}
+			client := &countingCaller{Runtime: must(magne.Start(storetest.Context(t), magne.Options{URL: b.URL, Logger: slog.New(slog.DiscardHandler)}, magne.Job[int]{Name: "work"}))(t)}
 			t.Cleanup(func() { _ = client.Stop(context.Background()) })
 			var waiting sync.WaitGroup
 			defer waiting.Wait()
 			waiting.Go(func() {
-				if result, err := magne.Wait[[]int](Context(t), client, "51"); err != nil || fmt.Sprint(result) != "[51]" {
+				if result, err := magne.Wait[[]int](storetest.Context(t), client, "51"); err != nil || fmt.Sprint(result) != "[51]" {
 					t.Errorf("got %v, %v, want the job's result", result, err)
 				}
 			})
 			testenv.Eventually(t, "the wait has begun", func() bool { return client.calls.Load() > 0 })
-			must(magne.Status(Context(t), client, "1"))(t) // gives the wait's request time to arrive
+			must(magne.Status(storetest.Context(t), client, "1"))(t) // gives the wait's request time to arrive
 			b.Kill()
 			app.send()
 			app.warns("outbox_delayed")

@@ -16,12 +16,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-func queuedCases() []Case {
-	return []Case{
+func queuedCases() []storetest.Case {
+	return []storetest.Case{
 		{Name: "records of queued jobs", Run: testQueuedRecords},
 		{Name: "a failed job is sent again", Run: testRecordedAgain},
 		{Name: "a queue is emptied", Run: testEmptied},
@@ -43,70 +44,70 @@ func sending(t *testing.T, s *store.Store, id string, delay float64) func() {
 }
 
 func testQueuedRecords(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := storetest.Start(t, db, store.Options{})
 	record := sending(t, s, "a", 0)
 	record()
-	want(t, "after the send", Describe(t, s, "a"), "work waiting")
+	want(t, "after the send", storetest.Describe(t, s, "a"), "work waiting")
 	want(t, "it has no due time", must(s.Get(t.Context(), "a"))(t).Due.IsZero(), true)
 	must(s.Signal(t.Context(), "a", "go", []byte("1")))(t)
-	c := Claim(t, s, scanJob("a"), store.Run)
+	c := storetest.Claim(t, s, scanJob("a"), store.Run)
 	signals, _, err := s.Runtime(private.Access{}).LoadRows(t.Context(), c)
 	want(t, "the first run has the signal", len(must(signals, err)(t)) > 0, true)
-	Claim(t, s, scanJob("a"), store.Busy)
-	Finish(s, c, store.Outcome{State: store.Done})
+	storetest.Claim(t, s, scanJob("a"), store.Busy)
+	storetest.Finish(s, c, store.Outcome{State: store.Done})
 	record()
 	sending(t, s, "a", 0)()
-	want(t, "after a late request and another send", Describe(t, s, "a"), "work done")
+	want(t, "after a late request and another send", storetest.Describe(t, s, "a"), "work done")
 
 	sending(t, s, "delayed", 3600)()
 	r := must(s.Get(t.Context(), "delayed"))(t)
 	want(t, "the delay", r.Due.Sub(r.Updated), time.Hour)
 	must(s.Cancel(t.Context(), "delayed"))(t)
-	Claim(t, s, scanJob("delayed"), store.WasCancelled)
+	storetest.Claim(t, s, scanJob("delayed"), store.WasCancelled)
 
 	sending(t, s, "routed", 0)()
 	routed := scanJob("routed")
 	routed.Queue = "other"
-	Finish(s, Claim(t, s, routed, store.Run), store.Outcome{State: store.Done})
-	want(t, "a job that has arrived in another queue", Describe(t, s, "routed"), "other done")
+	storetest.Finish(s, storetest.Claim(t, s, routed, store.Run), store.Outcome{State: store.Done})
+	want(t, "a job that has arrived in another queue", storetest.Describe(t, s, "routed"), "other done")
 }
 
 func testRecordedAgain(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := storetest.Start(t, db, store.Options{})
 	fail := func(j store.Job) {
-		c := Claim(t, s, j, store.Run)
+		c := storetest.Claim(t, s, j, store.Run)
 		failure := &store.Failure{Kind: "error"}
 		s.Runtime(private.Access{}).NoteFailure(c, failure, time.Now())
-		Finish(s, c, store.Outcome{State: store.Failed, Error: failure})
+		storetest.Finish(s, c, store.Outcome{State: store.Failed, Error: failure})
 	}
 	fail(scanJob("a"))
 	record := sending(t, s, "a", 0)
 	fail(scanJob("a"))
 	record()
-	want(t, "a job that has failed again before the request", Describe(t, s, "a"), "work failed")
+	want(t, "a job that has failed again before the request", storetest.Describe(t, s, "a"), "work failed")
 
 	sending(t, s, "a", 0)()
 	r := must(s.Get(t.Context(), "a"))(t)
 	want(t, "the record", fmt.Sprintln(r.State, r.Error == nil, r.Attempt, len(r.Failures)), "waiting true 0 2\n")
 	corrected := scanJob("a")
 	corrected.Digest = 2
-	Claim(t, s, corrected, store.Run)
+	storetest.Claim(t, s, corrected, store.Run)
 
 	must(s.Signal(t.Context(), "with steps", "go", []byte("1")))(t)
 	fail(scanJob("with steps"))
-	fail(Replacement(t, s, "replaced"))
+	fail(storetest.Replacement(t, s, "replaced"))
 	for _, id := range []string{"with steps", "replaced"} {
 		sending(t, s, id, 0)()
-		want(t, id, Describe(t, s, id), "work failed")
+		want(t, id, storetest.Describe(t, s, id), "work failed")
 	}
 }
 
 func testEmptied(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := storetest.Start(t, db, store.Options{})
 	runtime := s.Runtime(private.Access{})
 	empty := func(certain bool) string {
 		sending(t, s, "queued", 0)()
-		Exec(t, db, "UPDATE magne_job SET updated = updated - 60000, until = until - 60000 WHERE state = 'waiting' AND id <> 'later'")
+		storetest.Exec(t, db, "UPDATE magne_job SET updated = updated - 60000, until = until - 60000 WHERE state = 'waiting' AND id <> 'later'")
 		sending(t, s, "later", 0)()
 		e := jobrecord.Emptied{Queue: "work", Possible: must(s.Get(t.Context(), "later"))(t).Updated.Add(-time.Millisecond)}
 		if certain {
@@ -121,8 +122,8 @@ func testEmptied(t *testing.T, db *sql.DB) {
 		}
 		return fmt.Sprint(states)
 	}
-	Finish(s, Claim(t, s, scanJob("retry"), store.Run), store.Outcome{State: store.Waiting})
-	Claim(t, s, scanJob("running"), store.Run)
+	storetest.Finish(s, storetest.Claim(t, s, scanJob("retry"), store.Run), store.Outcome{State: store.Waiting})
+	storetest.Claim(t, s, scanJob("running"), store.Run)
 	sending(t, s, "delayed", 3600)()
 	var stored jobrecord.NewBacklogJob
 	stored.ID = "stored"
@@ -132,11 +133,11 @@ func testEmptied(t *testing.T, db *sql.DB) {
 
 	want(t, "if consumers may have kept jobs", empty(false), "[unknown waiting waiting waiting waiting running]")
 	want(t, "otherwise", empty(true), "[cancelled cancelled waiting waiting waiting running]")
-	Claim(t, s, scanJob("queued"), store.Run) // a mistake loses no job
+	storetest.Claim(t, s, scanJob("queued"), store.Run) // a mistake loses no job
 }
 
 func testSimultaneousSends(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := storetest.Start(t, db, store.Options{})
 	runtime := s.Runtime(private.Access{})
 	var reserved []jobrecord.Reservation
 	for range 3 {
@@ -153,13 +154,13 @@ func testSimultaneousSends(t *testing.T, db *sql.DB) {
 		origin := jobrecord.Origin{Revision: reserved[i].Revision, UnlessPending: true, Shares: *reserved[i].Shares}
 		return runtime.JobOf(jobrecord.Message{ID: "a", Queue: "work", Task: "scan", Digest: int64(i + 1), Attempt: 1, Origin: origin})
 	}
-	Claim(t, s, message(0), jobrecord.Replaced)
-	Claim(t, s, message(2), store.Busy)
+	storetest.Claim(t, s, message(0), jobrecord.Replaced)
+	storetest.Claim(t, s, message(2), store.Busy)
 
-	Exec(t, db, "UPDATE magne_job SET updated = updated + 1000") // later than all revisions
+	storetest.Exec(t, db, "UPDATE magne_job SET updated = updated + 1000") // later than all revisions
 	must(runtime.Emptied(t.Context(), jobrecord.Emptied{Queue: "work", Possible: r.Updated.Add(time.Minute)}))(t)
-	Claim(t, s, message(2), store.Run) // the purge may have deleted the job
-	Claim(t, s, message(1), jobrecord.Replaced)
+	storetest.Claim(t, s, message(2), store.Run) // the purge may have deleted the job
+	storetest.Claim(t, s, message(1), jobrecord.Replaced)
 }
 
 const scanPools = "work: {store: true, workers: 2, tasks: {scan: {builtin: echo}, nap: {builtin: sleep}}}\nplain: {tasks: {hello: {builtin: echo}}}"

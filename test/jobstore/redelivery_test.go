@@ -7,6 +7,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -14,12 +15,12 @@ import (
 // The message comes back, expired, while the crashed attempt still has its lease.
 func testExpiryAfterCrash(t *testing.T, db *sql.DB) {
 	m := start(t, "", db, magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil }))
-	Claim(t, m.System().Store(), store.Job{ID: "a"}, store.Run)
+	storetest.Claim(t, m.System().Store(), store.Job{ID: "a"}, store.Run)
 	publish(t, m, "work", "a", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
 	testenv.Eventually(t, "the message is settled", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
 	want(t, "messages dropped during the lease", stats(m).Expired, 0)
-	Exec(t, db, "UPDATE magne_job SET until = 0")
-	want(t, "state", must(m.System().Store().Wait(Context(t), "a"))(t).State, store.Expired)
+	storetest.Exec(t, db, "UPDATE magne_job SET until = 0")
+	want(t, "state", must(m.System().Store().Wait(storetest.Context(t), "a"))(t).State, store.Expired)
 }
 
 // A step is published twice if its predecessor runs again after a crash. The caller must get no reply
@@ -27,7 +28,7 @@ func testExpiryAfterCrash(t *testing.T, db *sql.DB) {
 func testDuplicateStep(t *testing.T, db *sql.DB) {
 	m := start(t, "", db, magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil }))
 	s := m.System().Store()
-	Finish(s, Claim(t, s, store.Job{ID: "c.2"}, store.Run), store.Outcome{State: store.Done, Next: "c.3"})
+	storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: "c.2"}, store.Run), store.Outcome{State: store.Done, Next: "c.3"})
 	publishCall(t, m, "work", "c.2", "caller", map[string]any{"x-magne-parent": "c"})
 	testenv.Eventually(t, "the message is acked", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
 	want(t, "replies", stats(m).Answered+stats(m).Unanswered, 0)
@@ -36,7 +37,7 @@ func testDuplicateStep(t *testing.T, db *sql.DB) {
 
 // A unique job is dropped according to its send time, which must come after all changes of its parent.
 func testChildSendTime(t *testing.T, db *sql.DB) {
-	child, parent, ctx := magne.Job[int]{Name: "child", Unique: "task"}, magne.Job[int]{Name: "parent"}, Context(t)
+	child, parent, ctx := magne.Job[int]{Name: "child", Unique: "task"}, magne.Job[int]{Name: "parent"}, storetest.Context(t)
 	sent, release := make(chan time.Time), make(chan struct{})
 	m := start(t, "", db, child.Do(func(context.Context, int) error { return nil }), parent.Do(func(ctx context.Context, _ int) error {
 		_, err := child.Send(ctx, magne.OnSuccess{}, 1, magne.ID("child"))

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 )
 
 func TestReplaceMovesAReminder(t *testing.T) {
@@ -46,8 +47,8 @@ func TestReplaceMovesAReminder(t *testing.T) {
 		}
 
 		_, err := magne.Job[string]{Name: "hello", Queue: "plain"}.Send(t.Context(), p, "", magne.ID("h"), magne.Replace())
-		WantError(t, err, `the pool "plain" keeps no records`)
+		storetest.WantError(t, err, `the pool "plain" keeps no records`)
 		_, err = remind.Send(t.Context(), p, "", magne.Replace())
-		WantError(t, err, "needs the option ID")
+		storetest.WantError(t, err, "needs the option ID")
 	})
 }

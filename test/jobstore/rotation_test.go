@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -37,7 +38,7 @@ func TestRotation(t *testing.T) {
 		serverCert, serverKey := selfSigned(t)
 		clientCert, clientKey := selfSigned(t)
 		password := rand.Text()
-		Exec(t, Open(t, server.URL), "ALTER ROLE magne PASSWORD '"+password+"'")
+		storetest.Exec(t, storetest.Open(t, server.URL), "ALTER ROLE magne PASSWORD '"+password+"'")
 		for name, data := range map[string][]byte{"server.crt": serverCert, "server.key": serverKey, "clients.crt": clientCert} {
 			server.WriteFile(name, data)
 		}

@@ -23,14 +23,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/control"
 	api "github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
 
-func runtimeCases() []Case {
-	return []Case{
+func runtimeCases() []storetest.Case {
+	return []storetest.Case{
 		{Name: "results and ids", Run: testResults},
 		{Name: "progress and cancel", Run: testCancel},
 		{Name: "failures and chains", Run: testChains},
@@ -70,7 +71,7 @@ func options(t *testing.T, url string, db *sql.DB) magne.Options {
 
 func start(t *testing.T, url string, db *sql.DB, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
-	m := must(magne.Start(Context(t), options(t, url, db), roles...))(t)
+	m := must(magne.Start(storetest.Context(t), options(t, url, db), roles...))(t)
 	t.Cleanup(func() { _ = m.Stop(context.Background()) })
 	return m
 }
@@ -86,7 +87,7 @@ func publishCall(t *testing.T, m *magne.Runtime, name, id, replyTo string, heade
 	p := must(publisher.New(publisher.Options{Dialer: amqp.Local(m.Broker().Dial)}))(t)
 	out := &broker.Publication{RoutingKey: name, Body: []byte(`{"task":"` + name + `","args":[1]}`)}
 	out.MessageID, out.ReplyTo, out.Headers = id, replyTo, headers
-	if err := errors.Join(p.Publish(Context(t), out), p.Close(Context(t))); err != nil {
+	if err := errors.Join(p.Publish(storetest.Context(t), out), p.Close(storetest.Context(t))); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -100,7 +101,7 @@ func warned(s *actors.System, kind, text string) bool {
 
 func testResults(t *testing.T, db *sql.DB) {
 	var runs atomic.Int64
-	repeat, ctx := magne.Func[int, string]{Name: "repeat"}, Context(t)
+	repeat, ctx := magne.Func[int, string]{Name: "repeat"}, storetest.Context(t)
 	m := start(t, "", db, repeat.Do(func(_ context.Context, n int) (string, error) { runs.Add(1); return strings.Repeat("a", n), nil }))
 	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
 	must(repeat.Send(ctx, m, 3, magne.ID("a")))(t)
@@ -109,26 +110,26 @@ func testResults(t *testing.T, db *sql.DB) {
 	want(t, "result of a duplicate", must(repeat.Call(ctx, m, 3, magne.ID("a")))(t), "aaa")
 	want(t, "result with other spacing", string(must(m.Call(ctx, "repeat", &task.Message{Name: "repeat", ID: "a", Args: []byte("[ 3 ]")}))(t)), `"aaa"`)
 	_, err := repeat.Call(ctx, m, 4, magne.ID("a"))
-	WantError(t, err, "already used")
+	storetest.WantError(t, err, "already used")
 	_, err = m.Call(ctx, "repeat", &task.Message{Name: "repeat", ID: "a\x00", Args: []byte("[4]")})
-	WantError(t, err, "NUL")
+	storetest.WantError(t, err, "NUL")
 	want(t, "runs", runs.Load(), 1)
 	want(t, "result afterwards", must(repeat.Wait(ctx, m, "a"))(t), "aaa")
 
 	_, err = repeat.Wait(ctx, m, must(repeat.Send(ctx, m, 30<<10))(t))
-	WantError(t, err, "is done, but has no result")
+	storetest.WantError(t, err, "is done, but has no result")
 	publish(t, m, "repeat", "late", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
 	_, err = repeat.Wait(ctx, m, "late")
-	WantError(t, err, "has expired")
+	storetest.WantError(t, err, "has expired")
 	for _, args := range []string{`[]`, `[1]`, `["a", -1]`, `["a", 1, 2]`, `["` + strings.Repeat("a", 10<<10) + `"]`} {
 		_, err := m.Call(ctx, store.Queue, &task.Message{Name: store.TaskWait, Args: []byte(args)})
-		WantError(t, err, store.KindInvalid)
+		storetest.WantError(t, err, store.KindInvalid)
 	}
 	testControlAPI(t, m)
 }
 
 func testControlAPI(t *testing.T, m *magne.Runtime) {
-	socket, ctx := filepath.Join(t.TempDir(), "s"), Context(t)
+	socket, ctx := filepath.Join(t.TempDir(), "s"), storetest.Context(t)
 	var server sync.WaitGroup
 	server.Go(func() { _ = control.Serve(t.Context(), socket, m.System(), control.Options{}) })
 	t.Cleanup(server.Wait)
@@ -138,11 +139,11 @@ func testControlAPI(t *testing.T, m *magne.Runtime) {
 	want(t, "state", must(jobs.Cancel(ctx, "../a b&c"))(t).State, store.Cancelled)
 	want(t, "cancelled jobs", fmt.Sprint(must(jobs.List(ctx, store.Filter{State: store.Cancelled}))(t).Jobs[0].ID), "../a b&c")
 	_, err := jobs.List(ctx, store.Filter{State: "gone"})
-	WantError(t, err, "there is no state")
+	storetest.WantError(t, err, "there is no state")
 }
 
 func testCancel(t *testing.T, db *sql.DB) {
-	export, ctx := magne.Func[int, int]{Name: "export"}, Context(t)
+	export, ctx := magne.Func[int, int]{Name: "export"}, storetest.Context(t)
 	m := start(t, "", db, export.Do(func(ctx context.Context, _ int) (int, error) {
 		task.Progress(ctx, 40, "page 4")
 		<-ctx.Done()
@@ -155,15 +156,15 @@ func testCancel(t *testing.T, db *sql.DB) {
 	})
 	want(t, "cancel_requested", must(magne.Cancel(ctx, m, id))(t).CancelRequested, true)
 	_, err := export.Wait(ctx, m, id)
-	WantError(t, err, "was cancelled")
+	storetest.WantError(t, err, "was cancelled")
 	must(magne.Cancel(ctx, m, "queued"))(t)
 	_, err = export.Call(ctx, m, 2, magne.ID("queued"))
-	WantError(t, err, "was cancelled")
+	storetest.WantError(t, err, "was cancelled")
 	want(t, "task", must(magne.Status(ctx, m, "queued"))(t).Task, "export")
 }
 
 func testChains(t *testing.T, db *sql.DB) {
-	double, ctx := magne.Func[int, int]{Name: "double"}, Context(t)
+	double, ctx := magne.Func[int, int]{Name: "double"}, storetest.Context(t)
 	m := start(t, "", db, double.Do(func(ctx context.Context, n int) (int, error) {
 		if n == 0 {
 			_, err := double.Send(ctx, magne.OnSuccess{}, 1, magne.ID(task.Current(ctx).ID))
@@ -184,14 +185,14 @@ func testChains(t *testing.T, db *sql.DB) {
 		t.Errorf("got %v, want the failure of the second step", err)
 	}
 	_, err = double.Wait(ctx, m, must(magne.Pipe(double.With(1), magne.Func[int, int]{Name: "nowhere"}).Send(ctx, m))(t))
-	WantError(t, err, "undelivered")
+	storetest.WantError(t, err, "undelivered")
 	_, err = double.Call(ctx, m, 0)
-	WantError(t, err, "it has the id of the running job")
+	storetest.WantError(t, err, "it has the id of the running job")
 }
 
 func testUnique(t *testing.T, db *sql.DB) {
 	started, release := make(chan string, 10), make(chan struct{})
-	reindex, url, ctx := magne.Job[string]{Name: "reindex", Unique: "arg:0"}, startBroker(t), Context(t)
+	reindex, url, ctx := magne.Job[string]{Name: "reindex", Unique: "arg:0"}, startBroker(t), storetest.Context(t)
 	role := reindex.Do(func(_ context.Context, product string) error { started <- product; <-release; return nil })
 	m, other := start(t, url, db, role), start(t, url, db, role)
 	first := must(reindex.Send(ctx, m, "a"))(t)
@@ -201,11 +202,11 @@ func testUnique(t *testing.T, db *sql.DB) {
 	must(reindex.Send(ctx, m, "b"))(t)
 	want(t, "the next job to start", <-started, "b")
 	later := time.Now().Add(2100 * time.Millisecond) // as if the first job had started well after the second was sent
-	Exec(t, db, fmt.Sprintf("UPDATE magne_job SET started = %d WHERE id = '%s'", later.UnixMilli(), first))
+	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_job SET started = %d WHERE id = '%s'", later.UnixMilli(), first))
 	testenv.Eventually(t, "that start is in the past", func() bool { return time.Now().After(later) })
 	close(release)
 	_, err := magne.Wait[any](ctx, m, second)
-	WantError(t, err, "was dropped")
+	storetest.WantError(t, err, "was dropped")
 	want(t, "further runs", len(started), 0)
 	must(magne.Pipe(reindex.With("a"), magne.Job[any]{Name: "reindex"}).Send(ctx, m))(t)
 	want(t, "the first step of a chain", <-started, "a")
@@ -213,13 +214,13 @@ func testUnique(t *testing.T, db *sql.DB) {
 
 func testMismatch(t *testing.T, db *sql.DB) {
 	role, url := magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil }), startBroker(t)
-	first := must(magne.Start(Context(t), options(t, url, db), role))(t)
+	first := must(magne.Start(storetest.Context(t), options(t, url, db), role))(t)
 	testenv.Eventually(t, "the first instance leads", func() bool { return first.System().Fleet().Status().Leads() })
 	// Start would wait until the pools consume, so build the second instance by hand.
 	var system actors.Options
-	o := options(t, url, Open(t, "sqlite:"+filepath.Join(t.TempDir(), "other.db")))
+	o := options(t, url, storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "other.db")))
 	o.Configure = func(built *actors.Options) { system, built.Pools = *built, nil }
-	_ = must(magne.Start(Context(t), o, role))(t).Stop(t.Context())
+	_ = must(magne.Start(storetest.Context(t), o, role))(t).Stop(t.Context())
 	second := must(actors.New(system))(t)
 	var run sync.WaitGroup
 	run.Go(func() { _ = second.Run(t.Context()) })
@@ -242,12 +243,12 @@ func testDeferral(t *testing.T, db *sql.DB) {
 		return nil
 	}))
 	s := m.System().Store()
-	crashed := []*store.Claim{Claim(t, s, store.Job{ID: "a"}, store.Run), Claim(t, s, store.Job{ID: "b"}, store.Run)}
+	crashed := []*store.Claim{storetest.Claim(t, s, store.Job{ID: "a"}, store.Run), storetest.Claim(t, s, store.Job{ID: "b"}, store.Run)}
 	publish(t, m, "work", "a", map[string]any{broker.HeaderSuspect: true})
 	publish(t, m, "work", "b", map[string]any{broker.HeaderReturns: int64(1)})
 	testenv.Eventually(t, "the jobs are deferred", func() bool { return stats(m).Retried >= 2 })
 	for _, c := range crashed {
-		Finish(s, c, store.Outcome{State: store.Waiting})
+		storetest.Finish(s, c, store.Outcome{State: store.Waiting})
 	}
 	want(t, "whether each has returned before, and its attempt", <-returns+", "+<-returns, "true 1, true 1")
 }
@@ -258,7 +259,7 @@ func testLostDelivery(t *testing.T, db *sql.DB) {
 		faults embedded.Faults
 		runs   atomic.Int64
 	)
-	url, ctx, release := startBrokerWith(t, embedded.Options{Faults: &faults}), Context(t), make(chan struct{})
+	url, ctx, release := startBrokerWith(t, embedded.Options{Faults: &faults}), storetest.Context(t), make(chan struct{})
 	work := magne.Job[int]{Name: "work"}
 	role := work.Do(func(ctx context.Context, n int) (err error) {
 		if n == 1 {
@@ -288,7 +289,7 @@ func testLostDelivery(t *testing.T, db *sql.DB) {
 // testOutage makes the database fail while a task is running. cause is a part of its error.
 func testOutage(t *testing.T, db *sql.DB, cause string, fail, repair func()) {
 	var runs atomic.Int64
-	work, ctx, release := magne.Func[int, string]{Name: "work"}, Context(t), make(chan struct{})
+	work, ctx, release := magne.Func[int, string]{Name: "work"}, storetest.Context(t), make(chan struct{})
 	m := start(t, "", db, work.Do(func(context.Context, int) (string, error) {
 		runs.Add(1)
 		<-release

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -31,14 +32,14 @@ func TestOperationsOnJobsWithSteps(t *testing.T) {
 		a.Look(4, "job", "wait", "cancelled everywhere")
 
 		a.Look(0, "publish", "--queue", "work", "--id", "slow", "slow")
-		instance.Contains(t, must(jobsOf(a).Wait(Context(t), "slow"))(t).Error.Kind, "timeout")
+		instance.Contains(t, must(jobsOf(a).Wait(storetest.Context(t), "slow"))(t).Error.Kind, "timeout")
 		want(t, "steps", len(must(jobsOf(a).Get(t.Context(), "slow"))(t).Steps) <= 1, true)
 
 		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
 		defer p.Close(t.Context())
-		_, err := magne.Signal(Context(t), p, "moved", "approved", strings.Repeat("a", 2<<20))
-		WantError(t, err, store.KindInvalid)
-		_, err = p.Call(Context(t), store.Queue, &task.Message{Name: store.TaskStatus, Args: []byte(`["moved"]`)})
+		_, err := magne.Signal(storetest.Context(t), p, "moved", "approved", strings.Repeat("a", 2<<20))
+		storetest.WantError(t, err, store.KindInvalid)
+		_, err = p.Call(storetest.Context(t), store.Queue, &task.Message{Name: store.TaskStatus, Args: []byte(`["moved"]`)})
 		want(t, "the error of the next request", err, nil)
 
 		a.Rewrite("work: {", "renamed: {")

@@ -15,6 +15,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/sdk/child"
 	"github.com/magne-actors/magne-actors/store"
@@ -141,7 +142,7 @@ func TestStepsInWorkers(t *testing.T) {
 			a.Look(4, "job", "wait", "hangs")
 			for how, text := range map[string]string{"json": "has run, but its result cannot be recorded", "send": "move it out of the step", "twice": "already used that name"} {
 				send(how, "misuse", how)
-				failure := must(jobsOf(a).Wait(Context(t), how))(t).Error
+				failure := must(jobsOf(a).Wait(storetest.Context(t), how))(t).Error
 				instance.Contains(t, fmt.Sprint(failure), text, "StepError", "discarded")
 			}
 			want(t, "charges", string(must(os.ReadFile(charges))(t)), "order\n")
@@ -160,7 +161,7 @@ func testStepsAmongShortJobs(t *testing.T, a *instance.App, send func(id, task s
 		}
 	}
 	a.Look(0, "resume", "work")
-	want(t, "the length of a large value", string(must(jobsOf(a).Wait(Context(t), "large"))(t).Result), "200000")
+	want(t, "the length of a large value", string(must(jobsOf(a).Wait(storetest.Context(t), "large"))(t).Result), "200000")
 	awaitRecords(t, a, store.Filter{IDPrefix: "short", State: store.Done}, 200)
 }
 
@@ -206,20 +207,20 @@ func TestOverdueJobs(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "jobs.db")
-	db := Open(t, "sqlite:"+path)
+	db := storetest.Open(t, "sqlite:"+path)
 	a := instance.Start(t, instance.Setup{Top: fmt.Sprintf("store: {url: %q}", "sqlite:"+path), Pools: stepsPool(t, "work", "go", 1, path+".charges", "store: true")})
 	for _, id := range []string{"due", "waits"} {
 		a.Look(0, "publish", "--queue", "work", "--id", id, "order", "17")
 		awaitStatus(t, a, id, waitsForApproval)
 	}
 	a.Empty("work")
-	Exec(t, db, "UPDATE magne_suspended SET queue = 'deleted' WHERE job = 'due'")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET queue = 'deleted' WHERE job = 'due'")
 	a.Look(0, "job", "signal", "due", "approved", `"ada"`)
 	a.Says("jobs_overdue")
 	text := instance.Command(t, nil, "status", "-c", a.Config).Stdout
 	instance.Contains(t, text, "has not returned to the queue deleted")
 	want(t, "a warning about the job that is not due", strings.Contains(text, "to the queue work"), false)
-	Exec(t, db, "UPDATE magne_suspended SET queue = 'work', retry = 0")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET queue = 'work', retry = 0")
 	instance.Contains(t, a.Look(0, "job", "wait", "due"), "17 ada 10 20")
 	testenv.Eventually(t, "the warning is gone", func() bool { return instance.Command(t, nil, "status", "--strict", "-c", a.Config).Code == 0 })
 }
@@ -250,7 +251,7 @@ func TestStepsBesideTheRelease(t *testing.T) {
 		old.Look(0, "resume", "work")
 		current.Look(0, "publish", "--queue", "work", "--id", "plain", "--wait", "label", "1")
 		awaitRecords(t, old, store.Filter{IDPrefix: "plain", State: store.Done}, 1)
-		Age(t, Open(t, url), time.Minute)
+		storetest.Age(t, storetest.Open(t, url), time.Minute)
 		awaitRecords(t, old, store.Filter{IDPrefix: "plain"}, 0) // the sweep has run
 		must(jobsOf(current).Signal(t.Context(), "order", "approved", []byte(`"ada"`)))(t)
 		old.Says("steps")

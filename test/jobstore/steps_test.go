@@ -21,13 +21,14 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
-func stepCases() []Case {
-	return []Case{
+func stepCases() []storetest.Case {
+	return []storetest.Case{
 		{Name: "all four kinds of steps", Run: testOrder},
 		{Name: "signals", Run: testSignals},
 		{Name: "a gather of 1000 members", Run: testLargeGather},
@@ -70,8 +71,8 @@ func awaitTimeline(t *testing.T, m *magne.Runtime, id, suffix string) {
 
 // passTime makes all waits due.
 func passTime(t *testing.T, db *sql.DB) {
-	Exec(t, db, "UPDATE magne_step SET due = at WHERE value IS NULL")
-	Exec(t, db, "UPDATE magne_suspended SET due = 1")
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE value IS NULL")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = 1")
 }
 
 // counted returns a step's function that counts its calls.
@@ -82,7 +83,7 @@ func counted(n *atomic.Int64) func(context.Context) (int64, error) {
 func testOrder(t *testing.T, db *sql.DB) {
 	var charges, mails, failures atomic.Int64
 	order, label, mail := magne.Func[int, string]{Name: "order"}, magne.Func[int, int]{Name: "label"}, magne.Job[int]{Name: "mail"}
-	ctx := Context(t)
+	ctx := storetest.Context(t)
 	m := start(t, "", db, order.Do(func(ctx context.Context, _ int) (string, error) {
 		if _, err := mail.Send(ctx, magne.OnSuccess{}, 1); err != nil {
 			return "", err
@@ -124,7 +125,7 @@ func testOrder(t *testing.T, db *sql.DB) {
 	must(magne.Signal(ctx, m, "o", "approved", "ada"))(t)
 	want(t, "result", must(order.Wait(ctx, m, "o"))(t), "1 ada 10 failed o/labels/2 30 <nil>\n")
 	want(t, "timeline", timeline(t, m.System().Store(), "o"), "step charge done, sleep cooling-off done, signal approved done, gather labels done")
-	testenv.Eventually(t, "the child job has run and no job is suspended", func() bool { return mails.Load() == 1 && CountRows(t, db, "magne_suspended") == 0 })
+	testenv.Eventually(t, "the child job has run and no job is suspended", func() bool { return mails.Load() == 1 && storetest.CountRows(t, db, "magne_suspended") == 0 })
 	want(t, "charges", charges.Load(), 1)
 }
 
@@ -142,7 +143,7 @@ func approval() (magne.Func[int, string], magne.Role) {
 
 func testSignals(t *testing.T, db *sql.DB) {
 	f, role := approval()
-	m, ctx := start(t, "", db, role), Context(t)
+	m, ctx := start(t, "", db, role), storetest.Context(t)
 	want(t, "the state of an id with only a signal", must(magne.Signal(ctx, m, "early", "approved", "first"))(t).State, store.Waiting)
 	must(magne.Signal(ctx, m, "early", "approved", "second"))(t)
 	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("early")))(t), "first")
@@ -158,19 +159,19 @@ func testSignals(t *testing.T, db *sql.DB) {
 
 	must(magne.Signal(ctx, m, "wrong type", "approved", 17))(t)
 	_, err := f.Call(ctx, m, 1, magne.ID("wrong type"))
-	WantError(t, err, "does not fit the type string")
+	storetest.WantError(t, err, "does not fit the type string")
 	must(magne.Signal(ctx, m, "wrong type", "approved", "corrected"))(t)
 	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("wrong type")))(t), "corrected")
 	_, err = magne.Signal(ctx, m, "a", "", 1)
-	WantError(t, err, "1 to 100 bytes")
+	storetest.WantError(t, err, "1 to 100 bytes")
 	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", 30<<10))
-	WantError(t, err, "store.max_result")
+	storetest.WantError(t, err, "store.max_result")
 	want(t, "state after refused signals", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
 }
 
 func testLargeGather(t *testing.T, db *sql.DB) {
 	var runs atomic.Int64
-	sum, double, ctx := magne.Func[int, int]{Name: "sum"}, magne.Func[int, int]{Name: "double"}, Context(t)
+	sum, double, ctx := magne.Func[int, int]{Name: "sum"}, magne.Func[int, int]{Name: "double"}, storetest.Context(t)
 	m := start(t, "", db, sum.Do(func(ctx context.Context, n int) (total int, err error) {
 		runs.Add(1)
 		var members []magne.Chain[int]
@@ -190,12 +191,12 @@ func testLargeGather(t *testing.T, db *sql.DB) {
 	want(t, "the result without members", must(sum.Call(ctx, m, 0))(t), 0)
 	want(t, "the reply to a call", must(sum.Call(ctx, m, 2))(t), 2)
 	_, err := sum.Call(ctx, m, 1001)
-	WantError(t, err, "the limit is 1000")
+	storetest.WantError(t, err, "the limit is 1000")
 }
 
 func testGatherTimeout(t *testing.T, db *sql.DB) {
 	child, role := approval()
-	parent, ctx := magne.Func[int, string]{Name: "parent"}, Context(t)
+	parent, ctx := magne.Func[int, string]{Name: "parent"}, storetest.Context(t)
 	m := start(t, "", db, role, parent.Do(func(ctx context.Context, _ int) (string, error) {
 		all, err := magne.Gather(ctx, "g", time.Hour, child.With(9), child.With(9), child.With(9), magne.Func[int, string]{Name: "nowhere"}.With(1))
 		if err != nil {
@@ -204,28 +205,28 @@ func testGatherTimeout(t *testing.T, db *sql.DB) {
 		return fmt.Sprintln(all[0].Result, all[1].State, all[2].State, all[3].State), nil
 	}))
 	must(parent.Send(ctx, m, 0, magne.ID("p")))(t)
-	testenv.Eventually(t, "the parent and three members wait", func() bool { return CountRows(t, db, "magne_suspended") == 4 })
+	testenv.Eventually(t, "the parent and three members wait", func() bool { return storetest.CountRows(t, db, "magne_suspended") == 4 })
 	must(magne.Signal(ctx, m, "p/g/1", "approved", "ada"))(t)
 	must(magne.Cancel(ctx, m, "p/g/2"))(t)
-	testenv.Eventually(t, "one member is left", func() bool { return CountRows(t, db, "magne_step WHERE job = 'p' AND value IS NULL") == 1 })
-	Exec(t, db, "UPDATE magne_step SET due = at WHERE job = 'p' AND value IS NULL")
-	Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'p'")
+	testenv.Eventually(t, "one member is left", func() bool { return storetest.CountRows(t, db, "magne_step WHERE job = 'p' AND value IS NULL") == 1 })
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE job = 'p' AND value IS NULL")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'p'")
 	want(t, "outcomes", must(parent.Wait(ctx, m, "p"))(t), "ada cancelled unknown failed\n")
 }
 
 func testCancelSuspended(t *testing.T, db *sql.DB) {
 	f, role := approval()
-	m, ctx := start(t, "", db, role), Context(t)
+	m, ctx := start(t, "", db, role), storetest.Context(t)
 	must(f.Send(ctx, m, 24, magne.ID("a")))(t)
 	awaitTimeline(t, m, "a", "signal approved waiting")
 	want(t, "state", must(magne.Cancel(ctx, m, "a"))(t).State, store.Cancelled)
-	testenv.Eventually(t, "the job is a dead letter", func() bool { return stats(m).DeadLettered == 1 && CountRows(t, db, "magne_suspended") == 0 })
+	testenv.Eventually(t, "the job is a dead letter", func() bool { return stats(m).DeadLettered == 1 && storetest.CountRows(t, db, "magne_suspended") == 0 })
 	_, err := f.Wait(ctx, m, "a")
-	WantError(t, err, "was cancelled")
+	storetest.WantError(t, err, "was cancelled")
 }
 
 func testCorrectedJob(t *testing.T, db *sql.DB) {
-	s, ctx, k := Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
+	s, ctx, k := storetest.Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
 	for id, c := range map[string]struct {
 		state store.State
 		task  string
@@ -234,13 +235,13 @@ func testCorrectedJob(t *testing.T, db *sql.DB) {
 		"edited": {store.Failed, "order", 1}, "edited and replayed": {store.Failed, "order", 1},
 		"another task": {store.Failed, "mail", 0}, "a reused id": {store.Done, "order", 0},
 	} {
-		first := Claim(t, s, store.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, store.Run)
+		first := storetest.Claim(t, s, store.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, store.Run)
 		must(s.RecordStep(ctx, first, k, 1, []byte("1")))(t)
-		Finish(s, first, store.Outcome{State: c.state})
+		storetest.Finish(s, first, store.Outcome{State: c.state})
 		if id == "edited and replayed" {
 			want(t, "the error of the replay", s.Replayed(ctx, store.Replay{Queue: "q", IDs: []string{id}, Began: time.Now().Add(time.Minute)}), nil)
 		}
-		second := Claim(t, s, store.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, store.Run)
+		second := storetest.Claim(t, s, store.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, store.Run)
 		want(t, "steps of the job "+id, len(must(s.LoadSteps(ctx, second))(t)), c.steps)
 	}
 }
@@ -253,12 +254,12 @@ func testChangedGather(t *testing.T, db *sql.DB) {
 		_, err := magne.Gather(ctx, "g", time.Hour, members...)
 		return 0, err
 	}), child.Do(func(context.Context, int) (any, error) { return 0, nil }))
-	_, err := parent.Call(Context(t), m, 0)
-	WantError(t, err, "it has 2 members, and had 1 in an earlier run")
+	_, err := parent.Call(storetest.Context(t), m, 0)
+	storetest.WantError(t, err, "it has 2 members, and had 1 in an earlier run")
 }
 
 func testStepMisuse(t *testing.T, db *sql.DB) {
-	work, ctx := magne.Job[string]{Name: "work"}, Context(t)
+	work, ctx := magne.Job[string]{Name: "work"}, storetest.Context(t)
 	step := func(ctx context.Context, name string, result any) error {
 		_, err := task.Step(ctx, name, func(context.Context) (any, error) { return result, nil })
 		return err
@@ -299,7 +300,7 @@ func testStepMisuse(t *testing.T, db *sql.DB) {
 
 func testWaitAfterFailedStep(t *testing.T, db *sql.DB) {
 	var log instance.Output
-	work, ctx, o := magne.Func[bool, int]{Name: "work"}, Context(t), options(t, "", db)
+	work, ctx, o := magne.Func[bool, int]{Name: "work"}, storetest.Context(t), options(t, "", db)
 	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	m := must(magne.Start(ctx, o, work.Do(func(ctx context.Context, triesAgain bool) (int, error) {
 		_, _ = task.Step(ctx, "card", func(context.Context) (int, error) { return 0, errors.New("declined") })
@@ -318,7 +319,7 @@ func testWaitAfterFailedStep(t *testing.T, db *sql.DB) {
 
 func testIgnoredSuspension(t *testing.T, db *sql.DB) {
 	var shipped, tries atomic.Int64
-	work, ctx := magne.Job[int]{Name: "work"}, Context(t)
+	work, ctx := magne.Job[int]{Name: "work"}, storetest.Context(t)
 	m := start(t, "", db, work.Do(func(ctx context.Context, _ int) error {
 		for range 2 { // a failed step can be tried again under its name
 			_, _ = task.Step(ctx, "flaky", func(context.Context) (int, error) {
@@ -343,7 +344,7 @@ func testIgnoredSuspension(t *testing.T, db *sql.DB) {
 // A second message of a job must neither shorten its sleep nor end it, even if that message has expired.
 func testDuplicateOfSuspended(t *testing.T, db *sql.DB) {
 	f, role := approval()
-	m, ctx := start(t, "", db, role), Context(t)
+	m, ctx := start(t, "", db, role), storetest.Context(t)
 	publish(t, m, "approval", "a", nil)
 	awaitTimeline(t, m, "a", "signal approved waiting")
 	due := must(m.System().Store().Get(ctx, "a"))(t).Steps[0].Due
@@ -359,58 +360,58 @@ func testDuplicateOfSuspended(t *testing.T, db *sql.DB) {
 }
 
 func testSuspendedTwice(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	want(t, "written", Suspend(s, Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), store.StepSleep, "first", 0), true)
-	want(t, "due", Resume(t, s, func() {
-		want(t, "due for another instance meanwhile", Resume(t, s, func() {}), "")
-		c := Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+	s := storetest.Start(t, db, store.Options{})
+	want(t, "written", storetest.Suspend(s, storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), store.StepSleep, "first", 0), true)
+	want(t, "due", storetest.Resume(t, s, func() {
+		want(t, "due for another instance meanwhile", storetest.Resume(t, s, func() {}), "")
+		c := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
 		must(s.LoadSteps(t.Context(), c))(t)
-		Suspend(s, c, store.StepSleep, "second", 0)
+		storetest.Suspend(s, c, store.StepSleep, "second", 0)
 	}), "first")
-	want(t, "due afterwards", Resume(t, s, func() {}), "second")
-	want(t, "suspended jobs", CountRows(t, db, "magne_suspended"), 0)
+	want(t, "due afterwards", storetest.Resume(t, s, func() {}), "second")
+	want(t, "suspended jobs", storetest.CountRows(t, db, "magne_suspended"), 0)
 }
 
 func testSignalBeforeSuspension(t *testing.T, db *sql.DB) {
-	s, ctx := Start(t, db, store.Options{}), t.Context()
-	signalled, cancelled := Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run)
+	s, ctx := storetest.Start(t, db, store.Options{}), t.Context()
+	signalled, cancelled := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), storetest.Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run)
 	must(s.Signal(ctx, "a", "go", nil))(t)
-	Suspend(s, signalled, store.StepSignal, "go", time.Hour)
-	want(t, "due", Resume(t, s, func() {}), "go")
+	storetest.Suspend(s, signalled, store.StepSignal, "go", time.Hour)
+	want(t, "due", storetest.Resume(t, s, func() {}), "go")
 	must(s.Cancel(ctx, "b"))(t)
-	if Suspend(s, cancelled, store.StepSleep, "cancelled", time.Hour) { // otherwise its message is requeued
-		want(t, "due", Resume(t, s, func() {}), "cancelled")
+	if storetest.Suspend(s, cancelled, store.StepSleep, "cancelled", time.Hour) { // otherwise its message is requeued
+		want(t, "due", storetest.Resume(t, s, func() {}), "cancelled")
 	}
 }
 
 func testStepAfterLostClaim(t *testing.T, db *sql.DB) {
-	s, ctx, k := Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
-	old := Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
-	Exec(t, db, "UPDATE magne_job SET until = 1")
-	current := Claim(t, Start(t, db, store.Options{}), store.Job{ID: "a", Queue: "q"}, store.Run)
+	s, ctx, k := storetest.Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
+	old := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+	storetest.Exec(t, db, "UPDATE magne_job SET until = 1")
+	current := storetest.Claim(t, storetest.Start(t, db, store.Options{}), store.Job{ID: "a", Queue: "q"}, store.Run)
 	if _, err := s.RecordStep(ctx, old, k, 1, []byte("1")); !errors.Is(err, store.ErrClaimLost) {
 		t.Errorf("got %v, want ErrClaimLost", err)
 	}
 	want(t, "the value of the step that has run first", string(must(s.RecordStep(ctx, current, k, 1, []byte("2")))(t)), "1")
-	want(t, "the old attempt suspends the job", Suspend(s, old, store.StepSleep, "s", 0), false)
-	want(t, "suspended jobs", CountRows(t, db, "magne_suspended"), 0)
+	want(t, "the old attempt suspends the job", storetest.Suspend(s, old, store.StepSleep, "s", 0), false)
+	want(t, "suspended jobs", storetest.CountRows(t, db, "magne_suspended"), 0)
 }
 
 func testSweepOfSteps(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	Suspend(s, Claim(t, s, store.Job{ID: "sleeps", Queue: "q"}, store.Run), store.StepSleep, "s", time.Second)
-	done := Claim(t, s, store.Job{ID: "done", Queue: "q"}, store.Run)
+	s := storetest.Start(t, db, store.Options{})
+	storetest.Suspend(s, storetest.Claim(t, s, store.Job{ID: "sleeps", Queue: "q"}, store.Run), store.StepSleep, "s", time.Second)
+	done := storetest.Claim(t, s, store.Job{ID: "done", Queue: "q"}, store.Run)
 	must(s.RecordStep(t.Context(), done, store.StepKey{Kind: store.StepFunction, Name: "a"}, 1, []byte("1")))(t)
-	Finish(s, done, store.Outcome{State: store.Done})
-	Age(t, db, 400*day)
-	want(t, "records after 400 days without an instance", Remaining(t, s), "sleeps")
-	want(t, "steps", CountRows(t, db, "magne_step"), 1)
+	storetest.Finish(s, done, store.Outcome{State: store.Done})
+	storetest.Age(t, db, 400*day)
+	want(t, "records after 400 days without an instance", storetest.Remaining(t, s), "sleeps")
+	want(t, "steps", storetest.CountRows(t, db, "magne_step"), 1)
 }
 
 func testAddStepTables(t *testing.T, db *sql.DB) {
 	must(store.Open(t.Context(), db, store.Options{}))(t)
 	for _, table := range []string{"magne_start", "magne_backlog", "magne_step", "magne_suspended"} {
-		Exec(t, db, "DROP TABLE "+table)
+		storetest.Exec(t, db, "DROP TABLE "+table)
 	}
 	var all sync.WaitGroup
 	for range 3 {
@@ -421,14 +422,14 @@ func testAddStepTables(t *testing.T, db *sql.DB) {
 		})
 	}
 	all.Wait()
-	want(t, "steps", CountRows(t, db, "magne_step"), 0)
-	want(t, "stores of version 1", CountRows(t, db, "magne_meta WHERE version = 1"), 1)
+	want(t, "steps", storetest.CountRows(t, db, "magne_step"), 0)
+	want(t, "stores of version 1", storetest.CountRows(t, db, "magne_meta WHERE version = 1"), 1)
 }
 
 func testStepSpans(t *testing.T, db *sql.DB) {
 	recorder, o := tracetest.NewSpanRecorder(), options(t, "", db)
 	o.TracerProvider = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
-	work, ctx := magne.Job[int]{Name: "work"}, Context(t)
+	work, ctx := magne.Job[int]{Name: "work"}, storetest.Context(t)
 	m := must(magne.Start(ctx, o, work.Do(func(ctx context.Context, _ int) error {
 		_, err := task.Step(ctx, "charge", counted(new(atomic.Int64)))
 		return errors.Join(err, task.Sleep(ctx, "pause", 0))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -32,16 +33,16 @@ func TestStoredDurableJobsInSQLiteFinish(t *testing.T) {
 
 // testStoredDurableJobsInPostgres loads the dump into the schema public.
 func testStoredDurableJobsInPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(must(os.ReadFile(storedDurable(t, "postgres.sql")))(t)))
+	storetest.Exec(t, storetest.Open(t, url), string(must(os.ReadFile(storedDurable(t, "postgres.sql")))(t)))
 	testStoredDurableJobs(t, url, "postgres")
 }
 
 func testStoredDurableJobs(t *testing.T, url, name string) {
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	moveAndCompare(t, db, must(os.ReadFile(storedDurable(t, name+".jsonl")))(t))
 	// End the sleeps and the backoffs.
-	Exec(t, db, "UPDATE magne_step SET due = at WHERE name LIKE 'sleep:%' OR name LIKE 'retry:%'")
-	Exec(t, db, "UPDATE magne_suspended SET due = (SELECT MIN(s.due) FROM magne_step s WHERE s.job = magne_suspended.job AND s.value IS NULL)")
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE name LIKE 'sleep:%' OR name LIKE 'retry:%'")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = (SELECT MIN(s.due) FROM magne_step s WHERE s.job = magne_suspended.job AND s.value IS NULL)")
 
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "python3"), storedDurable(t, "app.py")},
@@ -67,7 +68,7 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 		a.Look(0, "job", "signal", s.id, s.name, strconv.Quote(s.value), "--key", s.key)
 	}
 	testenv.Eventually(t, "the job that is being replaced has ended, and its replacement has the record", func() bool {
-		return CountRows(t, db, `magne_job WHERE id = 'being-replaced' AND revision = latest_revision AND state = 'waiting'`) == 1
+		return storetest.CountRows(t, db, `magne_job WHERE id = 'being-replaced' AND revision = latest_revision AND state = 'waiting'`) == 1
 	})
 	want(t, "the dead letters", instance.Dial(t, broker).Ready(instance.Dead("work")), 0)
 	instance.Command(t, nil, "dlq", "import", storedDurable(t, name+"-queue.jsonl"), "--url", broker).Want(t, 0)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -32,14 +33,14 @@ func TestStoredEventsInSQLiteFinish(t *testing.T) {
 
 // testStoredEventsInPostgres loads the dump into the schema public.
 func testStoredEventsInPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(must(os.ReadFile(storedEvents(t, "postgres.sql")))(t)))
+	storetest.Exec(t, storetest.Open(t, url), string(must(os.ReadFile(storedEvents(t, "postgres.sql")))(t)))
 	testStoredEvents(t, url, "postgres")
 }
 
 func testStoredEvents(t *testing.T, url, name string) {
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	moveAndCompare(t, db, must(os.ReadFile(storedEvents(t, name+".jsonl")))(t))
-	Age(t, db, time.Minute) // the retry was due when it was exported
+	storetest.Age(t, db, time.Minute) // the retry was due when it was exported
 	journal := filepath.Join(t.TempDir(), "journal")
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "python3"), "-B", storedEvents(t, "app.py")},

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -36,14 +37,14 @@ func TestStoredLimitedJobsInSQLiteFinish(t *testing.T) {
 
 // testStoredLimitedJobsInPostgres loads the dump into the schema public.
 func testStoredLimitedJobsInPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(must(os.ReadFile(storedLimits(t, "postgres.sql")))(t)))
+	storetest.Exec(t, storetest.Open(t, url), string(must(os.ReadFile(storedLimits(t, "postgres.sql")))(t)))
 	testStoredLimitedJobs(t, url, "postgres")
 }
 
 func testStoredLimitedJobs(t *testing.T, url, name string) {
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	passed := moveAndCompare(t, db, must(os.ReadFile(storedLimits(t, name+".jsonl")))(t))
-	Exec(t, db, fmt.Sprintf("UPDATE magne_start SET at = at + %[1]d, updated = updated + %[1]d", passed.Milliseconds()))
+	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_start SET at = at + %[1]d, updated = updated + %[1]d", passed.Milliseconds()))
 	brokerURL := instance.StartBroker(t).URL
 	restoreFleet(t, brokerURL, must(os.ReadFile(storedLimits(t, name+"-fleet.json")))(t), passed)
 
@@ -59,11 +60,11 @@ func testStoredLimitedJobs(t *testing.T, url, name string) {
 	a.Look(0, "job", "signal", "being-replaced", "next", `"a"`)
 	a.Look(0, "job", "signal", "race", "ada", "30")
 	testenv.Eventually(t, "the race has noted the third bid, and waits for its deadline", func() bool {
-		return CountRows(t, db, "magne_step WHERE name LIKE 'step:note%'") == 3 && CountRows(t, db, "magne_suspended WHERE job = 'race'") == 1 &&
-			CountRows(t, db, "magne_job WHERE id = 'race' AND state = 'waiting'") == 1
+		return storetest.CountRows(t, db, "magne_step WHERE name LIKE 'step:note%'") == 3 && storetest.CountRows(t, db, "magne_suspended WHERE job = 'race'") == 1 &&
+			storetest.CountRows(t, db, "magne_job WHERE id = 'race' AND state = 'waiting'") == 1
 	})
-	Exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:deadline'")
-	Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'race'")
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:deadline'")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'race'")
 	wantResults(t, a, map[string]string{
 		"sync-2":         "new run 1 of eve",
 		"sync-3":         "new run 2 of eve",
@@ -72,7 +73,7 @@ func testStoredLimitedJobs(t *testing.T, url, name string) {
 		"race":           "eve bids 10, old note; bob bids 20, old note; ada bids 30, new note; the deadline, new note",
 	})
 	testStoredQuotas(t, a)
-	testenv.Eventually(t, "the store has no more messages", func() bool { return CountRows(t, db, "magne_suspended") == 0 })
+	testenv.Eventually(t, "the store has no more messages", func() bool { return storetest.CountRows(t, db, "magne_suspended") == 0 })
 	want(t, "the dead letters", instance.Dial(t, brokerURL).Ready(instance.Dead("work")), 0)
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -32,12 +33,12 @@ func TestStoredQueuedJobsInSQLiteFinish(t *testing.T) {
 
 // testStoredQueuedJobsInPostgres loads the dump into the schema public.
 func testStoredQueuedJobsInPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(must(os.ReadFile(storedQueued(t, "postgres.sql")))(t)))
+	storetest.Exec(t, storetest.Open(t, url), string(must(os.ReadFile(storedQueued(t, "postgres.sql")))(t)))
 	testStoredQueuedJobs(t, url, "postgres")
 }
 
 func testStoredQueuedJobs(t *testing.T, url, name string) {
-	moveAndCompare(t, Open(t, url), must(os.ReadFile(storedQueued(t, name+".jsonl")))(t))
+	moveAndCompare(t, storetest.Open(t, url), must(os.ReadFile(storedQueued(t, name+".jsonl")))(t))
 	process := must(json.Marshal(map[string]any{
 		"command": []string{testenv.Program(t, "node"), storedQueued(t, "app.js")},
 		"env":     map[string]string{"CODE": "new", "SDK": testenv.File(t, "sdk/node")},

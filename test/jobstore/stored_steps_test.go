@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -33,13 +34,13 @@ func TestStoredStepsInSQLiteAreReadAndTheirJobsFinish(t *testing.T) {
 	if err := os.WriteFile(path, storedSteps(t, "sqlite.db"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testStoredSteps(t, Open(t, "sqlite:"+path), "sqlite.jsonl")
+	testStoredSteps(t, storetest.Open(t, "sqlite:"+path), "sqlite.jsonl")
 }
 
 // testStoredStepsInPostgres loads the dump into the schema public.
 func testStoredStepsInPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(storedSteps(t, "postgres.sql"))) // it changes the settings of its connection
-	testStoredSteps(t, Open(t, url), "postgres.jsonl")
+	storetest.Exec(t, storetest.Open(t, url), string(storedSteps(t, "postgres.sql"))) // it changes the settings of its connection
+	testStoredSteps(t, storetest.Open(t, url), "postgres.jsonl")
 }
 
 func testStoredSteps(t *testing.T, db *sql.DB, records string) {
@@ -55,9 +56,9 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) time.Duration {
 		t.Fatal(err)
 	}
 	passed := time.Since(time.UnixMilli(newest)).Truncate(time.Second)
-	Age(t, db, -passed)
-	Exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
-	Exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
+	storetest.Age(t, db, -passed)
+	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
+	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
 
 	s := must(store.Open(t.Context(), db, store.Options{}))(t)
 	for line := range strings.Lines(string(records)) {
@@ -143,9 +144,9 @@ func testStoredJobsFinish(t *testing.T, db *sql.DB) {
 		}
 		return members[0].Result + "; " + members[1].Result, nil
 	})
-	Exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:trial'")
-	Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'sleeper'")
-	m, ctx := start(t, startBroker(t), db, approval.Do(approve), failing.Do(charge), sleeper, parent), Context(t)
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE name = 'sleep:trial'")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'sleeper'")
+	m, ctx := start(t, startBroker(t), db, approval.Do(approve), failing.Do(charge), sleeper, parent), storetest.Context(t)
 
 	must(magne.Signal(ctx, m, "approval", "approved", "bob"))(t)
 	must(magne.Signal(ctx, m, "parent/orders/2", "approved", "eve"))(t)

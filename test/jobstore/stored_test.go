@@ -20,6 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -39,13 +40,13 @@ func TestStoredSQLite(t *testing.T) {
 	if err := os.WriteFile(path, stored(t, "sqlite.db"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testStored(t, Open(t, "sqlite:"+path), "sqlite.jsonl")
+	testStored(t, storetest.Open(t, "sqlite:"+path), "sqlite.jsonl")
 }
 
 // testStoredPostgres loads the dump into the schema public.
 func testStoredPostgres(t *testing.T, url string) {
-	Exec(t, Open(t, url), string(stored(t, "postgres.sql"))) // it changes the settings of its connection
-	testStored(t, Open(t, url), "postgres.jsonl")
+	storetest.Exec(t, storetest.Open(t, url), string(stored(t, "postgres.sql"))) // it changes the settings of its connection
+	testStored(t, storetest.Open(t, url), "postgres.jsonl")
 }
 
 func testStored(t *testing.T, db *sql.DB, records string) {
@@ -71,16 +72,16 @@ func testStored(t *testing.T, db *sql.DB, records string) {
 	if err := db.QueryRowContext(ctx, "SELECT MAX(updated) FROM magne_job").Scan(&newest); err != nil {
 		t.Fatal(err)
 	}
-	Age(t, db, time.Until(time.UnixMilli(newest)))
+	storetest.Age(t, db, time.Until(time.UnixMilli(newest)))
 	t.Run("in use", func(t *testing.T) { testStoredInUse(t, db) })
-	Age(t, db, 100*day)
-	want(t, "records that outlast 100 days", Remaining(t, s), "cancelled-early delayed-chain")
+	storetest.Age(t, db, 100*day)
+	want(t, "records that outlast 100 days", storetest.Remaining(t, s), "cancelled-early delayed-chain")
 }
 
 // testStoredInUse checks that the stored records still decide about jobs, and that the row of the
 // outbox becomes the same message as in the release.
 func testStoredInUse(t *testing.T, db *sql.DB) {
-	url, ctx := startBroker(t), Context(t)
+	url, ctx := startBroker(t), storetest.Context(t)
 	admin := must(amqp.Dialer{URL: url}.Admin(ctx))(t)
 	defer admin.Close(ctx)
 	double := magne.Func[int, any]{Name: "double", Queue: "work"}
@@ -93,9 +94,9 @@ func testStoredInUse(t *testing.T, db *sql.DB) {
 	defer func() { _ = m.Stop(ctx) }()
 
 	_, err := double.Call(ctx, m, 1, magne.ID("cancelled"))
-	WantError(t, err, "was cancelled")
+	storetest.WantError(t, err, "was cancelled")
 	_, err = double.Call(ctx, m, 5, magne.ID("done"))
-	WantError(t, err, "already used")
+	storetest.WantError(t, err, "already used")
 	result := must(m.Call(ctx, "work", &task.Message{Name: "double", ID: "done", Args: []byte("[2]"), Kwargs: []byte(`{"note": "Müller & \"Co\" 😀"}`)}))(t)
 	want(t, "the duplicate gets the stored result", strings.Contains(string(result), "note"), true)
 

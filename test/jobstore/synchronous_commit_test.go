@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -24,48 +25,48 @@ END $$`
 func testSynchronousCommit(t *testing.T, url string, admin *sql.DB) {
 	for setting, durable := range map[string]string{"off": "on", "local": "local", "remote_apply": "remote_apply"} {
 		t.Run(setting, func(t *testing.T) {
-			db := Open(t, url+NewSchema(t, admin)+"&synchronous_commit="+setting)
+			db := storetest.Open(t, url+storetest.NewSchema(t, admin)+"&synchronous_commit="+setting)
 			db.SetMaxOpenConns(1)
-			s := Start(t, db, store.Options{})
-			Exec(t, db, noteCommits)
+			s := storetest.Start(t, db, store.Options{})
+			storetest.Exec(t, db, noteCommits)
 			for _, table := range []string{"magne_job", "magne_step", "magne_suspended"} {
-				Exec(t, db, "CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON "+table+" INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()")
+				storetest.Exec(t, db, "CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON "+table+" INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()")
 			}
-			c := Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+			c := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
 			must(s.RecordStep(t.Context(), c, store.StepKey{Kind: store.StepFunction, Name: "charge"}, 1, []byte("1")))(t)
-			Suspend(s, c, store.StepSleep, "s", time.Hour)
-			Finish(s, Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run), store.Outcome{State: store.Done})
+			storetest.Suspend(s, c, store.StepSleep, "s", time.Hour)
+			storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run), store.Outcome{State: store.Done})
 			must(s.Cancel(t.Context(), "c"))(t)
 
 			for _, what := range []string{"step:charge", "suspended", "done", "cancelled"} {
-				want(t, what+" is committed with "+durable, CountRows(t, db, "commits WHERE what = '"+what+"' AND setting = '"+durable+"'"), 1)
+				want(t, what+" is committed with "+durable, storetest.CountRows(t, db, "commits WHERE what = '"+what+"' AND setting = '"+durable+"'"), 1)
 			}
-			want(t, "claims that wait for the disk", CountRows(t, db, "commits WHERE what = 'running' AND setting <> 'off'"), 0)
-			want(t, "the connection keeps its setting", CountRows(t, db, "pg_settings WHERE name = 'synchronous_commit' AND setting = '"+setting+"'"), 1)
+			want(t, "claims that wait for the disk", storetest.CountRows(t, db, "commits WHERE what = 'running' AND setting <> 'off'"), 0)
+			want(t, "the connection keeps its setting", storetest.CountRows(t, db, "pg_settings WHERE name = 'synchronous_commit' AND setting = '"+setting+"'"), 1)
 		})
 	}
 }
 
 func testCrashWithoutSynchronousCommit(t *testing.T, server *testenv.Database) {
-	admin := Open(t, server.URL)
-	url := server.URL + NewSchema(t, admin)
-	must(store.Open(t.Context(), Open(t, url), store.Options{}))(t)
-	Exec(t, admin, "ALTER DATABASE postgres SET synchronous_commit = off")
+	admin := storetest.Open(t, server.URL)
+	url := server.URL + storetest.NewSchema(t, admin)
+	must(store.Open(t.Context(), storetest.Open(t, url), store.Options{}))(t)
+	storetest.Exec(t, admin, "ALTER DATABASE postgres SET synchronous_commit = off")
 	server.Restart("-c", "wal_writer_delay=10s") // so that nothing else writes the log before the crash
 
-	s := Start(t, Open(t, url), store.Options{})
+	s := storetest.Start(t, storetest.Open(t, url), store.Options{})
 	const jobs = 5
 	for i := range jobs {
-		c := Claim(t, s, store.Job{ID: strconv.Itoa(i), Queue: "q"}, store.Run)
-		want(t, "suspended", Suspend(s, c, store.StepSleep, "s", time.Hour), true)
+		c := storetest.Claim(t, s, store.Job{ID: strconv.Itoa(i), Queue: "q"}, store.Run)
+		want(t, "suspended", storetest.Suspend(s, c, store.StepSleep, "s", time.Hour), true)
 	}
 	pid, _, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(server.Dir(), "postmaster.pid")))(t)), "\n")
 	postgres := must(os.FindProcess(must(strconv.Atoi(pid))(t)))(t)
 	want(t, "immediate shutdown", postgres.Signal(syscall.SIGQUIT), nil)
 	server.Restart()
 
-	db := Open(t, url)
+	db := storetest.Open(t, url)
 	for _, table := range []string{"magne_job WHERE state = 'waiting'", "magne_step", "magne_suspended"} {
-		want(t, "rows in "+table, CountRows(t, db, table), jobs)
+		want(t, "rows in "+table, storetest.CountRows(t, db, table), jobs)
 	}
 }

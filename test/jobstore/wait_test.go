@@ -10,6 +10,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -28,7 +29,7 @@ func (c *countingCaller) Call(ctx context.Context, queue string, m *task.Message
 // testManyWaitRequests checks that an instance holds all requests, instead of having most of them repeated.
 func testManyWaitRequests(t *testing.T, db *sql.DB) {
 	const waits = 1000
-	work, ctx := magne.Func[int, int]{Name: "work"}, Context(t)
+	work, ctx := magne.Func[int, int]{Name: "work"}, storetest.Context(t)
 	m := start(t, "", db, work.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
 	var all sync.WaitGroup
 	defer all.Wait()

@@ -1,4 +1,4 @@
-package jobstore
+package storetest
 
 import (
 	"database/sql"
