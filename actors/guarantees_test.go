@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -167,10 +168,10 @@ func TestATimeoutUsesUpAnAttemptButAShutdownOrALostConnectionDoesNot(t *testing.
 
 func TestEachStepOfAChainHasAllAttemptsAndAReplayContinuesTheChain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var runs journal
+		var runs steptest.Journal
 		var repaired atomic.Bool
 		r := start(t, Pool{Retry: Retry{MaxAttempts: 2}, Mux: counted(0, new(atomic.Int64), func(m *task.Message) error {
-			runs.add(fmt.Sprint(m.ID, "#", m.Attempt))
+			runs.Add(fmt.Sprint(m.ID, "#", m.Attempt))
 			if repaired.Load() {
 				return nil
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -16,10 +17,10 @@ import (
 // This file tests guarantees of the manual about durable tasks. test/README.md lists all guarantees.
 
 func TestAStepReturnsOnlyWhenItsResultIsCommitted(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	withDurable(t, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
-		defer j.add("returned")
-		return j.step(ctx, "charge", nil)
+		defer j.Add("returned")
+		return j.Step(ctx, "charge", nil)
 	}}, func(r *stepsRig) {
 		r.exec("CREATE TRIGGER refuse BEFORE INSERT ON magne_step WHEN new.name LIKE '%charge%' " +
 			"BEGIN SELECT RAISE(ABORT, 'refused'); END")

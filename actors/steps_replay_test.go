@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -19,11 +20,11 @@ func (r *stepsRig) replayedWithRetrySteps() broker.Publication {
 }
 
 func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
-		return errors.Join(j.slowStep("ship", 0, &broken)(ctx), j.step(ctx, "unlock", nil))
+		return errors.Join(j.SlowStep("ship", 0, &broken)(ctx), j.Step(ctx, "unlock", nil))
 	}, func(r *stepsRig) {
 		r.awaitState("a", store.Failed)
 		broken.Store(false)
@@ -34,22 +35,12 @@ func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
 	})
 }
 
-// shipOrRefund returns a task that refunds and fails if it cannot ship.
-func (j *journal) shipOrRefund(broken *atomic.Bool) func(context.Context) error {
-	return func(ctx context.Context) error {
-		if err := j.slowStep("ship", 0, broken)(ctx); err != nil {
-			return errors.Join(err, j.step(ctx, "refund", nil))
-		}
-		return nil
-	}
-}
-
 // The broker delivers the message again if its ack is lost.
 func TestRefundedJobDoesNotShipWhenItsMessageArrivesAgain(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
-	withOrder(t, j.shipOrRefund(&broken), func(r *stepsRig) {
+	withOrder(t, j.ShipOrRefund(&broken), func(r *stepsRig) {
 		r.awaitState("a", store.Failed)
 		broken.Store(false)
 		r.send("a", "order")
@@ -68,10 +59,10 @@ func (r *stepsRig) deliver(p broker.Publication, state store.State) {
 }
 
 func TestStepThatFailsAgainAfterItsRefundNeedsRetryStepsAgain(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
-	withOrder(t, j.shipOrRefund(&broken), func(r *stepsRig) {
+	withOrder(t, j.ShipOrRefund(&broken), func(r *stepsRig) {
 		r.awaitState("a", store.Failed)
 		first := r.replayedWithRetrySteps()
 		r.deliver(first, store.Failed)

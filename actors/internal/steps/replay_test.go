@@ -9,18 +9,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 func TestReplayTriesAFailedStepAgainIfNothingFollowedIt(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var left atomic.Int64
 	left.Store(3)
 	withOrder(t, func(ctx context.Context) error {
-		if err := j.step(ctx, "charge", nil); err != nil {
+		if err := j.Step(ctx, "charge", nil); err != nil {
 			return err
 		}
-		_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 2}), "ship", failsWhile(&left))
+		_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{MaxAttempts: 2}), "ship", steptest.FailsWhile(&left))
 		return err
 	}, func(r *rig) {
 		r.send(failed)
@@ -31,12 +32,12 @@ func TestReplayTriesAFailedStepAgainIfNothingFollowedIt(t *testing.T) {
 }
 
 func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
-		uncancelled := func(context.Context) error { return j.slowStep("b", 2*time.Second, &broken)(ctx) }
-		return inGroup(ctx, j.slowStep("a", time.Second, &broken), uncancelled, j.slowStep("c", 3*time.Second, &broken), j.slowStep("slow", 4*time.Second, nil))
+		uncancelled := func(context.Context) error { return j.SlowStep("b", 2*time.Second, &broken)(ctx) }
+		return steptest.InGroup(ctx, j.SlowStep("a", time.Second, &broken), uncancelled, j.SlowStep("c", 3*time.Second, &broken), j.SlowStep("slow", 4*time.Second, nil))
 	}, func(r *rig) {
 		r.send(failed)
 		broken.Store(false)
@@ -45,26 +46,16 @@ func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
 	})
 }
 
-// shipOrRefund returns a task that refunds and fails if it cannot ship.
-func (j *journal) shipOrRefund(broken *atomic.Bool) func(context.Context) error {
-	return func(ctx context.Context) error {
-		if err := j.slowStep("ship", 0, broken)(ctx); err != nil {
-			return errors.Join(err, j.step(ctx, "refund", nil))
-		}
-		return nil
-	}
-}
-
 func TestRetryStepsAppliesOnceToEachReplay(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var cannotReserve, broken atomic.Bool
 	cannotReserve.Store(true)
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
-		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+		if err := j.SlowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
 			return err
 		}
-		return j.shipOrRefund(&broken)(ctx)
+		return j.ShipOrRefund(&broken)(ctx)
 	}, func(r *rig) {
 		r.send(failed)
 		cannotReserve.Store(false)
@@ -80,7 +71,7 @@ func TestRetryStepsAppliesOnceToEachReplay(t *testing.T) {
 }
 
 func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	var runs atomic.Int64
 	broken.Store(true)
@@ -88,8 +79,8 @@ func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
 		if runs.Add(1) == 2 {
 			return errors.New("the first run of the replay is interrupted")
 		}
-		if j.slowStep("ship", 0, &broken)(ctx) != nil {
-			return j.slowStep("refund", 0, &broken)(ctx)
+		if j.SlowStep("ship", 0, &broken)(ctx) != nil {
+			return j.SlowStep("refund", 0, &broken)(ctx)
 		}
 		return nil
 	}, func(r *rig) {
@@ -101,10 +92,10 @@ func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
 }
 
 func TestUnnecessaryRetryStepsDoesNotAffectLaterReplays(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
-	withOrder(t, j.slowStep("ship", 0, &broken), func(r *rig) {
+	withOrder(t, j.SlowStep("ship", 0, &broken), func(r *rig) {
 		r.send(failed)
 		r.deliver(r.replayWithRetrySteps(), failed)
 		broken.Store(false)
@@ -114,20 +105,20 @@ func TestUnnecessaryRetryStepsDoesNotAffectLaterReplays(t *testing.T) {
 }
 
 func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var failures atomic.Int64
 	failures.Store(1)
 	var broken atomic.Bool
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
 		retried := func(context.Context) error { // its second attempt begins after the failure, and is no refund
-			_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{Initial: 200 * time.Millisecond}), "label", failsWhile(&failures))
+			_, err := task.Step(task.WithRetry(ctx, task.RetryPolicy{Initial: 200 * time.Millisecond}), "label", steptest.FailsWhile(&failures))
 			return err
 		}
-		err := inGroup(ctx, j.slowStep("ship", 10*time.Millisecond, &broken), retried)
+		err := steptest.InGroup(ctx, j.SlowStep("ship", 10*time.Millisecond, &broken), retried)
 		if err != nil {
 			_, err = task.Step(ctx, "refund", func(context.Context) ([]byte, error) {
-				j.add("refund")
+				j.Add("refund")
 				return make([]byte, 2<<20), nil // exceeds store.max_result
 			})
 		}
@@ -141,7 +132,7 @@ func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
 }
 
 func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
 	late := func(name string, errorOf func(context.Context) error) func(context.Context) error {
@@ -159,7 +150,7 @@ func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
 		return err
 	}
 	withOrder(t, func(ctx context.Context) error {
-		return inGroup(ctx, j.slowStep("a", time.Second, &broken), late("b", context.Context.Err), late("c", context.Cause), late("d", dial))
+		return steptest.InGroup(ctx, j.SlowStep("a", time.Second, &broken), late("b", context.Context.Err), late("c", context.Cause), late("d", dial))
 	}, func(r *rig) {
 		r.send(failed)
 		broken.Store(false)
@@ -169,15 +160,15 @@ func TestStepThatAFailureHasCancelledDoesNotPreventItsReplay(t *testing.T) {
 }
 
 func TestDuplicateOfAReplayIsRecognizedAfterARestart(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var cannotReserve, broken atomic.Bool
 	cannotReserve.Store(true)
 	broken.Store(true)
 	withOrder(t, func(ctx context.Context) error {
 		if j.String() != "" {
-			return j.shipOrRefund(&broken)(ctx)
+			return j.ShipOrRefund(&broken)(ctx)
 		}
-		if err := j.slowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
+		if err := j.SlowStep("reserve", 0, &cannotReserve)(ctx); err != nil {
 			return err
 		}
 		return task.Restart(ctx, 1)
@@ -193,7 +184,7 @@ func TestDuplicateOfAReplayIsRecognizedAfterARestart(t *testing.T) {
 }
 
 func TestRefundThatIsCancelledWhileItRunsPreventsShipping(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var broken atomic.Bool
 	broken.Store(true)
 	refund := func(ctx context.Context) error {
@@ -208,8 +199,8 @@ func TestRefundThatIsCancelledWhileItRunsPreventsShipping(t *testing.T) {
 		return err
 	}
 	withOrder(t, func(ctx context.Context) error {
-		if err := j.slowStep("ship", 0, &broken)(ctx); err != nil {
-			return errors.Join(err, inGroup(ctx, refund, approval))
+		if err := j.SlowStep("ship", 0, &broken)(ctx); err != nil {
+			return errors.Join(err, steptest.InGroup(ctx, refund, approval))
 		}
 		return nil
 	}, func(r *rig) {
@@ -221,12 +212,12 @@ func TestRefundThatIsCancelledWhileItRunsPreventsShipping(t *testing.T) {
 }
 
 func TestRefundDoesNotStartInACancelledJob(t *testing.T) {
-	var j journal
+	var j steptest.Journal
 	var records *memoryStore
 	withOrder(t, func(ctx context.Context) error {
-		err := j.step(ctx, "ship", task.Discard(errors.New("no stock")))
+		err := j.Step(ctx, "ship", task.Discard(errors.New("no stock")))
 		records.cancelsAtNextWrite.Store(true)
-		return errors.Join(err, j.step(ctx, "refund", nil))
+		return errors.Join(err, j.Step(ctx, "refund", nil))
 	}, func(r *rig) {
 		records = r.store
 		r.send(cancelled)

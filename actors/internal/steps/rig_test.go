@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -284,71 +283,3 @@ func (r *rig) want(what string, got, want any) {
 
 // wait lets time pass in a bubble.
 func wait(d time.Duration) { <-time.After(d) }
-
-// journal lists what the tasks of a test have done.
-type journal struct {
-	mu     sync.Mutex
-	events []string
-}
-
-func (j *journal) add(event ...any) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.events = append(j.events, fmt.Sprint(event...))
-}
-
-func (j *journal) String() string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return strings.Join(j.events, " ")
-}
-
-// step runs a step that notes its name and returns err.
-func (j *journal) step(ctx context.Context, name string, err error) error {
-	_, err = task.Step(ctx, name, func(context.Context) (string, error) {
-		j.add(name)
-		return "result of " + name, err
-	})
-	return err
-}
-
-// failsWhile returns an error as long as the counter stays above zero.
-func failsWhile(left *atomic.Int64) func(context.Context) (any, error) {
-	return func(context.Context) (any, error) {
-		if left.Add(-1) >= 0 {
-			return nil, task.WithKind(errors.New("no stock"), "OutOfStock")
-		}
-		return nil, nil
-	}
-}
-
-// inGroup runs branches as errgroup.WithContext does.
-func inGroup(ctx context.Context, branches ...func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var all sync.WaitGroup
-	for _, branch := range branches {
-		all.Go(func() {
-			if err := branch(ctx); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	all.Wait()
-	return context.Cause(ctx)
-}
-
-// slowStep returns a branch with one step, which fails for good while broken is set.
-func (j *journal) slowStep(name string, takes time.Duration, broken *atomic.Bool) func(context.Context) error {
-	return func(ctx context.Context) error {
-		_, err := task.Step(ctx, name, func(context.Context) (any, error) {
-			wait(takes)
-			if broken != nil && broken.Load() {
-				return nil, task.Discard(errors.New("it is broken"))
-			}
-			j.add(name)
-			return nil, nil
-		})
-		return err
-	}
-}
