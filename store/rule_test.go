@@ -193,7 +193,7 @@ func TestAReplayedJobIsDueWhenItsRecordIsWritten(t *testing.T) {
 		}
 		j := &Job{ID: "a", Queue: "q", Task: "t", Attempt: 1, Digest: 7, Replayed: time.UnixMilli(readAt - 1)}
 		if got := (copies{r}).judge(j).action; got != c.want {
-			t.Errorf("%+v: got the action %v", c, got)
+			t.Errorf("%+v: got the action %v, want %v", c, got, c.want)
 		}
 	}
 }

@@ -138,7 +138,7 @@ func repeatUntil(t *testing.T, what string, round func() bool) {
 	t.Helper()
 	for began := time.Now(); !round() && !t.Failed(); {
 		if time.Since(began) > 2*testenv.Timeout {
-			t.Fatalf("got no round in which %s", what)
+			t.Fatalf("got no round in which %s, want at least one", what)
 		}
 	}
 }

@@ -273,7 +273,7 @@ func TestStepsExample(t *testing.T) {
 	cmd.Env = append(cmd.Env, "MAGNE="+instance.Program(t), "LISTEN="+instance.FreeAddress(t))
 	out, err := cmd.CombinedOutput()
 	if err != nil || strings.Count(string(out), "charged the card") != 1 || strings.Count(string(out), "shipped parcel") != 3 {
-		t.Errorf("got %v and the output:\n%s", err, out)
+		t.Errorf("got %v and this output, want no error, 1 charge and 3 shipped parcels:\n%s", err, out)
 	}
 	instance.Contains(t, string(out), "approved by ada", "3 of 3 jobs ended", "sent one mail for 3 parcels")
 }
