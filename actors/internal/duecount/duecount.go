@@ -9,7 +9,7 @@ import (
 
 // Counter counts messages by the time at which they are due. The zero value is ready for use.
 type Counter struct {
-	mu      sync.Mutex
+	mu      sync.Mutex      // Mutex: held only to read and update the fields
 	buckets map[int64]int64 // messages, by the Unix time in milliseconds at which they are due
 	pruned  int64           // Unix time of the last removal of past buckets
 }
