@@ -62,11 +62,17 @@ def add_help() -> None:
         write(DEB / "usr/share" / path, script)
 
 
+def full_changelog() -> bytes:
+    """Returns the text of all releases, newest first. The Debian package has no docs/changelog to link to."""
+    earlier = sorted(Path("docs/changelog").glob("*.md"), key=lambda page: [int(n) for n in page.stem.split(".")])
+    return b"\n".join(page.read_bytes() for page in [Path("CHANGELOG.md"), *reversed(earlier)])
+
+
 def add_debian_files() -> None:
     unit = Path("deploy/systemd/magne-actors.service").read_bytes()
     write(DEB / "usr/lib/systemd/system/magne-actors.service", unit.replace(b"/usr/local/bin/", b"/usr/bin/"))
     write(DEB / "usr/share/doc/magne-actors/copyright", Path("LICENSE").read_bytes())
-    write(DEB / "usr/share/doc/magne-actors/changelog.gz", compress(Path("CHANGELOG.md").read_bytes()))
+    write(DEB / "usr/share/doc/magne-actors/changelog.gz", compress(full_changelog()))
 
 
 def main() -> None:

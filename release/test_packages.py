@@ -5,6 +5,7 @@ archive, the .deb and the image run with a uid that has no account.
 """
 
 import contextlib
+import gzip
 import json
 import os
 import random
@@ -258,6 +259,8 @@ class Debian(PackageTest):
             "zsh/vendor-completions/_magne-actors",
         ):
             self.assertTrue((root / "usr/share" / file).is_file(), file)
+        changelog = gzip.decompress((root / "usr/share/doc/magne-actors/changelog.gz").read_bytes()).decode()
+        self.assertEqual(re.findall(r"^#+ \[(\d.*?)\]", changelog, re.M)[-2:], ["0.2.0", "0.1.0"])
 
         # Run the unit's command with its environment, below the private root.
         unit = (root / "usr/lib/systemd/system/magne-actors.service").read_text()
