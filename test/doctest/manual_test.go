@@ -50,18 +50,25 @@ func headings(markdown string) []string {
 	return regexp.MustCompile(`(?m)^#+ .*$`).FindAllString(prose, -1)
 }
 
+const indexPage = "docs/README.md"
+
 func TestIndexListsEveryPage(t *testing.T) {
-	_, index, _ := strings.Cut(read(t, "README.md"), "\n## Documentation\n")
+	index := read(t, indexPage)
 	for _, page := range documents(t) {
-		if filepath.Dir(page) == "docs" && !strings.Contains(index, "("+page+")") {
-			t.Errorf("the index in README.md lacks %s", page)
+		name, inDocs := strings.CutPrefix(page, "docs/")
+		if inDocs && page != indexPage && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("the index in %s lacks %s", indexPage, page)
 		}
 	}
 }
 
+// A link from the index does not count, because the index links to every page.
 func TestEveryReferenceAndInternalsPageIsLinked(t *testing.T) {
 	linked := map[string]bool{}
 	for _, doc := range documents(t) {
+		if doc == indexPage {
+			continue
+		}
 		for _, m := range link.FindAllStringSubmatch(read(t, doc), -1) {
 			path, _, _ := strings.Cut(m[1], "#")
 			linked[filepath.Join(filepath.Dir(doc), path)] = true
@@ -69,7 +76,7 @@ func TestEveryReferenceAndInternalsPageIsLinked(t *testing.T) {
 	}
 	for _, page := range documents(t) {
 		if filepath.Dir(filepath.Dir(page)) == "docs" && !linked[page] {
-			t.Errorf("no page links to %s", page)
+			t.Errorf("no page other than the index links to %s", page)
 		}
 	}
 }
