@@ -31,11 +31,11 @@ func TestCall(t *testing.T) {
 			return Size{r.Width, r.Width / 2}, ctx.Err()
 		}))
 		if got, err := measure.Call(t.Context(), m, Resize{Width: 640}); got != (Size{640, 320}) || err != nil {
-			t.Errorf("got %v, %v", got, err)
+			t.Errorf("got %v, %v, want {640 320}", got, err)
 		}
 		_, err := measure.Call(t.Context(), m, Resize{}, magne.ID("a"))
 		if failed, ok := errors.AsType[*publisher.TaskError](err); !ok || failed.ID != "a" || failed.Message != "no width" {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want a TaskError with the id a and the message "no width"`, err)
 		}
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -181,7 +181,7 @@ func TestRefused(t *testing.T) {
 			o.Dialer = d
 		}}, resize.Do(ignore))
 		if !errors.Is(err, broker.ErrDenied) || strings.Contains(err.Error(), "wrong@") {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want ErrDenied without the password", err)
 		}
 		t.Log(err)
 	})
@@ -259,7 +259,7 @@ func TestStopWaits(t *testing.T) {
 		}
 		got := <-again + <-again + <-again
 		if !strings.Contains(got, "0") || !strings.Contains(got, "1") || !strings.Contains(got, "2") {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want 0, 1 and 2 in any order", got)
 		}
 		if err := m.Stop(t.Context()); err != nil {
 			t.Error(err)

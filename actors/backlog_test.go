@@ -200,7 +200,7 @@ func TestBacklogJobsNameTheirLimitAndEndBeforeTheirTurn(t *testing.T) {
 			r.wantStored(17)
 			s := r.system.Stats()[0]
 			if got := fmt.Sprint(r.get("a21").State, " ", s.DeadLettered, s.Records.Backlog); got != "expired 2 map[task:call:17]" {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want expired 2 map[task:call:17]", got)
 			}
 		})
 	}

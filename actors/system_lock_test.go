@@ -32,7 +32,7 @@ func TestAChangeThatTimesOutBeforeItsTurnSaysThatNothingHasChanged(t *testing.T)
 		defer cancel()
 		err := r.system.Scale(ctx, "work", 3)
 		if !errors.Is(err, context.DeadlineExceeded) || strings.Contains(err.Error(), "continues") {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want context.DeadlineExceeded without the word "continues"`, err)
 		}
 		r.expect(<-replaced)
 		if size := r.stats().Size; size != 1 {

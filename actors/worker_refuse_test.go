@@ -84,7 +84,7 @@ func TestRetryThatIsLate(t *testing.T) {
 			t.Error(err)
 		}
 		if dead := r.broker.Ready("dead"); len(dead) != 1 || dead[0].Headers[job.HeaderReason] != "expired" || !strings.HasSuffix(fmt.Sprint(dead[0].Headers[job.HeaderError]), "greylisted") {
-			t.Errorf("got %v", dead)
+			t.Errorf(`got %v, want one dead letter with the reason expired and an error that ends in "greylisted"`, dead)
 		}
 	})
 }

@@ -22,6 +22,6 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(lines) != 2 || last.Megabytes < 10 || last.Seconds <= 0 || last.With.PlainMS <= 0 || last.Without.RecordedMS <= 0 {
-		t.Errorf("got\n%s", &out)
+		t.Errorf("got\n%s\nwant 2 lines, the last with at least 10 MB and times above 0", &out)
 	}
 }

@@ -28,7 +28,7 @@ func TestDelay(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.N != 50 || len(r.Runs) != 1 || r.Seconds <= 0 || i == 0 && r.RetryShare != nil {
-			t.Errorf("got %s", line)
+			t.Errorf("got %s, want 50 jobs, one run, a time above 0, and no retry share in the first line", line)
 		}
 	}
 	if !strings.Contains(errOut.String(), "broker us/retry") {

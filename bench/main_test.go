@@ -183,7 +183,7 @@ func TestStop(t *testing.T) {
 		t.Fatalf("%v: %s", err, &out)
 	}
 	if r.System != systemActors || r.Workers != 2 || len(r.Runs) != 2 || r.StopMS <= 0 {
-		t.Errorf("got %s", &out)
+		t.Errorf("got %s, want %s with 2 workers, 2 runs and a stop time above 0", &out, systemActors)
 	}
 	if !strings.Contains(errOut.String(), "stop with 2 idle Python processes, median of 2") {
 		t.Errorf("stderr has no table:\n%s", &errOut)

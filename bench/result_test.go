@@ -79,7 +79,7 @@ func TestRelateToPlain(t *testing.T) {
 	rows := []row{summarize(o, systemPlain, round(1, 9, 2)), summarize(o, systemRetries, round(1.25, 9, 2.5))}
 	relate(rows)
 	if *rows[0].RatioToPlain != 1 || *rows[1].RatioToPlain != 0.8 || *rows[1].CPURatioToPlain != 1.25 {
-		t.Errorf("got %v, %v and %v", *rows[0].RatioToPlain, *rows[1].RatioToPlain, *rows[1].CPURatioToPlain)
+		t.Errorf("got %v, %v and %v, want 1, 0.8 and 1.25", *rows[0].RatioToPlain, *rows[1].RatioToPlain, *rows[1].CPURatioToPlain)
 	}
 	var out bytes.Buffer
 	if err := table(&out, rows); err != nil {

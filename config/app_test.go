@@ -74,7 +74,7 @@ func TestScheduleWithThePrioritiesOfAnApplication(t *testing.T) {
 func TestAnApplicationNeedsItsCodec(t *testing.T) {
 	_, err := config.Parse(strings.NewReader("version: 1\npools: {a: {app: proj}}\n"), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "set codec: celery") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want an error with "set codec: celery"`, err)
 	}
 }
 

@@ -73,10 +73,10 @@ func TestAliasesDoNotMultiply(t *testing.T) {
 	}
 	_, err := config.Parse(strings.NewReader(b.String()), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "more than 100000 values") {
-		t.Errorf("got %.200v", err)
+		t.Errorf(`got %.200v, want an error with "more than 100000 values"`, err)
 	}
 	_, err = config.Parse(strings.NewReader("# "+strings.Repeat("x", 2<<20)), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "larger than 1 MiB") {
-		t.Errorf("got %.200v", err)
+		t.Errorf(`got %.200v, want an error with "larger than 1 MiB"`, err)
 	}
 }

@@ -102,6 +102,6 @@ func TestLoadControl(t *testing.T) {
 	}
 	f, err := config.LoadControl(name)
 	if f == nil || f.Control.Socket != "a.sock" || err == nil || strings.Contains(err.Error(), "nonsense") {
-		t.Errorf("got %+v, %v", f, err)
+		t.Errorf("got %+v, %v, want the socket a.sock and an error that does not name the key nonsense", f, err)
 	}
 }

@@ -131,6 +131,6 @@ func TestCommandsUseTheProgramsTLS(t *testing.T) {
 // A second driver of the same name would make a program panic when it starts.
 func TestNoDatabaseDriverIsLinked(t *testing.T) {
 	if got := sql.Drivers(); len(got) > 0 {
-		t.Errorf("got %v", got)
+		t.Errorf("got %v, want no drivers", got)
 	}
 }

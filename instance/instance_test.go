@@ -47,7 +47,7 @@ func TestStartKeepsRecordsAndHidesBodies(t *testing.T) {
 	check(t, err)
 	file, err := report.Wait(ctx, m, id)
 	if file != "sales.csv" {
-		t.Fatalf("got %q, %v", file, err)
+		t.Fatalf(`got %q, %v, want "sales.csv"`, file, err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/admin/jobs/", m.UI("/admin/jobs/"))
@@ -105,7 +105,7 @@ func TestStartRefusesWhatWouldNotWork(t *testing.T) {
 			isolate(t)
 			prepare(t)
 			if _, err := instance.Start(t.Context(), magne.Options{}, report.Do(write)); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want an error with %q", err, want)
 			}
 		})
 	}

@@ -79,7 +79,7 @@ func TestSendersWorkBesideTheWorker(t *testing.T) {
 	check(t, prometheus.NewRegistry().Register(first.Metrics()))
 
 	if file, err := recorded.Call(ctx, first, "sales"); file != "sales.csv" {
-		t.Fatalf("got %q, %v", file, err)
+		t.Fatalf(`got %q, %v, want "sales.csv"`, file, err)
 	}
 	id, err := recorded.Send(ctx, first, "costs", magne.In(time.Hour))
 	check(t, err)

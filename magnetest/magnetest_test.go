@@ -22,14 +22,14 @@ func TestRecorder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := (magne.Job[int]{Name: "no name"}).Send(t.Context(), &r, 7); !errors.Is(err, broker.ErrInvalid) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrInvalid", err)
 	}
 	if len(r.Messages()) != 1 || len(magnetest.Sent(t, &r, mail)) != 0 || magnetest.Sent(t, &r, other)[0] != 7 {
-		t.Errorf("got %v", r.Messages())
+		t.Errorf("got %v, want only the job with the argument 7 in the queue other", r.Messages())
 	}
 	r.Err = context.DeadlineExceeded
 	if err := signUp(t.Context(), &r, "ada"); !errors.Is(err, r.Err) || len(r.Messages()) != 1 {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v and %d messages, want %v and 1", err, len(r.Messages()), r.Err)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestRecorderRunsSteps(t *testing.T) {
 	})
 	ctx := r.Context(t.Context())
 	if got, err := order(ctx); got != "17 ada 2 failed" || err != nil {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf(`got %q, %v, want "17 ada 2 failed"`, got, err)
 	}
 	if got := r.Steps(); !slices.Equal(got, []string{"step charge", "sleep pause", "signal approved", "gather parcels"}) {
 		t.Errorf("got the steps %q", got)

@@ -272,7 +272,7 @@ func TestAPanicInACallbackFailsNoActor(t *testing.T) {
 			t.Errorf("node: got %s %q", n.State, n.LastError)
 		}
 		if diary, err := tr.stop(); err != nil || strings.Join(diary, "") != "-a" {
-			t.Errorf("got %v, %v", diary, err)
+			t.Errorf("got %v, %v, want [-a] and no error", diary, err)
 		}
 		if got := strings.Count(strings.Join(tr.logs.lines("stack"), "\n"), "ERROR callback failed actor=a err=panic: callback stack"); got != 2 {
 			t.Errorf("the log has %d lines about it, want 2", got)
@@ -358,7 +358,7 @@ func TestWrongSpecificationsAreRefused(t *testing.T) {
 			sys := supervisor.NewSystem(nil)
 			defer sys.Close()
 			if err := sys.Run(t.Context(), "root", supervisor.Spec{}, c); err == nil || !strings.HasPrefix(err.Error(), "supervisor: ") {
-				t.Errorf("got %v", err)
+				t.Errorf(`got %v, want an error that begins with "supervisor: "`, err)
 			}
 		})
 	}

@@ -42,7 +42,7 @@ func TestTheSizeOutlivesARestartOfTheSupervisor(t *testing.T) {
 		ok(t, tr.sys.Scale(tr.t.Context(), "p", 3))
 		tr.tell("p/1", crash{"x"})
 		if got := tr.ids("p") + " " + tr.state("p") + " " + tr.state("p/3"); got != "p/1 p/2 p/3 up up" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want p/1 p/2 p/3 up up", got)
 		}
 	})
 }
@@ -195,7 +195,7 @@ func TestAChildThatIsNotUpInTimeHasFailed(t *testing.T) {
 		pass(2 * time.Second)
 		err := <-tr.done
 		if e, is := errors.AsType[*supervisor.ExhaustedError](err); !is || e.Last.Err.Error() != "start: not up within 2s" {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want an ExhaustedError whose last error is "start: not up within 2s"`, err)
 		}
 	})
 }
@@ -293,7 +293,7 @@ func TestACallReturnsWhenItsContextIsDone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(tr.t.Context(), time.Second)
 		defer cancel()
 		if err := tr.sys.Restart(ctx, "a"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 		tr.release()
 		want(t, tr.rest(), "-a, a: shutdown, +a") // the restart continues although the caller has stopped waiting
@@ -309,7 +309,7 @@ func TestACallThatIsCancelledBeforeItStartsChangesNothing(t *testing.T) {
 		ctx, cancel := context.WithTimeout(tr.t.Context(), time.Second)
 		defer cancel()
 		if err := tr.sys.Add(ctx, "root", tr.child("b")); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 		if tr.sys.Inspect("b") != nil {
 			t.Error("b is known although nobody took it up")
@@ -330,13 +330,13 @@ func TestACallToASupervisorThatStopsIsRefused(t *testing.T) {
 			func() error { return tr.sys.Add(tr.t.Context(), "root", tr.child("c")) },
 		} {
 			if err := call(); err == nil || !strings.Contains(err.Error(), "its supervisor is stopping") {
-				t.Errorf("got %v", err)
+				t.Errorf(`got %v, want an error with "its supervisor is stopping"`, err)
 			}
 		}
 		tr.release()
 		<-tr.done
 		if err := tr.sys.Add(tr.t.Context(), "root", tr.child("c")); !errors.Is(err, supervisor.ErrNotRunning) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want ErrNotRunning", err)
 		}
 		if tr.sys.Inspect("c") != nil {
 			t.Error("c was refused and is known")
@@ -353,7 +353,7 @@ func TestAWaitingCallFailsWhenItsSupervisorStops(t *testing.T) {
 		synctest.Wait()
 		tr.sys.Send(tr.pid("s"), supervisor.Malformed)
 		if err := <-errs; !errors.Is(err, supervisor.ErrNotRunning) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want ErrNotRunning", err)
 		}
 	})
 }
@@ -365,7 +365,7 @@ func TestRestartOfTheRootAndAddToAWorkerAreRefused(t *testing.T) {
 			t.Error("got nil")
 		}
 		if err := tr.sys.Add(tr.t.Context(), "a", tr.child("b")); err == nil || !strings.Contains(err.Error(), "not a supervisor") {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want an error with "not a supervisor"`, err)
 		}
 	})
 }
@@ -408,7 +408,7 @@ func TestManyOperatorsAtTheSameTime(t *testing.T) {
 		tr.rest()
 		ok(t, tr.sys.Scale(tr.t.Context(), "p", 3))
 		if got := tr.ids("s") + " " + tr.state("fixed") + fmt.Sprint(len(tr.node("p").Children)); got != "fixed up3" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want fixed up3", got)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func TestStartChildThatFailsIsDiscarded(t *testing.T) {
 		tr.run(supervisor.Spec{Strategy: supervisor.RestForOne, Intensity: -1}, tr.child("a"))
 		err := tr.sys.Add(tr.t.Context(), "root", tr.failing("b", 1))
 		if p, is := errors.AsType[*supervisor.PanicError](err); !is || p.Value != "cannot start" {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want a PanicError with the value "cannot start"`, err)
 		}
 		want(t, tr.rest(), "!b, b: abnormal")
 		if got := tr.ids("root"); got != "a" {
@@ -86,7 +86,7 @@ func TestStartChildThatReturnsIgnoreIsKept(t *testing.T) {
 		ok(t, tr.sys.Add(tr.t.Context(), "root", tr.ignoring("b")))
 		want(t, tr.rest(), "+b, -b, b: normal")
 		if got := tr.ids("root") + " " + tr.state("b"); got != "a b down" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want a b down", got)
 		}
 	})
 }
@@ -134,7 +134,7 @@ func TestTerminateChildStopsItAndKeepsItsSpecification(t *testing.T) {
 		want(t, tr.rest(), "-a, a: shutdown")
 		ok(t, tr.sys.Terminate(tr.t.Context(), "a")) // terminating a stopped child is not an error
 		if got := tr.ids("root") + " " + tr.state("a"); got != "a b down" {
-			t.Errorf("got %s", got)
+			t.Errorf("got %s, want a b down", got)
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestATemporaryChildThatTerminatedIsKept(t *testing.T) {
 		tr.run(supervisor.Spec{}, tr.child("a", restartType(supervisor.Temporary)))
 		tr.tell("a", crash{"x"})
 		if n := tr.node("a"); n.State != "failed" || n.LastError != "panic: x" {
-			t.Errorf("got %s %s", n.State, n.LastError)
+			t.Errorf(`got %s %s, want the state failed and the error "panic: x"`, n.State, n.LastError)
 		}
 		ok(t, tr.sys.Restart(tr.t.Context(), "a"))
 		want(t, tr.rest(), "+a")
@@ -221,7 +221,7 @@ func TestRestartChildThatFailsReturnsTheError(t *testing.T) {
 		}))
 		fails = true
 		if err := tr.sys.Restart(tr.t.Context(), "a"); err == nil || err.Error() != "supervisor: restart a: a: start: panic: not now" {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want "supervisor: restart a: a: start: panic: not now"`, err)
 		}
 		want(t, tr.rest(), "-a, a: shutdown, +a") // it is tried again
 	})

@@ -36,7 +36,7 @@ func TestAutoShutdownIsNeverByDefault(t *testing.T) {
 func TestWithAutoShutdownNeverSignificantChildrenAreRejected(t *testing.T) {
 	inBubble(t, func(tr *tree) {
 		if got := tr.refused(supervisor.Spec{}, tr.child("a", significant(supervisor.Transient))); !strings.Contains(got, "significant") {
-			t.Errorf("got %s", got)
+			t.Errorf(`got %s, want an error with "significant"`, got)
 		}
 		tr.run(supervisor.Spec{}, tr.child("b"))
 		if err := tr.sys.Add(tr.t.Context(), "root", tr.child("c", significant(supervisor.Temporary))); err == nil {
@@ -68,7 +68,7 @@ func TestAnySignificantShutsDownWhenATemporaryOneTerminatesAnyhow(t *testing.T) 
 		inBubble(t, func(tr *tree) {
 			tr.run(supervisor.Spec{AutoShutdown: supervisor.AnySignificant}, tr.child("a"), tr.child("b", significant(supervisor.Temporary)))
 			if got := strings.Join(tr.tell("b", end), ", "); !strings.HasSuffix(got, "-a, a: shutdown") {
-				t.Errorf("got %s", got)
+				t.Errorf(`got %s, want "-a, a: shutdown" at the end`, got)
 			}
 			if err := <-tr.done; err != nil {
 				t.Errorf("Run: got %v, want nil", err)

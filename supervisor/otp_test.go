@@ -136,7 +136,7 @@ func TestIntensityDefaultsToOneAndPeriodToFive(t *testing.T) {
 		want(t, tr.tell("a", crash{"x"}), "-a, a: abnormal")
 		got, ok := errors.AsType[*supervisor.ExhaustedError](<-tr.done)
 		if !ok || got.Intensity != 1 || got.Period != 5*time.Second {
-			t.Errorf("got %v", got)
+			t.Errorf("got %v, want an ExhaustedError with the intensity 1 and the period 5s", got)
 		}
 	})
 }
@@ -368,7 +368,7 @@ func TestAShutdownRequestIsHandledBetweenTwoAttempts(t *testing.T) {
 					t.Errorf("state: got %s, want backoff", got)
 				}
 				if diary, err := tr.stop(); err != nil || len(diary) != 0 {
-					t.Errorf("got %v, %v", diary, err)
+					t.Errorf("got %v, %v, want no events and no error", diary, err)
 				}
 				synctest.Wait()
 			})

@@ -104,16 +104,16 @@ func TestInspectShowsTheStackOfThePanic(t *testing.T) {
 		tr.tell("a", crash{"x"})
 		tr.tell("a", block{}) // a snapshot must work while the actor is blocked
 		if n := tr.sys.Inspect("a"); n == nil || n.LastError != "panic: x" || !strings.Contains(n.Stack, "(*probe).Receive") {
-			t.Errorf("got %+v", n)
+			t.Errorf(`got %+v, want the last error "panic: x" and a stack with (*probe).Receive`, n)
 		}
 		if n := tr.sys.Inspect("s"); n == nil || len(n.Children) != 1 || n.Children[0].Stack == "" {
-			t.Errorf("got %+v", n)
+			t.Errorf("got %+v, want one child with a stack", n)
 		}
 		if n := tr.node("a"); n.Stack != "" {
 			t.Error("a snapshot has the stack, which is for one node at a time")
 		}
 		if n := tr.sys.Inspect("b"); n != nil {
-			t.Errorf("got %+v", n)
+			t.Errorf("got %+v, want nil", n)
 		}
 	})
 }

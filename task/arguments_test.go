@@ -62,7 +62,7 @@ func TestNoArguments(t *testing.T) {
 		func() (json.RawMessage, json.RawMessage, error) { return task.Arguments(map[string]int(nil)) },
 	} {
 		if args, kwargs, err := nothing(); args != nil || kwargs != nil || err != nil {
-			t.Errorf("got %s, %s, %v", args, kwargs, err)
+			t.Errorf("got %s, %s, %v, want nil for all three", args, kwargs, err)
 		}
 	}
 	for _, wrong := range []func() (json.RawMessage, json.RawMessage, error){
@@ -73,7 +73,7 @@ func TestNoArguments(t *testing.T) {
 		},
 	} {
 		if _, _, err := wrong(); err == nil || !strings.HasPrefix(err.Error(), "the arguments (") {
-			t.Errorf("got %v", err)
+			t.Errorf(`got %v, want an error that begins with "the arguments ("`, err)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func TestCheckTableLong(t *testing.T) {
 	}
 	got, err := libraryReadTable(bytes.NewReader(sized(b)))
 	if err != nil || got["L"] != int64(7) || got["a"].([]any)[0] != int64('L') {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("got %v, %v, want L = 7 and an array a that begins with the number of 'L'", got, err)
 	}
 }
 
@@ -249,14 +249,14 @@ func TestHeaderFilterHidesNothing(t *testing.T) {
 	go peer.Write(want)
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(newHeaderFilter(ours), got); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 }
 
 func TestDroppedTable(t *testing.T) {
 	got, err := libraryReadTable(bytes.NewReader(droppedTable("nested deeper than 32")))
 	if err != nil || len(got) != 1 || got[broker.HeaderDropped] != "dropped: nested deeper than 32" {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf(`got %v, %v, want only the header %s with "dropped: nested deeper than 32"`, got, err, broker.HeaderDropped)
 	}
 }
 

@@ -166,12 +166,12 @@ func TestUnanswered(t *testing.T) {
 	late, cancel := context.WithDeadline(t.Context(), time.Unix(0, 0))
 	defer cancel()
 	if err := unanswered(late, "consume", "q"); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "quorum_status q") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want context.DeadlineExceeded with "quorum_status q"`, err)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := unanswered(ended, "consume", "q"); !errors.Is(err, context.Canceled) || strings.Contains(err.Error(), "quorum") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want context.Canceled without the word "quorum"`, err)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestNoPasswordInErrors(t *testing.T) {
 func TestRequireTLS(t *testing.T) {
 	_, err := amqp.Dialer{URL: "amqp://127.0.0.1:1/", RequireTLS: true}.Dial(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "TLS is required") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want an error with "TLS is required"`, err)
 	}
 }
 

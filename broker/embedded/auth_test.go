@@ -78,7 +78,7 @@ func TestGuestIsLocal(t *testing.T) {
 	serve(t, b, l)
 	_, err = amqp.Dial("amqp://guest:guest@" + l.Addr().String() + "/")
 	if !errors.Is(err, amqp.ErrCredentials) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrCredentials", err)
 	}
 }
 

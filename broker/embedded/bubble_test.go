@@ -39,7 +39,7 @@ func TestBubble(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := <-blocked; !r.Active || r.Reason != "low on memory" {
-			t.Errorf("got %+v", r)
+			t.Errorf(`got %+v, want an active block with the reason "low on memory"`, r)
 		}
 		<-time.After(time.Hour) // by the clock of the bubble
 		unblock()

@@ -80,7 +80,7 @@ func TestConnectionErrors(t *testing.T) {
 				_, m := r.recv()
 				got, ok := m.(*wire.ConnectionClose)
 				if !ok {
-					t.Fatalf("got %+v", m)
+					t.Fatalf("got %+v, want connection.close", m)
 				}
 				if !strings.HasPrefix(got.ReplyText, c.want.ReplyText) || got.ReplyCode != c.want.ReplyCode || got.ClassID != c.want.ClassID || got.MethodID != c.want.MethodID {
 					t.Errorf("got %+v, want %+v", got, c.want)

@@ -32,7 +32,7 @@ func TestServerProperties(t *testing.T) {
 	_, m := r.recv()
 	start, ok := m.(*wire.ConnectionStart)
 	if !ok || start.VersionMajor != 0 || start.VersionMinor != 9 || start.Mechanisms != "AMQPLAIN PLAIN" || start.Locales != "en_US" {
-		t.Fatalf("got %+v", m)
+		t.Fatalf("got %+v, want connection.start with version 0.9, the mechanisms AMQPLAIN PLAIN and the locale en_US", m)
 	}
 	caps, _ := start.ServerProperties["capabilities"].(wire.Table)
 	for _, name := range []string{
@@ -128,7 +128,7 @@ func TestAMQPLAIN(t *testing.T) {
 	r.recv()
 	r.send(0, startOk("AMQPLAIN", string(fields)))
 	if _, m := r.recv(); wire.Name(m) != "connection.tune" {
-		t.Errorf("got %s", wire.Name(m))
+		t.Errorf("got %s, want connection.tune", wire.Name(m))
 	}
 }
 

@@ -188,7 +188,7 @@ func TestSlowConsumer(t *testing.T) {
 	r.send(1, &wire.QueueDeclare{Queue: "other", NoWait: true}) // is read
 	for range n {
 		if _, m := r.recv(); wire.Name(m) != "basic.deliver" {
-			t.Fatalf("got %s", wire.Name(m))
+			t.Fatalf("got %s, want basic.deliver", wire.Name(m))
 		}
 		if got := r.content(); got != body {
 			t.Fatal("another body")
@@ -266,7 +266,7 @@ func TestDialContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := b.Dial(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 	nc, err := b.Dial(t.Context())
 	if err != nil {

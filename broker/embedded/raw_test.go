@@ -104,13 +104,13 @@ func (r *raw) login() *wire.ConnectionTune {
 	r.t.Helper()
 	r.write([]byte(wire.ProtocolHeader))
 	if _, m := r.recv(); wire.Name(m) != "connection.start" {
-		r.t.Fatalf("got %s", wire.Name(m))
+		r.t.Fatalf("got %s, want connection.start", wire.Name(m))
 	}
 	r.send(0, startOk("PLAIN", "\x00guest\x00guest"))
 	_, m := r.recv()
 	tune, ok := m.(*wire.ConnectionTune)
 	if !ok {
-		r.t.Fatalf("got %s", wire.Name(m))
+		r.t.Fatalf("got %s, want connection.tune", wire.Name(m))
 	}
 	return tune
 }

@@ -91,7 +91,7 @@ func TestFollowLogs(t *testing.T) {
 	})
 	var e control.Entry
 	if err := json.Unmarshal([]byte(line), &e); err != nil || e.Message != "now" {
-		t.Errorf("got %s, %v", line, err)
+		t.Errorf(`got %s, %v, want JSON with the message "now"`, line, err)
 	}
 	if code, stderr := end(); code != exit.CodeUnreachable || !strings.Contains(stderr, "no instance answers") {
 		t.Errorf("at the end: got %d, %s", code, stderr)
@@ -154,7 +154,7 @@ func TestReloadByATask(t *testing.T) {
 	})}
 	lines, end := followed(t, src, "reload")
 	if line := <-lines; !strings.Contains(line, "the reload continues in the background") {
-		t.Errorf("got %q", line)
+		t.Errorf(`got %q, want a line with "the reload continues in the background"`, line)
 	}
 	close(over)
 	if code, stderr := end(); code != 0 {

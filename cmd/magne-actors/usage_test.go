@@ -90,6 +90,6 @@ func TestExportAllOrSome(t *testing.T) {
 	var stderr strings.Builder
 	code := run(t.Context(), strings.Fields("dlq export work - --all --reason decode"), strings.NewReader(""), io.Discard, &stderr)
 	if code != exit.CodeUsage || !strings.Contains(stderr.String(), "--all cannot be combined with a filter") {
-		t.Errorf("got %d %q", code, stderr.String())
+		t.Errorf(`got %d %q, want %d and "--all cannot be combined with a filter"`, code, stderr.String(), exit.CodeUsage)
 	}
 }

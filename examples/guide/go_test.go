@@ -60,6 +60,6 @@ func TestOwnDatabaseAndControlSocket(t *testing.T) {
 	id, err := report.Send(ctx, m, "sales")
 	check(err)
 	if file, err := report.Wait(ctx, m, id); file != "sales.csv" {
-		t.Errorf("got %q, %v", file, err)
+		t.Errorf(`got %q, %v, want "sales.csv"`, file, err)
 	}
 }

@@ -266,13 +266,13 @@ func TestSDKStdout(t *testing.T) {
 		id := p.task(t, "talk", "", nil)
 		progress, log, ok := p.next(t), p.next(t), p.next(t)
 		if want := (mwp.Frame{Type: mwp.Progress, ID: id, Percent: 40, Message: "page 4/10"}); equal(want, progress) != "" {
-			t.Errorf("got %s", show(&progress))
+			t.Errorf("got %s, want %s", show(&progress), show(&want))
 		}
 		if log.Type != mwp.Log || log.ID != id || log.Level != "warning" || log.Message != `say "hi"` {
-			t.Errorf("got %s", show(&log))
+			t.Errorf(`got %s, want a log frame for task %d with the level warning and the message say "hi"`, show(&log), id)
 		}
 		if ok.Type != mwp.OK || ok.ID != id {
-			t.Errorf("got %s", show(&ok))
+			t.Errorf("got %s, want an ok frame for task %d", show(&ok), id)
 		}
 		p.write(t, mwp.Frame{Type: mwp.Drain, Deadline: time.Second})
 		p.exit(t)
@@ -338,7 +338,7 @@ func TestSDKCancel(t *testing.T) {
 		hello := p.hello(t)
 		id := p.task(t, "hang", "", nil)
 		if f := p.next(t); f.Type != mwp.Progress {
-			t.Fatalf("got %s", show(&f))
+			t.Fatalf("got %s, want a progress frame", show(&f))
 		}
 		p.write(t, mwp.Frame{Type: mwp.Cancel, ID: id, Reason: "timeout"})
 		if slices.Contains(hello.Caps, mwp.CapCancelSignal) {
@@ -347,7 +347,7 @@ func TestSDKCancel(t *testing.T) {
 			}
 		}
 		if f := p.next(t); f.Type != mwp.Error || f.ID != id || f.Kind != "Cancelled" || f.Message != "timeout" {
-			t.Errorf("got %s", show(&f))
+			t.Errorf("got %s, want an error frame for task %d with the kind Cancelled and the message timeout", show(&f), id)
 		}
 		id = p.task(t, "nothing", "", nil)
 		if f := p.next(t); f.Type != mwp.OK || f.ID != id {

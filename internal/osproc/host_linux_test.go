@@ -27,7 +27,7 @@ func TestExit(t *testing.T) {
 	p, l := shell(t, h, "echo out; echo err >&2; printf half; exit 3")
 	e := wait(t, p)
 	if e.Code != 3 || e.Signal != 0 || e.Cause != osproc.Exited || e.PID != p.PID() || e.Core || e.Stopping != 0 {
-		t.Errorf("got %+v", e)
+		t.Errorf("got %+v, want the PID %d, the cause exited, status 3, and no signal, core dump or stop", e, p.PID())
 	}
 	if e.MaxRSS < 100<<10 || !e.Ended.After(e.Started) {
 		t.Errorf("rss %d, from %v to %v", e.MaxRSS, e.Started, e.Ended)
@@ -52,7 +52,7 @@ func TestSignalled(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, _ := shell(t, h, "kill -SEGV $$")
 	if e := wait(t, p); e.Cause != osproc.Signaled || e.Signal != syscall.SIGSEGV || e.Code != -1 {
-		t.Errorf("got %v", e)
+		t.Errorf("got %v, want the cause signaled, SIGSEGV and the code -1", e)
 	}
 	p, _ = shell(t, h, "sleep 600")
 	if err := p.Signal(syscall.SIGKILL); err != nil {
@@ -88,7 +88,7 @@ func TestTransport(t *testing.T) {
 				}
 				p.In.Close()
 				if got, err := io.ReadAll(p.Out); err != nil || string(got) != "hello" {
-					t.Errorf("got %q, %v", got, err)
+					t.Errorf(`got %q, %v, want "hello"`, got, err)
 				}
 			}
 			if e := wait(t, p); e.Code != 0 || l.text() != c.log {
@@ -286,7 +286,7 @@ func TestLadder(t *testing.T) {
 		p, l := shell(t, h, "trap 'exit 7' TERM; echo up; while :; do sleep 0.01; done")
 		l.wait(t, "up")
 		if e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Stopped || e.Code != 7 {
-			t.Errorf("got %v (%v)", e, e.Cause)
+			t.Errorf("got %v (%v), want status 7 (stopped)", e, e.Cause)
 		}
 	})
 	t.Run("KILL after the grace", func(t *testing.T) {
@@ -300,7 +300,7 @@ func TestLadder(t *testing.T) {
 	t.Run("at once", func(t *testing.T) {
 		p, _ := shell(t, h, "exec sleep 600")
 		if e := p.Stop(t.Context(), osproc.Ladder{Grace: -1}); e.Cause != osproc.Killed {
-			t.Errorf("got %v (%v)", e, e.Cause)
+			t.Errorf("got %v (%v), want the cause killed", e, e.Cause)
 		}
 	})
 	t.Run("the end of the context", func(t *testing.T) {
@@ -309,14 +309,14 @@ func TestLadder(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if e := p.Stop(ctx, osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Killed {
-			t.Errorf("got %v (%v)", e, e.Cause)
+			t.Errorf("got %v (%v), want the cause killed", e, e.Cause)
 		}
 	})
 	t.Run("a stopped process", func(t *testing.T) {
 		p, _ := shell(t, h, "kill -STOP $$; sleep 600")
 		testenv.Eventually(t, "stopped", func() bool { s, err := p.Stat(); return err == nil && s.State == 'T' })
 		if e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Stopped {
-			t.Errorf("got %v (%v)", e, e.Cause)
+			t.Errorf("got %v (%v), want the cause stopped", e, e.Cause)
 		}
 	})
 }
@@ -335,7 +335,7 @@ func TestClose(t *testing.T) {
 	h.Close()
 	for _, p := range procs {
 		if e := p.Exit(); e.Cause != osproc.Killed {
-			t.Errorf("got %v (%v)", e, e.Cause)
+			t.Errorf("got %v (%v), want the cause killed", e, e.Cause)
 		}
 	}
 	if left := alive(mark(t)); len(left) > 0 {
@@ -354,7 +354,7 @@ func TestLogPanic(t *testing.T) {
 		Log: osproc.Log{Func: func(osproc.Line) { panic("no") }},
 	})
 	if e := wait(t, p); e.Code != 5 {
-		t.Errorf("got %v", e)
+		t.Errorf("got %v, want status 5", e)
 	}
 }
 
@@ -374,7 +374,7 @@ func TestStat(t *testing.T) {
 		s.CPU, s.Threads = s.CPU+time.Second, 1
 	}
 	if s.CPU < 10*time.Millisecond || s.RSS < 100<<10 || s.Threads != 1 {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want at least 10 ms of CPU time, at least 100 KiB of RSS and 1 thread", s)
 	}
 	testenv.Eventually(t, "a child", func() bool { tree, err := p.TreeRSS(); return err == nil && tree > s.RSS })
 	if name := p.Wchan(); !strings.Contains(name, "pipe") && name != "" {

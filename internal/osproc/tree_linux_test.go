@@ -202,7 +202,7 @@ func TestKilledSupervisor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || line != "ready\n" {
-		t.Fatalf("got %q, %v", line, err)
+		t.Fatalf("got %q, %v, want the line ready", line, err)
 	}
 	before := len(alive(mark(t)))
 	if before < 15 {

@@ -476,7 +476,7 @@ func TestClosed(t *testing.T) {
 	s := open(t, t.TempDir(), 0)
 	shut(t, s)
 	if _, err := put(s, message("late")); !errors.Is(err, spool.ErrClosed) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrClosed", err)
 	}
 	if _, err := spool.Open(spool.Options{}); err == nil {
 		t.Error("opened without a directory")

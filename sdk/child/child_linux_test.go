@@ -92,13 +92,13 @@ func TestMessage(t *testing.T) {
 	}
 	p.write(mwp.Frame{Type: mwp.Task, ID: p.session.Issue(), Name: "message", ContentType: "application/json", Body: []byte(`[]`)})
 	if f := p.want(mwp.Error); !f.Permanent || !strings.Contains(f.Message, "args and kwargs") {
-		t.Errorf("got %+v", f)
+		t.Errorf(`got %+v, want a permanent error with "args and kwargs"`, f)
 	}
 	body := make([]byte, 300_000)
 	body[len(body)-1] = 0xab
 	p.write(mwp.Frame{Type: mwp.Task, ID: p.session.Issue(), Name: "bytes", ContentType: "image/png", Body: body})
 	if f := p.want(mwp.Error); f.Message != "300000 ab" {
-		t.Errorf("got %s", f.Message)
+		t.Errorf("got %s, want 300000 ab", f.Message)
 	}
 }
 
@@ -110,16 +110,16 @@ func TestTalk(t *testing.T) {
 			p.hello()
 			id := p.task("talk")
 			if f := p.want(mwp.Progress); f.ID != id || f.Percent != 40 || f.Message != "page 4/10" {
-				t.Errorf("got %+v", f)
+				t.Errorf(`got %+v, want task %d at 40 percent with the message "page 4/10"`, f, id)
 			}
 			if f := p.want(mwp.Log); f.ID != id || f.Level != "warning" || f.Message != `say "hi"` || string(f.Fields) != `{"g":{"n":3,"f":""}}` {
 				t.Errorf("got %+v with %s", f, f.Fields)
 			}
 			if f := p.want(mwp.Log); f.Level != "info" || f.Message != "huge" || f.Fields != nil {
-				t.Errorf("got %+v", f)
+				t.Errorf("got %+v, want the level info, the message huge and no fields", f)
 			}
 			if f := p.want(mwp.Bye); f.Reason != "memory" {
-				t.Errorf("got %+v", f)
+				t.Errorf("got %+v, want the reason memory", f)
 			}
 			if f := p.want(mwp.Progress); f.Percent != 41 {
 				t.Errorf("got %+v, want the newest report", f)
@@ -174,7 +174,7 @@ func TestConcurrency(t *testing.T) {
 	}
 	p.write(mwp.Frame{Type: mwp.Ping, N: 5}) // while all of them run
 	if f := p.want(mwp.Pong); f.N != 5 {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want N = 5", f)
 	}
 	for id := range uint64(6) {
 		p.write(mwp.Frame{Type: mwp.Cancel, ID: id + 1, Reason: "revoked"})
@@ -194,7 +194,7 @@ func TestBeat(t *testing.T) {
 	if f := p.next(); f.Type == mwp.Progress { // or a beat was quicker
 		p.want(mwp.Beat)
 	} else if f.Type != mwp.Beat {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want a beat or a progress frame", f)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestControl(t *testing.T) {
 	}
 	for _, id := range []uint64{first, second} {
 		if f := p.want(mwp.OK); f.ID != id {
-			t.Errorf("got %+v", f)
+			t.Errorf("got %+v, want the id %d", f, id)
 		}
 	}
 	p.exit(0)
@@ -245,7 +245,7 @@ func TestSuccessAfterASignalIsReportedAsAShutdown(t *testing.T) {
 		f = p.next()
 	}
 	if f.Type != mwp.Error || f.Kind != "Cancelled" || f.Message != "shutdown" {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want an error frame with the kind Cancelled and the message shutdown", f)
 	}
 }
 
@@ -258,7 +258,7 @@ func TestHandlerThatEndsServesContextSucceeds(t *testing.T) {
 		f = p.next()
 	}
 	if f.Type != mwp.OK {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want an ok frame", f)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestContext(t *testing.T) {
 	}
 	late := p.task("nothing") // it was on its way
 	if f := p.want(mwp.Retry); f.ID != late {
-		t.Errorf("got %+v", f)
+		t.Errorf("got %+v, want the id %d", f, late)
 	}
 	p.write(mwp.Frame{Type: mwp.Drain, Deadline: time.Minute})
 	p.exit(0)
@@ -310,7 +310,7 @@ func TestDescriptors(t *testing.T) {
 func TestBoot(t *testing.T) {
 	p := start(t, "boot")
 	if f := p.want(mwp.Step); f.Message != "importing models" {
-		t.Errorf("got %+v", f)
+		t.Errorf(`got %+v, want the message "importing models"`, f)
 	}
 	p.exit(1)
 	if got := p.stderr.String(); !strings.Contains(got, "child: boot: no models") {

@@ -74,7 +74,7 @@ func TestFaultsInATask(t *testing.T) {
 			lost, _ := errors.AsType[*process.LostError](err)
 			switch {
 			case tt.why == "" && err != nil:
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want no error", err)
 			case tt.why != "" && (lost == nil || lost.Why != tt.why || !strings.Contains(err.Error(), tt.text)):
 				t.Errorf("got %v, want %s and %q", err, tt.why, tt.text)
 			}
@@ -217,7 +217,7 @@ func TestASlowReader(t *testing.T) {
 	err := g.do("ok", `"`+strings.Repeat("x", 1<<20)+`"`)
 	lost, _ := errors.AsType[*process.LostError](err)
 	if lost == nil || lost.Why != process.WhyHung {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a LostError with WhyHung", err)
 	}
 }
 

@@ -217,7 +217,7 @@ func TestOneshotResult(t *testing.T) {
 	}
 	records := log.records(t)
 	if len(records) != 1 {
-		t.Fatalf("got %v", records)
+		t.Fatalf("got %v, want one log record", records)
 	}
 	got, _ := records[0]["result"].(string)
 	if want := "the [redacted] resultxxx"; !strings.HasPrefix(got, want) || len(got) != process.MaxResult+len("...") {
@@ -279,7 +279,7 @@ func TestOneshotLogs(t *testing.T) {
 	found := map[string]bool{}
 	for _, r := range log.records(t) {
 		if r["pool"] != "mail" || r["task"] != "backup" || r["task_id"] != "m-7" {
-			t.Errorf("got %v", r)
+			t.Errorf("got %v, want the pool mail, the task backup and the task_id m-7", r)
 		}
 		pid, _ := r["pid"].(float64)
 		found[fmt.Sprintf("%v %v %v %v", r["level"], r["stream"], r["msg"] == fmt.Sprint(pid), r["fields"])] = true
@@ -378,7 +378,7 @@ func TestOneshotCancel(t *testing.T) {
 				}
 			}()
 			if err := s.Run(ctx, &task.Message{Name: "x", Attempt: 1}); !tt.check(err) {
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want the outcome of the case %q", err, tt.name)
 			}
 		})
 	}
@@ -391,7 +391,7 @@ func TestOneshotNotStarted(t *testing.T) {
 	// The process may never start, be stopped by SIGTERM, or finish first.
 	err := s.Run(ctx, &task.Message{Name: "x", Attempt: 1})
 	if err != nil && !errors.Is(err, process.ErrNotStarted) && !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want nil, ErrNotStarted or context.Canceled", err)
 	}
 	host, err := process.NewHost(process.HostOptions{NoGuard: true})
 	if err != nil {
@@ -437,7 +437,7 @@ func TestOneshotMany(t *testing.T) {
 	var n supervisor.Node
 	s.Inspect(&n)
 	if *n.Running != 0 || *n.TasksDone != 20 || *n.TasksFailed != 20 || n.Generation != 40 || n.PID != nil || n.LastExit == "" || n.Exits != nil {
-		t.Errorf("got %+v", n)
+		t.Errorf("got %+v, want 0 running, 20 done, 20 failed, generation 40, a last exit, and no PID or list of exits", n)
 	}
 	n = supervisor.Node{InDetail: true}
 	s.Inspect(&n)
@@ -455,11 +455,11 @@ func TestOneshotInspectRunning(t *testing.T) {
 	var n supervisor.Node
 	s.Inspect(&n)
 	if *n.Running != 1 || n.PID == nil || n.Task != "x" || n.TaskName != "x" || n.Detail != "busy x" {
-		t.Errorf("got %+v", n)
+		t.Errorf(`got %+v, want 1 running, a PID, the task x and the detail "busy x"`, n)
 	}
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 }
 

@@ -95,7 +95,7 @@ func TestACommandThatDoesNotExist(t *testing.T) {
 	g := newRig(t, rigOptions{options: o, spec: spec})
 	g.await("parked", g.parked)
 	if n := g.node(0); !strings.Contains(n.LastError, "no such file") || n.Exits[0].Text != "not started" {
-		t.Errorf("got %q, %+v", n.LastError, n.Exits[0])
+		t.Errorf(`got %q, %+v, want an error with "no such file" and the exit "not started"`, n.LastError, n.Exits[0])
 	}
 }
 
@@ -250,14 +250,14 @@ func TestRecycleAndReplace(t *testing.T) {
 	bad := options("too old")
 	bad.Host = g.host
 	if err := g.slots[0].Replace(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "version 99") || !strings.Contains(err.Error(), "the old one keeps running") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want an error with "version 99" and "the old one keeps running"`, err)
 	}
 	never := options("no hello")
 	never.Host = g.host
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if err := g.slots[0].Replace(ctx, never); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.DeadlineExceeded", err)
 	}
 	if err := g.do("ok"); err != nil || g.pid() != pid {
 		t.Errorf("after it: got %v, and another process: %v", err, g.pid() != pid)
@@ -289,7 +289,7 @@ func TestDrain(t *testing.T) {
 		t.Error(err)
 	}
 	if err := <-slow; err != nil {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want no error", err)
 	}
 	if err := g.do("ok"); !errors.Is(err, process.ErrNotStarted) {
 		t.Errorf("after it: got %v", err)
@@ -311,7 +311,7 @@ func TestDrain(t *testing.T) {
 		t.Error(err)
 	}
 	if lost, ok := errors.AsType[*process.LostError](<-slow); !ok || lost.Why != process.WhyShutdown {
-		t.Errorf("got %v", lost)
+		t.Errorf("got %v, want a LostError with WhyShutdown", lost)
 	}
 }
 
@@ -462,7 +462,7 @@ func TestInspect(t *testing.T) {
 	g.awaitHang() // it now ignores SIGTERM, which could cut its stacks short
 	cancel(context.DeadlineExceeded)
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "timeout") {
-		t.Errorf("got %v", err)
+		t.Errorf(`got %v, want an error with "timeout"`, err)
 	}
 	g.await("its end", func() bool { return g.node(0).LastExit != "" })
 	n := g.node(0)

@@ -159,7 +159,7 @@ func TestDecodePlain(t *testing.T) {
 			case tt.want == "" && err != nil, tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
 				t.Errorf("got error %v, want %q", err, tt.want)
 			case err == nil && string(m.Args) != `["Zürich"]`:
-				t.Errorf("got %s", m.Args)
+				t.Errorf(`got %s, want ["Zürich"]`, m.Args)
 			case strings.Contains(tt.want, "more than") != errors.Is(err, task.ErrOversize):
 				t.Errorf("got error %v", err)
 			}

@@ -122,7 +122,7 @@ func TestAReadableBodyIsLeftAlone(t *testing.T) {
 
 func TestTheNamedByteOrderCounts(t *testing.T) {
 	if got, err := (encoded{encoding: "UTF-16BE", body: "\x8b\x9d"}).decode("text"); err != nil || got != `["讝"]` {
-		t.Errorf("got %s, %v", got, err)
+		t.Errorf(`got %s, %v, want ["讝"]`, got, err)
 	}
 }
 

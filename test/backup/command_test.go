@@ -69,7 +69,7 @@ func TestBackupOfARunningStoppedOrKilledInstance(t *testing.T) {
 			target := newTarget(t)
 			r := instance.Decode[backup.Result](t, instance.CommandIn(t, a.Dir, nil, nil, "backup", target, "-o", "json").Want(t, 0).Stdout)
 			if r.Dir != target || r.BrokerDir != a.Data() || r.StoreFile != filepath.Join(a.Data(), "jobs.db") || r.Bytes == 0 || r.Time.IsZero() {
-				t.Errorf("got %+v", r)
+				t.Errorf("got %+v, want the directory %s, the broker's data and jobs.db from %s, a size and a time", r, target, a.Data())
 			}
 			instance.Contains(t, instance.CommandIn(t, a.Dir, nil, nil, "backup", target).Want(t, 2).Stderr, "exists already")
 			wantJobs(t, instance.Program(t), target)

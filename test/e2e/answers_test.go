@@ -75,7 +75,7 @@ func TestDirectReplyTo(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := <-answers; got.CorrelationId != "c" || string(got.Body) != `{"id":"m","state":"done","result":[1]}` {
-			t.Errorf("got %q: %s", got.CorrelationId, got.Body)
+			t.Errorf(`got %q: %s, want "c" and a reply that m is done with the result [1]`, got.CorrelationId, got.Body)
 		}
 		testenv.Eventually(t, "it counts as answered", func() (bool, any) {
 			_, m := a.Get("/metrics")

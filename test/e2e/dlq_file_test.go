@@ -41,7 +41,7 @@ func TestDlqExportImport(t *testing.T) {
 		file := filepath.Join(dir, "out.jsonl")
 		type exported struct{ Ready, Exported int }
 		if got := instance.Decode[exported](t, dlqOf(t, r, "export", queue, file, "-o", "json").Want(t, 0).Stdout); got != (exported{21, 21}) {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want 21 ready and 21 exported", got)
 		}
 		r.Holds(instance.Dead(queue), 21)
 		if got := dlqOf(t, r, "export", queue, file).Want(t, 1); !strings.Contains(got.Stderr, "does not overwrite") {
@@ -63,7 +63,7 @@ func TestDlqExportImport(t *testing.T) {
 		r.Holds(instance.Dead(queue), 0)
 		type imported struct{ Lines, Imported, Failed int }
 		if got := instance.Decode[imported](t, dlqOf(t, r, "import", file, "-o", "json").Want(t, 0).Stdout); got != (imported{21, 21, 0}) {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want 21 lines, 21 imported and 0 failed", got)
 		}
 		got := r.Take(instance.Dead(queue), 21)[0]
 		want := whole.Headers
@@ -74,7 +74,7 @@ func TestDlqExportImport(t *testing.T) {
 		}
 		if string(got.Body) != string(whole.Body) || got.MessageId != "whole" || got.ContentType != "a/b" || got.ContentEncoding != "gzip" || got.CorrelationId != "c" ||
 			got.ReplyTo != "r" || got.Type != "t" || got.AppId != "app" || got.Priority != 3 || got.DeliveryMode != amqp091.Persistent || !got.Timestamp.Equal(whole.Timestamp) {
-			t.Errorf("got %+v", got)
+			t.Errorf("got %+v, want a persistent message with the body and properties of %+v", got, whole)
 		}
 		if got := dlqOf(t, r, "import", file, "--to", "no-such-queue").Want(t, 1); !strings.Contains(got.Stderr, "unroutable") {
 			t.Errorf("unroutable: %s", got.Stderr)

@@ -54,7 +54,7 @@ func TestDlqReplay(t *testing.T) {
 			mine, _ := d.Headers["mine"].(amqp091.Table)
 			if d.Headers["x-replays"] != int64(1) || d.Headers["x-first-reason"] != "panic" || d.Headers["x-first-seen"] != "2026-11-01T10:00:00Z" ||
 				d.DeliveryMode != amqp091.Persistent || d.Type != "resize" || fmt.Sprint(mine["deep"]) != "[1 map[x:<nil>]]" {
-				t.Fatalf("got %+v", d.Headers)
+				t.Fatalf("got %+v, want a persistent message of the type resize, with x-replays 1, the first reason and time, and the header mine unchanged", d)
 			}
 			if at, err := time.Parse(time.RFC3339, fmt.Sprint(d.Headers["x-replayed-at"])); err != nil || time.Since(at) > time.Hour {
 				t.Fatalf("x-replayed-at: %v, %v", d.Headers["x-replayed-at"], err)
@@ -66,7 +66,7 @@ func TestDlqReplay(t *testing.T) {
 			}
 		}
 		if len(seen) != 10 {
-			t.Errorf("got %v", seen)
+			t.Errorf("got %v, want 10 different ids", seen)
 		}
 		if got := report(1, "--id", "id-0", "--id", "id-2", "--id", "id-1"); got.Replayed != 2 { // id-1 has been replayed already
 			t.Errorf("by id: got %+v", got)
@@ -144,7 +144,7 @@ func TestDlqUnroutable(t *testing.T) {
 		got := dlqOf(t, r, "replay", queue, "--all", "--to", "no-such-queue", "-o", "json").Want(t, 1)
 		if report := instance.Decode[replayReport](t, got.Stdout); report.Replayed != 0 || report.Failed == 0 ||
 			!strings.Contains(got.Stderr, "unroutable") || !strings.Contains(got.Stderr, "no-such-queue") || !strings.Contains(got.Stderr, "were not removed") {
-			t.Errorf("got %+v\n%s", report, got.Stderr)
+			t.Errorf("got %+v\n%s\nwant none replayed, some failed, and an error with unroutable, no-such-queue and \"were not removed\"", report, got.Stderr)
 		}
 		dlqOf(t, r, "replay", queue, "--all", "--to", "no-such-queue", "--dry-run").Want(t, 1)
 		r.Holds(instance.Dead(queue), 300)
@@ -155,7 +155,7 @@ func TestDlqUnroutable(t *testing.T) {
 		got = dlqOf(t, r, "replay", queue, "--all", "--to", full, "-o", "json").Want(t, 75)
 		report := instance.Decode[replayReport](t, got.Stdout)
 		if report.Replayed < 5 || report.Failed == 0 {
-			t.Errorf("got %+v\n%s", report, got.Stderr)
+			t.Errorf("got %+v\n%s\nwant at least 5 replayed and some failed", report, got.Stderr)
 		}
 		r.Holds(full, report.Replayed)
 		r.Holds(instance.Dead(queue), 300-report.Replayed)
@@ -282,7 +282,7 @@ func TestDlqMany(t *testing.T) {
 		begin := time.Now()
 		groups := instance.Decode[[]deadGroup](t, dlqOf(t, r, "groups", queue, "-o", "json").Want(t, 0).Stdout)
 		if len(groups) != 1 || groups[0].Count != n || groups[0].Example != "0" {
-			t.Fatalf("got %+v", groups)
+			t.Fatalf("got %+v, want one group of %d with the example 0", groups, n)
 		}
 		looked := time.Since(begin)
 		first := instance.Decode[[]deadLetter](t, dlqOf(t, r, "show", queue, "-n", "10000", "-o", "json").Want(t, 0).Stdout)
@@ -295,7 +295,7 @@ func TestDlqMany(t *testing.T) {
 		got := dlqOf(t, r, "replay", queue, "--all", "-o", "json").Want(t, 0)
 		t.Logf("looked at %d in %v, replayed in %v", n, looked, time.Since(begin))
 		if report := instance.Decode[replayReport](t, got.Stdout); report.Replayed != n || report.Seconds <= 0 || !maps.Equal(report.To, map[string]int{queue: n}) {
-			t.Errorf("got %+v", report)
+			t.Errorf("got %+v, want %d replayed to %s, and a time above 0", report, n, queue)
 		}
 		r.Holds(queue, n)
 		r.Holds(instance.Dead(queue), 0)

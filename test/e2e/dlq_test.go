@@ -91,7 +91,7 @@ func TestDlqList(t *testing.T) {
 		rows := list()
 		if len(rows) != 2 || rows[0]["pool"] != "p" || rows[0]["queue"] != name || rows[0]["name"] != instance.Dead(name) ||
 			rows[0]["ready"] != 3.0 || rows[0]["groups"] != 2.0 || rows[0]["oldest"] == nil || rows[1]["ready"] != 0.0 || rows[1]["oldest"] != nil {
-			t.Errorf("got %v", rows)
+			t.Errorf("got %v, want 2 rows: pool p with the queue %s, 3 ready, 2 groups and an oldest letter, then an empty one", rows, name)
 		}
 		if rows := list("--limit", "2"); rows[0]["ready"] != 3.0 || rows[0]["groups"] != nil || rows[0]["oldest"] != nil {
 			t.Errorf("more than --limit: got %v", rows)

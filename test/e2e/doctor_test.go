@@ -151,7 +151,7 @@ func TestDoctorEmbedded(t *testing.T) {
 	d = instance.Decode[diagnosis](t, got.Stdout)
 	d.says(t, "info", "control", "an instance")
 	if d.Errors+d.Warnings+d.Unknown != 0 {
-		t.Errorf("got %s", got.Stdout)
+		t.Errorf("got %s, want no errors, warnings or unknown results", got.Stdout)
 	}
 	if text := instance.CommandIn(t, a.Dir, nil, nil, "doctor", "-c", a.Config).Want(t, 0).Stdout; !strings.Contains(text, "0 errors, 0 warnings, 0 unknown") {
 		t.Errorf("text: %s", text)

@@ -57,13 +57,13 @@ func TestQueueList(t *testing.T) {
 		// Named ones; one that is missing does not hide the others.
 		got = queue(t, r, "list", name, "no-such", "-o", "json").Want(t, 1)
 		if rows := instance.Decode[[]row](t, got.Stdout); len(rows) != 1 || rows[0].Name != name || !strings.Contains(got.Stderr, "no-such") {
-			t.Errorf("got %+v\n%s", rows, got.Stderr)
+			t.Errorf("got %+v\n%s\nwant only the queue %s, and an error that names no-such", rows, got.Stderr, name)
 		}
 		// Queues of pools that are not declared yet are no error.
 		r.Remove(name)
 		got = instance.CommandIn(t, a.Dir, nil, nil, "queue", "list", "-c", a.Config, "-o", "json").Want(t, 0)
 		if got.Stdout != "[]\n" || !strings.Contains(got.Stderr, "not declared yet") {
-			t.Errorf("got %s\n%s", got.Stdout, got.Stderr)
+			t.Errorf("got %s\n%s\nwant [] and \"not declared yet\"", got.Stdout, got.Stderr)
 		}
 		queue(t, r, "list").Want(t, 2)
 		if got := queue(t, r, "list", "--all").Want(t, 2); !strings.Contains(got.Stderr, "--management") {
@@ -231,7 +231,7 @@ func TestQueueDeclare(t *testing.T) {
 		queue(t, r, slices.Concat([]string{"declare"}, args)...).Want(t, 0)
 		got := queue(t, r, slices.Concat([]string{"declare", "-o", "json"}, args)...).Want(t, 0) // the same again
 		if q := instance.Decode[row](t, got.Stdout); q.Name != name || q.Ready != 0 {
-			t.Errorf("got %+v", q)
+			t.Errorf("got %+v, want the queue %s with 0 ready", q, name)
 		}
 		ch := r.Channel()
 		if _, err := ch.QueueDeclare(name, false, true, false, false, amqp091.Table{

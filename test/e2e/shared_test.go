@@ -147,7 +147,7 @@ func testFurtherQueues(t *testing.T, p *project, shared bool) {
 	p.appendTo("tasks.py", "VERSION = 'newest'\n")
 	restarted := p.command(0, "worker", "restart", "q7")
 	if got := strings.Contains(restarted, "share its processes (q0, q1, q3, q4, q5, q6, q8, q9)"); got != shared {
-		t.Errorf("got %q", restarted)
+		t.Errorf("got %q, want a list of the other pools if and only if they share the processes (shared: %v)", restarted, shared)
 	}
 	instance.Contains(t, p.command(0, "publish", "--wait", "task7"), "newest")
 
@@ -201,7 +201,7 @@ func TestBusyQueuesStopNoIdleOneWhenTheProgramNoLongerStarts(t *testing.T) {
 		p.remove("broken")
 		p.command(0, "worker", "restart")
 		if got := p.command(0, "status"); strings.Contains(got, "no longer starts") {
-			t.Errorf("got %s", got)
+			t.Errorf(`got %s, want a status without "no longer starts"`, got)
 		}
 		p.holds("q4", 3)
 		p.appendTo("enough", "")

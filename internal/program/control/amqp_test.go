@@ -29,7 +29,7 @@ func TestDialBroker(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := io.ReadFull(to, got); err != nil || string(got) != "AMQP" {
-				t.Errorf("got %q, %v", got, err)
+				t.Errorf(`got %q, %v, want "AMQP"`, got, err)
 			}
 		}
 		ends, other := client, broker

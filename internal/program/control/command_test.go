@@ -51,7 +51,7 @@ func TestOrders(t *testing.T) {
 	}
 	// The id of a message may be anything.
 	if r, err := c.Do(t.Context(), Command{Verb: "cancel", On: "../a//b"}); err != nil || r.Cancelled != 2 || got.On != "../a//b" {
-		t.Errorf("got %d, %q, %v", r.Cancelled, got.On, err)
+		t.Errorf(`got %d, %q, %v, want 2, "../a//b" and no error`, r.Cancelled, got.On, err)
 	}
 	if _, err := c.Do(t.Context(), Command{Verb: "pause", On: "nobody"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)

@@ -11,7 +11,7 @@ func TestIdsOfCopies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id, n := rapid.StringMatching(`[a-z:/@.0-9]{0,12}`).Draw(t, "id"), rapid.IntRange(1, 256).Draw(t, "copy")
 		if base, number := CutReplica(At(id, n)); base != id || number != n {
-			t.Fatalf("got %q and %d", base, number)
+			t.Fatalf("got %q and %d, want %q and %d", base, number, id, n)
 		}
 	})
 	for _, id := range []string{"", "mail/3", "a@", "a@0", "a@-1", "a@01", "a@b", "a@+1", "<x@host.example>", "@"} {

@@ -18,7 +18,7 @@ func TestInspect(t *testing.T) {
 	}
 	c := Client{Socket: start(t, Source{Tree: sampleTree, Inspect: find})}
 	if n, err := c.Inspect(t.Context(), "mail/2"); err != nil || n.ID != "mail/2" || n.Stack == "" {
-		t.Errorf("got %+v, %v", n, err)
+		t.Errorf("got %+v, %v, want the node mail/2 with a stack", n, err)
 	}
 	for _, id := range []string{"mail/9", "", "../tree", "a//b", "a b?c#d%2f"} {
 		if _, err := c.Inspect(t.Context(), id); !errors.Is(err, ErrNotFound) {

@@ -84,7 +84,7 @@ func TestBroker(t *testing.T) {
 	var got status
 	with := Client{Socket: start(t, Source{Tree: sampleTree, Broker: func() any { return status{Ready: 7} }})}
 	if err := with.Broker(t.Context(), &got); err != nil || got.Ready != 7 {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("got %+v, %v, want 7 ready", got, err)
 	}
 	without := Client{Socket: start(t, Source{Tree: sampleTree})}
 	if err := without.Broker(t.Context(), &got); !errors.Is(err, ErrNoBroker) || errors.Is(err, ErrUnreachable) {

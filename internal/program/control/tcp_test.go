@@ -95,7 +95,7 @@ func TestTLS(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AddCert(borrowed.Certificate())
 	if _, err := (Client{Address: "https://" + address, Token: token, CAs: pool}).Tree(t.Context()); err != nil {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want no error", err)
 	}
 	for _, c := range []Client{{Address: "https://" + address, Token: token}, {Address: address, Token: token}} {
 		if _, err := c.Tree(t.Context()); err == nil {

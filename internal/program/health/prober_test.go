@@ -76,7 +76,7 @@ func TestConcurrentRequestsShareOneProbe(t *testing.T) {
 			all.Go(func() {
 				a := p.Ask(t.Context())
 				if a.Err != nil || a.Queues["bb"] != (health.Queue{Ready: 2, Consumers: 1}) {
-					t.Errorf("got %+v", a)
+					t.Errorf("got %+v, want no error, and 2 ready and 1 consumer for bb", a)
 				}
 			})
 		}

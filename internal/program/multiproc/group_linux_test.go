@@ -393,7 +393,7 @@ func TestWhatARestartDoesNotChange(t *testing.T) {
 		t.Run(strconv.Itoa(code), func(t *testing.T) { // one Host at a time: each reaps all children
 			exit, ok := errors.AsType[*multiproc.ExitError](begin(t, 2, fmt.Sprintf("exit %d", code), nil).end())
 			if !ok || exit.Code != code || exit.Message != "it cannot work" || exit.Hint != "do something" {
-				t.Errorf("got %+v", exit)
+				t.Errorf(`got %+v, want an ExitError with the code %d, the message "it cannot work" and the hint "do something"`, exit, code)
 			}
 		})
 	}
@@ -417,14 +417,14 @@ func TestGivingUpAgainAndAgain(t *testing.T) {
 	err := r.end()
 	_, exhausted := errors.AsType[*supervisor.ExhaustedError](err)
 	if exit, ok := errors.AsType[*multiproc.ExitError](err); !exhausted && (!ok || exit.Code != 70) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an ExhaustedError, or an ExitError with the code 70", err)
 	}
 }
 
 func TestBurstEndsWithTheLastReplica(t *testing.T) {
 	r := begin(t, 3, "exit 0", func(o *multiproc.Options) { o.Burst = true })
 	if err := r.end(); err != nil {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want no error", err)
 	}
 }
 
@@ -432,7 +432,7 @@ func TestReplicasThatDoNotStopAreKilled(t *testing.T) {
 	r := begin(t, 2, "stubborn", func(o *multiproc.Options) { o.Grace = 50 * time.Millisecond }).up()
 	r.stop()
 	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 did not shut down gracefully: killed by the supervisor") || !strings.Contains(err.Error(), "copy/2") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that says that copy/1 was killed by the supervisor, and names copy/2", err)
 	}
 }
 
@@ -441,7 +441,7 @@ func TestAbort(t *testing.T) {
 	r.stop() // they do not listen
 	r.Abort(syscall.SIGINT)
 	if err := r.end(); !errors.Is(err, multiproc.ErrAborted) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrAborted", err)
 	}
 }
 

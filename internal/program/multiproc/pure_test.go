@@ -38,7 +38,7 @@ func TestMakeDir(t *testing.T) {
 	}
 	d, err := multiproc.MakeDir("", "relative", "/does/not/exist", long, short)
 	if err != nil || filepath.Dir(d.Path) != short {
-		t.Fatalf("got %+v, %v", d, err)
+		t.Fatalf("got %+v, %v, want a directory in %s", d, err, short)
 	}
 	if info, err := os.Stat(d.Path); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
@@ -279,6 +279,6 @@ func TestTasks(t *testing.T) {
 	t1 := multiproc.RelabelTask(control.Task{ID: "mail#17", Pool: "mail", Worker: "mail/3"}, 2)
 	t2 := multiproc.RelabelTask(control.Task{ID: "6f1c", Pool: "mail", Worker: "mail/3"}, 2)
 	if t1.ID != "mail#17@2" || t1.Worker != "mail/3@2" || t2.ID != "6f1c" {
-		t.Errorf("got %+v and %+v", t1, t2)
+		t.Errorf("got %+v and %+v, want the id mail#17@2 with the worker mail/3@2, and the id 6f1c", t1, t2)
 	}
 }

@@ -157,7 +157,7 @@ func TestReloadFailsInPart(t *testing.T) {
 	r := reloading(t, first, system, &next)
 	o := r.once(t.Context())
 	if got := actions(o.changes); got != "restart b, add new" || o.err == nil || !strings.Contains(o.err.Error(), "replace a: no; actors: add away: no") {
-		t.Errorf("got %s, %v", got, o.err)
+		t.Errorf(`got %s, %v, want "restart b, add new" and an error with "replace a: no; actors: add away: no"`, got, o.err)
 	}
 	system.broken, system.done = "", nil
 	next = first // the operator takes it all back
@@ -179,7 +179,7 @@ func TestReloadOfASize(t *testing.T) {
 	next, system := sized(8), &fakePools{}
 	r := reloading(t, sized(4), system, &next)
 	if o := r.once(t.Context()); actions(o.changes) != "scale a" || o.err != nil || !slices.Equal(system.done, []string{"replace a"}) {
-		t.Errorf("got %v, %v, %v", o.changes, o.err, system.done)
+		t.Errorf("got %v, %v, %v, want scale a, no error and [replace a]", o.changes, o.err, system.done)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestReloadThatKeepsThePool(t *testing.T) {
 	r := reloading(t, first, system, &next)
 	for range 2 {
 		if o := r.once(t.Context()); len(o.changes) > 0 || !errors.Is(o.err, actors.ErrKept) {
-			t.Errorf("got %v, %v", o.changes, o.err)
+			t.Errorf("got %v, %v, want no changes and ErrKept", o.changes, o.err)
 		}
 		if got := actions(r.plan(next, mustOptions(t, r, next))); got != "roll a" {
 			t.Errorf("after it: got %s", got)
@@ -213,7 +213,7 @@ func TestReloadOfAParkedPool(t *testing.T) {
 	next := parsed(t, echo("a", ", workers: 37"), echo("b", ", workers: 37"))
 	o := reloading(t, parsed(t, echo("a", ""), echo("b", "")), system, &next).once(t.Context())
 	if o.err == nil || !strings.Contains(o.err.Error(), "pool a ") || len(o.changes) != 2 {
-		t.Fatalf("got %v, %v", o.changes, o.err)
+		t.Fatalf("got %v, %v, want 2 changes and an error that names pool a", o.changes, o.err)
 	}
 	for _, c := range o.changes {
 		if got, want := strings.Contains(c.Text, "`magne-actors why a`"), c.Pool == "a"; got != want {
@@ -254,7 +254,7 @@ func TestReloadFailsToRemove(t *testing.T) {
 	system := &fakePools{broken: "remove"}
 	r := reloading(t, first, system, &next)
 	if o := r.once(t.Context()); len(o.changes) > 0 || o.err == nil {
-		t.Errorf("got %v, %v", o.changes, o.err)
+		t.Errorf("got %v, %v, want no changes and an error", o.changes, o.err)
 	}
 	system.broken = ""
 	if o := r.once(t.Context()); actions(o.changes) != "remove b" || o.err != nil {
@@ -311,7 +311,7 @@ func TestReloadsTakeTurns(t *testing.T) {
 		}
 		next = parsed(t, echo("a", ""))
 		if changes, err := r.reload(t.Context(), false); actions(changes) != "restart a" || err != nil {
-			t.Errorf("got %v, %v", changes, err)
+			t.Errorf("got %v, %v, want restart a and no error", changes, err)
 		}
 		r.read = func() (*config.File, error) { panic("lost my head") }
 		if _, err := r.reload(t.Context(), false); err == nil || !strings.Contains(err.Error(), "lost my head") {

@@ -69,7 +69,7 @@ func (c *client) handshake(zero *channel, vhost string) error {
 	}
 	tune, ok := m.m.(*wire.ConnectionTune)
 	if !ok {
-		return fmt.Errorf("got %s", wire.Name(m.m))
+		return fmt.Errorf("got %s, want connection.tune", wire.Name(m.m))
 	}
 	c.r.SetFrameMax(tune.FrameMax)
 	zero.send(&wire.ConnectionTuneOk{ChannelMax: tune.ChannelMax, FrameMax: tune.FrameMax})

@@ -48,7 +48,7 @@ func TestPick(t *testing.T) {
 					t.Errorf("what is delivered came again: %v", again)
 				}
 				if q := info(t, c.e, "q"); q.Ready != 197 || q.Unacked != 3 {
-					t.Errorf("got %+v", q)
+					t.Errorf("got %+v, want 197 ready and 3 unacked", q)
 				}
 				c.must(c.ch.Nack(tags[2], true, true))
 				if _, err := c.ch.Get("q", false, func(d *engine.Delivery) { tags[0] = d.Tag }); err != nil {

@@ -113,7 +113,7 @@ func TestExclusive(t *testing.T) {
 func TestExpiration(t *testing.T) {
 	d, err := queueargs.Expiration([]byte("315360000000"))
 	if d != 10*365*24*time.Hour || err != nil {
-		t.Errorf("got %v %v", d, err)
+		t.Errorf("got %v %v, want 3,650 days and no error", d, err)
 	}
 	if _, err = queueargs.Expiration(nil); err == nil {
 		t.Error("an empty expiration is taken")

@@ -256,7 +256,7 @@ func TestTransientQueue(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !slices.Equal(p.wrong, []string{words}) {
-		t.Errorf("got %q", p.wrong)
+		t.Errorf("got %q, want only %q", p.wrong, words)
 	}
 	p.wrong = nil
 }

@@ -107,11 +107,11 @@ func TestUnknownFlags(t *testing.T) {
 func TestViewChecksHeaders(t *testing.T) {
 	bad := []byte("\x20\x00\x00\x00\x00\x03\x01kz")
 	if _, err := wire.ViewProperties(bad); !asSyntax(err) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a SyntaxError", err)
 	}
 	deep := append([]byte("\x20\x00\x00\x00\xff\xff"), nested(9363)...) // 7 bytes each
 	if _, err := wire.ViewProperties(deep[:6+0xffff]); !asSyntax(err) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want a SyntaxError", err)
 	}
 }
 

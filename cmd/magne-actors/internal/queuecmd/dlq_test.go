@@ -105,7 +105,7 @@ func TestGroupTable(t *testing.T) {
 		}
 	}
 	if !strings.Contains(text, "-     -") || !strings.Contains(text, "boom") {
-		t.Errorf("got\n%s", text)
+		t.Errorf("got\n%s\nwant dashes for missing values, and the error boom", text)
 	}
 }
 

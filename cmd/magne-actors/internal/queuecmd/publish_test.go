@@ -149,7 +149,7 @@ func TestFrom(t *testing.T) {
 
 func TestArgumentsAreUTF8(t *testing.T) {
 	if got, err := argList([]string{"1", "Zürich"}); err != nil || string(got) != `[1,"Zürich"]` {
-		t.Errorf("got %s, %v", got, err)
+		t.Errorf(`got %s, %v, want [1,"Zürich"]`, got, err)
 	}
 	for _, bad := range []string{"Z\xfcrich", "\"Z\xfcrich\""} {
 		if got, err := argList([]string{"1", bad}); err == nil || err.Error() != "argument 2 of the job is not UTF-8" {

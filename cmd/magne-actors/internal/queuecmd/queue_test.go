@@ -103,7 +103,7 @@ func TestOddMessage(t *testing.T) {
 		}
 	}
 	if strings.ContainsAny(out.String(), odd[:2]+"\x7f\u009c\u202e\u200b") || strings.Count(out.String(), "PWNED") < 6 || !strings.Contains(out.String(), `"timestamp": 1797628676000`) {
-		t.Errorf("got %q", out.String())
+		t.Errorf("got %q, want no control or invisible characters, PWNED at least 6 times, and the timestamp as a number", out.String())
 	}
 	line, err := dlq.Encode(d)
 	if err != nil {

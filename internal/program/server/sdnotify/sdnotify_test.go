@@ -157,7 +157,7 @@ func TestAStopThatMakesProgressMayTakeLonger(t *testing.T) {
 		w.Stopping()
 		got := w.take(10*time.Second + time.Millisecond)
 		if got[0] != "STOPPING=1" || count(got, "EXTEND_TIMEOUT_USEC=15000000") != 10 {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want STOPPING=1 first, and EXTEND_TIMEOUT_USEC=15000000 10 times", got)
 		}
 		w.hanged.Store(true)
 		if got := w.take(time.Minute); len(got) > 0 {
@@ -190,7 +190,7 @@ func TestNothingIsReadyAfterStopping(t *testing.T) {
 		done()
 		w.up.Store(true)
 		if got := w.take(5 * time.Second); count(got, "READY=1") > 0 {
-			t.Errorf("got %q", got)
+			t.Errorf("got %q, want no READY=1", got)
 		}
 	})
 }

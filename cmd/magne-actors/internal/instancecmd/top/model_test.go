@@ -178,7 +178,7 @@ func TestInterval(t *testing.T) {
 // TestMeasureWithoutTree: nothing is no tree.
 func TestMeasureWithoutTree(t *testing.T) {
 	if s := Measure(Snapshot{}, Snapshot{}); len(s.Nodes) != 0 || s.SettledRate != nil || s.Health.String() != "failed" {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want no nodes, no settled rate and the health failed", s)
 	}
 }
 

@@ -311,7 +311,7 @@ func TestSDKs(t *testing.T) {
 				}
 			}
 			if r.Count(workercheck.OK) < 10 || r.SDK == "" {
-				t.Errorf("got %+v", r)
+				t.Errorf("got %+v, want at least 10 passed checks and the name of the SDK", r)
 			}
 		})
 	}
@@ -323,11 +323,11 @@ func TestTask(t *testing.T) {
 	o.Task, o.Args = "y", json.RawMessage(`["a"]`)
 	r := run(t, o)
 	if row := r.Rows[1]; row.Name != "hello" || row.Result != workercheck.Failed || !strings.Contains(row.Detail, `"y", but x`) {
-		t.Errorf("got %+v", row)
+		t.Errorf(`got %+v, want a failed check hello with "y", but x`, row)
 	}
 	o.Task, o.Args = "x", json.RawMessage(`{"a":1}`)
 	if r := run(t, o); r.Count(workercheck.Failed) != 0 {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want no failed check", r)
 	}
 }
 
@@ -335,7 +335,7 @@ func TestStdio(t *testing.T) {
 	o := options("good")
 	o.Stdio = true
 	if r := run(t, o); r.Count(workercheck.Failed)+r.Count(workercheck.Warning) != 0 {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want no failed check and no warning", r)
 	}
 }
 
@@ -356,10 +356,10 @@ func TestErrors(t *testing.T) {
 	o := options("silent")
 	o.Timeout = time.Hour
 	if _, err := workercheck.Run(ctx, o); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want context.DeadlineExceeded", err)
 	}
 	r := run(t, workercheck.Options{Command: []string{"no-such-program"}})
 	if r.Count(workercheck.Failed) != 2 || r.Count(workercheck.OK) != 0 || !strings.Contains(r.Rows[1].Detail, "not found") {
-		t.Errorf("got %+v", r)
+		t.Errorf(`got %+v, want 2 failed checks, no passed one, and "not found" in the second row`, r)
 	}
 }
