@@ -167,7 +167,7 @@ func TestAdviceForAQuorumQueueThatIsNotCreated(t *testing.T) {
 		start + "a': {erpc,noconnection}":    "see the broker's log",
 		"INTERNAL_ERROR - another reason...": "see the broker's log",
 	} {
-		err := notCreated(`declare queue "q"`, &amqp091.Error{Code: 541, Reason: reason, Server: true})
+		err := notCreated(declaring(aQueue, "q"), &amqp091.Error{Code: 541, Reason: reason, Server: true})
 		if !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %q, want the advice %q", err, want)
 		}
