@@ -31,7 +31,7 @@ type row struct{ reason, returns, raises, step string }
 
 func manual(t *testing.T) (rows []row) {
 	t.Helper()
-	text, err := os.ReadFile(testenv.File(t, "docs/workers.md"))
+	text, err := os.ReadFile(testenv.File(t, "docs/reference/workers.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
