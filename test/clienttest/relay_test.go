@@ -29,7 +29,8 @@ func relays(t *testing.T, r *instance.Queues, command string) (a *instance.App, 
 	}
 }
 
-// All SDKs send the same child jobs with the same ids, and only if the task succeeds.
+// All SDKs send the same child jobs with the same ids, and only if the task succeeds. This is the
+// whole-program test of each SDK in `make test`.
 func TestJobsFromTasks(t *testing.T) {
 	instance.Smoke(t)
 	t.Parallel()

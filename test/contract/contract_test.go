@@ -75,7 +75,7 @@ func TestCIRunsEachReasonWithTwoKinds(t *testing.T) {
 	}
 }
 
-// eachCase runs test for each kind and each of the reasons. Under -short it runs only the shutdown.
+// eachCase runs test for each kind and each of the reasons.
 func eachCase(t *testing.T, all []reason, test func(*testing.T, *fixture, *instance.Queues)) {
 	t.Helper()
 	for _, r := range all {
@@ -84,9 +84,6 @@ func eachCase(t *testing.T, all []reason, test func(*testing.T, *fixture, *insta
 				continue
 			}
 			t.Run(r.name+"/"+k.name, func(t *testing.T) {
-				if r.name != "shutdown" {
-					testenv.Slow(t)
-				}
 				if !r.runsInCI(k) {
 					testenv.Extended(t)
 				}
@@ -133,7 +130,6 @@ func TestJobsThatFinishInTheGracePeriodRunOnce(t *testing.T) {
 
 func TestStoppedJobsEndAsTheManualSays(t *testing.T) {
 	t.Parallel()
-	instance.Smoke(t)
 	eachCase(t, reasons(), func(t *testing.T, f *fixture, queues *instance.Queues) {
 		want := rowOf(t, f.reason)
 		f.addJobs(returns)

@@ -13,7 +13,6 @@ import (
 
 // TestPublishWait: the result of a task is printed, and the exit status says how it ended.
 func TestPublishWait(t *testing.T) {
-	instance.Smoke(t)
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		queue := r.Name("")
 		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf(`p:

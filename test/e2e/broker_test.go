@@ -14,7 +14,6 @@ import (
 
 // TestBrokerAlone: several instances share a broker that is restarted under them.
 func TestBrokerAlone(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	b := instance.StartBroker(t)
 	e := instance.NewEndpoint(t)

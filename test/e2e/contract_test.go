@@ -23,7 +23,6 @@ import (
 
 // TestContractYAML: the example is understood, and means what it says.
 func TestContractYAML(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	text, err := os.ReadFile("testdata/contract.md")
 	if err != nil {

@@ -103,7 +103,6 @@ func TestDlqReplay(t *testing.T) {
 
 // A replayed job has all its attempts again. If it fails again, its dead letter records both failures.
 func TestDlqReplayRuns(t *testing.T) {
-	instance.Smoke(t)
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		name := r.Name("")
 		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, retry: {max_attempts: 2, initial: 1ms, max: 1ms}, tasks: {broken: {builtin: fail}}}", name)})

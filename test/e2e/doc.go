@@ -11,6 +11,6 @@
 // The helpers are in internal/test/instance. Tests wait for an observable condition, with a timeout,
 // and never sleep for a fixed time. Under -race the binary is also built with the race detector.
 //
-// Under -short only the tests that call instance.Smoke run, on the embedded broker.
+// Under -short, the tests that start the program are skipped.
 // Without RabbitMQ, tests that need it are skipped, or fail when CI=true; see internal/test/testenv.
 package e2e

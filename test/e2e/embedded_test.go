@@ -37,7 +37,6 @@ func quick(t *testing.T) (a *instance.App, s instance.Setup) {
 
 // TestEmbedded is the quick start of the README.
 func TestEmbedded(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	a, s := quick(t)
 	instance.CommandIn(t, a.Dir, s.Env, nil, "publish", "-c", a.Config, "-n", "1000", "hello", "world").Want(t, 0)
@@ -64,7 +63,6 @@ func TestEmbedded(t *testing.T) {
 // The next start runs all confirmed, unfinished jobs, however the first instance ended. After a graceful
 // shutdown, no job runs twice.
 func TestEmbeddedRestart(t *testing.T) {
-	instance.Smoke(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()

@@ -17,7 +17,6 @@ import (
 
 // TestJobCommands uses an instance with two replicas, through its socket and its TCP address.
 func TestJobCommands(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	const token, readToken = "a-token-that-may-change-things", "a-token-that-may-only-read"
 	address := instance.FreeAddress(t)

@@ -133,7 +133,6 @@ func TestProcessFaults(t *testing.T) {
 // TestProcessKill: after kill -9 of magne-actors none of its processes is left, nor
 // of what they have started in sessions of their own.
 func TestProcessKill(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	mark := newMark(t)
 	a := instance.Start(t, instance.Setup{Pools: workers(t, "p", mark, "", "workers: 4")})

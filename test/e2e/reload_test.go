@@ -15,7 +15,6 @@ import (
 // A changed configuration is applied while tasks run, and does not affect the unchanged parts. An invalid one
 // changes nothing.
 func TestReload(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	e := instance.NewEndpoint(t)
 	pools := instance.Hook("p", e.URL, "workers: 2\nwatermarks: {high: 20, low: 10}") + "same: {queue: same, tasks: {t: {builtin: echo}}}\n" +

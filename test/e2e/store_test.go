@@ -16,7 +16,6 @@ import (
 // TestStoreWithAWorkerProcess follows a Python task through the default store. The instance has two
 // replicas, so the control API is served by a process that runs no jobs.
 func TestStoreWithAWorkerProcess(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Top: "processes: 2", Pools: fmt.Sprintf(
 		"work: {store: true, mode: process, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q}}}",

@@ -116,17 +116,12 @@ func waitsForApproval(r store.Record) bool {
 }
 
 func TestStepsInWorkers(t *testing.T) {
-	instance.Smoke(t)
 	t.Parallel()
 	for _, w := range []struct {
 		language    string
 		concurrency int
-		quick       bool // also run under -short
-	}{{"python", 1, true}, {"python", 3, false}, {"async", 3, false}, {"node", 1, false}, {"node", 3, true}, {"go", 1, true}} {
+	}{{"python", 1}, {"python", 3}, {"async", 3}, {"node", 1}, {"node", 3}, {"go", 1}} {
 		t.Run(fmt.Sprint(w.language, " with concurrency ", w.concurrency), func(t *testing.T) {
-			if !w.quick {
-				testenv.Slow(t)
-			}
 			t.Parallel()
 			charges := filepath.Join(t.TempDir(), "charges")
 			a := instance.Start(t, instance.Setup{HTTP: true, Top: sqliteStore(t, "max_result: 1MiB"), Pools: stepsPool(t, "work", w.language, w.concurrency, charges, "store: true")})

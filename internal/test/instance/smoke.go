@@ -11,8 +11,8 @@ import (
 // smokeTests has the names of the tests that called [Smoke].
 var smokeTests sync.Map
 
-// Smoke adds a top-level test to the few whole-program tests that run under -short, and so in
-// `make test`. Every other test is skipped there when it asks for the program.
+// Smoke lets a top-level test start the program under -short. Every other test is skipped there when it
+// asks for the program. Of the whole-program tests, `make test` compiles only those in test/clienttest.
 func Smoke(t *testing.T) {
 	t.Helper()
 	smokeTests.Store(t.Name(), true)
