@@ -1,4 +1,4 @@
-// Package jobrecord has the requests to the job store and their results, as far as applications do not need
-// them: the origin of a message, the backlog of a limit, and the counts and summaries of job records. Package
-// store would have to export them for good. It imports only the standard library.
+// Package jobrecord has the requests to the job store and the results that only the runtime uses: the origin of
+// a message, the backlog of a limit, and the counts and summaries of job records. They are here so that they are
+// not part of the public API of package store. It imports only the standard library.
 package jobrecord

@@ -22,7 +22,7 @@
 // The context ends at the deadline, or when the supervisor cancels the task; in that case
 // context.Cause returns a *CancelError with the reason. The handler should then return the context's
 // error. After a shutdown or a restart, the job runs again without using an attempt, even if the handler
-// returns nil. docs/workers.md has the outcome for each reason.
+// returns nil. docs/reference/workers.md has the outcome for each reason.
 //
 // nil means success, and task.Retry and task.Discard work as in thread mode. Any other error is a
 // failed attempt, and so are runtime.Goexit and a panic, whose stack trace is sent to the supervisor.
