@@ -72,6 +72,7 @@ app.run()
 // processRig is a System with one pool of Python workers.
 func processRig(t *testing.T, change func(*Pool), more ...func(*Options)) (*rig, func() error) {
 	t.Helper()
+	testenv.Slow(t) // each test starts several interpreters
 	testenv.Program(t, "python3")
 	script := filepath.Join(t.TempDir(), "worker.py")
 	if err := os.WriteFile(script, []byte(pythonWorker), 0o600); err != nil {
