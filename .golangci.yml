@@ -159,7 +159,7 @@ linters:
         text: "exported: comment on exported (const|var) .* should be of the form"
       - path: _test\.go$
         linters: [errcheck, contextcheck, revive, exhaustive]
-      - path: ^(bench|examples|scripts|tools|test/(chaos|surface))/
+      - path: ^(bench|examples|scripts|tools|internal/test/storetest|test/(chaos|surface))/
         linters: [contextcheck]
       # These functions take a t but are not helpers: the bodies of datadriven tests, functions in a
       # table, and the conformance suite.
