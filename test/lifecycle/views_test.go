@@ -14,7 +14,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
-	internal "github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
@@ -67,7 +67,7 @@ func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
 	for _, m := range instances {
 		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))
 	}
-	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: system.Store().Runtime(internal.Access{}).WaitingKind})
+	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: system.Store().Runtime(private.Access{}).WaitingKind})
 	return v
 }
 
