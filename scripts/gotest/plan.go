@@ -19,6 +19,7 @@ const (
 type pkg struct {
 	module, path string
 	testImports  []string
+	testFiles    int
 }
 
 // cacheable reports whether Go's test cache notices every change that can affect the package's
@@ -58,21 +59,29 @@ func countPackages(commands []command) (n int) {
 	return n
 }
 
-// planRemaining returns a command for each package with tests that have not run yet. Packages with
-// many such tests come first, so that the longest does not run alone at the end.
+// planRemaining returns a command for each package with tests that have not run yet. The
+// whole-program tests come first, and large packages before small ones, so that the longest does not run
+// alone at the end.
 func planRemaining(packages []pkg, earlier []result) []command {
 	var commands []command
-	left := map[string]int{}
-	for _, p := range packages {
+	for _, p := range slices.SortedStableFunc(slices.Values(packages), slowestFirst) {
 		h := historyOf(p.path, earlier)
 		if h.complete && len(h.skipped) == 0 {
 			continue
 		}
-		left[p.path] = len(h.skipped)
 		commands = append(commands, command{p.module, []string{"-count=1", "-skip=" + h.skipPattern()}, []string{p.path}})
 	}
-	slices.SortStableFunc(commands, func(a, b command) int { return cmp.Compare(left[b.packages[0]], left[a.packages[0]]) })
 	return commands
+}
+
+func slowestFirst(a, b pkg) int {
+	switch {
+	case a.module == b.module:
+		return cmp.Compare(b.testFiles, a.testFiles)
+	case a.module == testModule:
+		return -1
+	}
+	return 1
 }
 
 // history is what earlier commands did with the tests and subtests of one package.
