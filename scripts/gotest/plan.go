@@ -75,10 +75,10 @@ func planRemaining(packages []pkg, earlier []result) []command {
 }
 
 func slowestFirst(a, b pkg) int {
-	switch {
-	case a.module == b.module:
+	if a.module == b.module {
 		return cmp.Compare(b.testFiles, a.testFiles)
-	case a.module == testModule:
+	}
+	if a.module == testModule {
 		return -1
 	}
 	return 1
