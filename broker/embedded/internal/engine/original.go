@@ -22,28 +22,5 @@ func (o *original) Remove() store.Loc {
 	return loc
 }
 
-// CopyNotWritten implements store.Original. It keeps the dead letter in memory, because the store
-// reuses its position for other records.
-func (o *original) CopyNotWritten(refs []store.Ref) {
-	x := index{e: o.q.e}
-	for _, ref := range refs {
-		if at, ok := x.lookup(ref.Queue); ok {
-			at.q.keepInMemory(at.pq, ref.Seq, o.letter)
-		}
-	}
-}
-
-func (q *Queue) keepInMemory(pq *priorityQueue, seq uint64, msg *message) {
-	q.mu.Lock()
-	defer q.unlock()
-	ent := pq.at(seq)
-	if ent == nil || ent.msg != nil || ent.state() == stateDead {
-		return
-	}
-	ent.msg = msg
-	q.inMemory++
-	q.e.memory.hold(msg)
-	if q.unreadable { // a consumer may be waiting for this message
-		q.dispatch(q.e.now(), justPublished{})
-	}
-}
+// CopyNotWritten implements store.Original.
+func (o *original) CopyNotWritten(refs []store.Ref) { o.q.e.keepUnwritten(o.letter, refs) }
