@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -72,21 +71,8 @@ func (a apidiff) incompatible(ctx context.Context, dir string, released, now sna
 	var changes []string
 	for i, report := range reports {
 		for line := range strings.Lines(report) {
-			change := strings.TrimSpace(strings.TrimPrefix(line, "- "))
-			if !changesHiddenMethod(change, released["go/"+packages[i]+".txt"]) {
-				changes = append(changes, packages[i]+": "+change)
-			}
+			changes = append(changes, packages[i]+": "+strings.TrimSpace(strings.TrimPrefix(line, "- ")))
 		}
 	}
 	return changes, err
-}
-
-// changedMethod matches apidiff's report of a method with another signature, with its type and its name.
-var changedMethod = regexp.MustCompile(`^(?:\(\*)?(\w+)\)?\.(\w+): changed from func\(`)
-
-// changesHiddenMethod reports whether the change concerns a method that is not among the released declarations
-// of its package. apidiff also compares the methods that applications cannot call; see isForRuntimeOnly.
-func changesHiddenMethod(change, declarations string) bool {
-	m := changedMethod.FindStringSubmatch(change)
-	return m != nil && !strings.Contains("\n"+declarations, "\n"+m[1]+"."+m[2]+": ")
 }

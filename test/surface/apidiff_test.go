@@ -52,19 +52,3 @@ func TestCheck(t *testing.T) {
 		t.Errorf("got %v, %v and %q, want false and %q", same, err, out.String(), want)
 	}
 }
-
-func TestOnlyMethodsThatApplicationsCannotCallMayChange(t *testing.T) {
-	const declarations = "Store.Get: func(string) error\nStore: struct\nrow.Text: func() string\n"
-	for change, want := range map[string]bool{
-		"(*Store).Runtime: changed from func(a.Access) runtime to func(b.Access) runtime": true,
-		"runtime.Woken: changed from func() a.Woken to func() b.Woken":                    true,
-		"(*Store).Get: changed from func(string) error to func(int) error":                false,
-		"row.Text: changed from func() string to func() []byte":                           false,
-		"Open: changed from func() error to func(string) error":                           false,
-		"Store: old is comparable, new is not":                                            false,
-	} {
-		if got := changesHiddenMethod(change, declarations); got != want {
-			t.Errorf("%s: got %v, want %v", change, got, want)
-		}
-	}
-}
