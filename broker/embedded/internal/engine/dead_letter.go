@@ -239,7 +239,7 @@ func (d *deadLetters) publish(dead *deadLetter) bool {
 	in.arrival.msg = &message{exchange: letter.Exchange, key: letter.Key, props: letter.Props, body: m.body}
 	in.late = lateness(dead, q, queues, in.now)
 	if dead.onDisk {
-		in.original = &original{queueRef: queueRef{q, dead.pq}, seq: dead.seq, letter: in.msg}
+		in.original = &original{queueRef: queueRef{q, dead.pq}, seq: dead.seq}
 	}
 	_, err = e.enqueue(&in, queues, nil, true)
 	if err != nil {

@@ -40,9 +40,10 @@
 // # Concurrency and memory
 //
 // Queues, channels and consumers have no goroutines. Messages are delivered during whichever call
-// makes that possible: Publish, Ack, Consume or Resume. There are two exceptions. A queue with expiry
+// makes that possible: Publish, Ack, Consume or Resume. There are three exceptions. A queue with expiry
 // has a timer. A queue with more than one batch of dead letters has a goroutine until they are sent;
-// Publish waits if too many are pending, and Close waits for all such goroutines.
+// Publish waits if too many are pending, and Close waits for all such goroutines. After a failed write,
+// the store's goroutine can deliver the messages that it could not write.
 //
 // Out and Confirmer are called with locks held, first the queue's and then the channel's. They must
 // not block or call the engine.

@@ -33,7 +33,7 @@ func (e *Engine) openStore() error {
 	x := &index{e: e, orphanQueue: &Queue{contents: contents{e: e}}, orphans: make(map[uint32]*priorityQueue)}
 	s, err := store.Open(store.Options{
 		Dir: e.options.Dir, Interval: e.options.Fsync, SegmentBytes: e.options.SegmentBytes, Fault: e.options.Fault, Logger: e.options.Logger,
-		OnChange: e.diskChanged,
+		OnChange: e.diskChanged, OnUnwritten: x.keepUnwritten,
 	}, x)
 	if err != nil {
 		return err

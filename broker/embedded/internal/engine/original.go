@@ -6,7 +6,6 @@ import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 type original struct {
 	queueRef
 	seq         uint64
-	letter      *message
 	transferred bool // the store has accepted the dead letter, and decides when to call Remove
 }
 
@@ -21,6 +20,3 @@ func (o *original) Remove() store.Loc {
 	o.pq.remove(o.seq)
 	return loc
 }
-
-// CopyNotWritten implements store.Original.
-func (o *original) CopyNotWritten(refs []store.Ref) { o.q.e.keepUnwritten(o.letter, refs) }

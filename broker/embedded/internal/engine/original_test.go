@@ -19,8 +19,9 @@ import (
 // and "a" dead-letters to "last".
 type deadLetterDisk struct {
 	*client
-	dir  string
-	full atomic.Bool
+	dir    string
+	full   atomic.Bool
+	broken atomic.Bool // every write fails with an I/O error
 }
 
 // withDeadLetterDisk runs test with one confirmed message in "source". No message is cached. The clock
@@ -30,7 +31,16 @@ func withDeadLetterDisk(t *testing.T, body string, test func(d *deadLetterDisk))
 	synctest.Test(t, func(t *testing.T) {
 		d := &deadLetterDisk{dir: filepath.Join(t.TempDir(), "data")}
 		o := engine.Options{Dir: d.dir, BodyMemory: -1, SegmentBytes: store.MinSegmentBytes, Fault: d.fault}
-		d.client = connect(t, open(t, o))
+		e, err := engine.Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := e.Close(); err != nil && !d.broken.Load() {
+				t.Error(err)
+			}
+		})
+		d.client = connect(t, e)
 		d.must(d.e.DeclareExchange(engine.ExchangeSpec{Name: "x", Type: "fanout", Durable: true}, false))
 		d.declare("source", wire.Table{"x-dead-letter-exchange": "x"})
 		d.declare("a", wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "last"})
@@ -49,6 +59,9 @@ func withDeadLetterDisk(t *testing.T, body string, test func(d *deadLetterDisk))
 
 // fault simulates a disk that stays full until a segment is deleted.
 func (d *deadLetterDisk) fault(op store.Op, file string) error {
+	if d.broken.Load() && op == store.OpWrite {
+		return syscall.EIO
+	}
 	if op == store.OpRemove && strings.HasSuffix(file, ".seg") {
 		d.full.Store(false)
 	}

@@ -1,55 +1,43 @@
 package engine
 
-import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+import (
+	"slices"
 
-// uncached is a store.Waiter for a message whose queues hold only its position in the log. It holds the
-// contents until they are written.
-type uncached struct {
-	e       *Engine
-	msg     *message
-	refs    []store.Ref
-	room    [1]store.Ref // holds refs in the usual case
-	confirm *confirm     // nil if the publisher does not wait for a confirm
-}
-
-func (e *Engine) newUncached(msg *message, refs []store.Ref, w *confirm) *uncached {
-	u := &uncached{e: e, msg: msg, confirm: w}
-	u.refs = append(u.room[:0], refs...)
-	return u
-}
-
-// Stored implements store.Waiter.
-func (u *uncached) Stored(err error) {
-	if err != nil {
-		u.e.keepUnwritten(u.msg, u.refs)
-	}
-	if u.confirm != nil {
-		u.confirm.Stored(err)
-	}
-}
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+)
 
 // keepUnwritten keeps a message in memory after its write has failed, because the store reuses its
 // position for other records.
-func (e *Engine) keepUnwritten(msg *message, refs []store.Ref) {
-	x := index{e: e}
-	for _, ref := range refs {
+func (x *index) keepUnwritten(u *store.Unwritten) {
+	msg := &message{exchange: u.Exchange, key: u.Key, props: slices.Clone(u.Props), body: slices.Clone(u.Body)}
+	_, msg.hasBCC = extraKeysOf(msg.props)
+	for _, ref := range u.Refs {
 		if at, ok := x.lookup(ref.Queue); ok {
-			at.q.keepInMemory(at.pq, ref.Seq, msg)
+			at.q.keepInMemory(at.pq, ref, msg, u.Transferred)
 		}
 	}
 }
 
-func (q *Queue) keepInMemory(pq *priorityQueue, seq uint64, msg *message) {
+func (q *Queue) keepInMemory(pq *priorityQueue, ref store.Ref, msg *message, transferred bool) {
 	q.mu.Lock()
 	defer q.unlock()
-	ent := pq.at(seq)
-	if ent == nil || ent.msg != nil || ent.state() == stateDead {
+	ent := pq.at(ref.Seq)
+	if ent == nil || ent.state() == stateDead {
 		return
 	}
-	ent.msg = msg
-	q.inMemory++
-	q.e.memory.hold(msg)
-	if q.unreadable { // a consumer may be waiting for this message
-		q.dispatch(q.e.now(), justPublished{})
+	if ent.msg == nil {
+		ent.msg = msg
+		q.inMemory++
+		q.e.memory.hold(msg)
+	}
+	// Compaction cannot move a record that does not exist, so the entry must not keep its segment in use.
+	// The ack of a dead letter has to wait, because it removes the original.
+	if !transferred {
+		q.e.store.Ack(ref, ent.loc)
+		ent.loc = store.Loc{}
+		q.onDisk--
+	}
+	if q.unreadable && !q.e.closed.Load() { // a consumer may be waiting for this message
+		q.process(q.e.now())
 	}
 }

@@ -1,11 +1,16 @@
 package engine_test
 
 import (
+	"errors"
 	"os"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
@@ -61,9 +66,48 @@ func TestOnlyTheUnwrittenMessageIsRefusedAndHeldInMemory(t *testing.T) {
 		if got := info(d.t, d.e, "a").InMemory; got != 1 {
 			d.t.Errorf("got %d messages in memory, want 1", got)
 		}
+		if got := info(d.t, d.e, "a").Persistent; got != 1 {
+			d.t.Errorf("got %d messages on disk, want 1", got)
+		}
 		d.drain("a")
 		if got := d.e.Stats().MemoryBytes; got != 0 {
 			d.t.Errorf("got %d bytes in memory after the queue was drained, want 0", got)
 		}
+	})
+}
+
+func TestUnwrittenMessageThatIsRejectedDoesNotKeepItsSegment(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.drain("source")
+		d.full.Store(true)
+		d.publish("a", "unwritten")
+		d.awaitProbe()
+		d.reject("a")
+		d.full.Store(false)
+		d.awaitProbe()
+		d.expectQueue("last", "unwritten")
+		for range 4 {
+			d.publish("b", strings.Repeat("x", store.MinSegmentBytes))
+			d.drain("b")
+			d.awaitProbe()
+		}
+		if got := d.e.Stats().Segments; got > 2 {
+			d.t.Errorf("got %d segments with empty queues, want at most 2", got)
+		}
+	})
+}
+
+func TestUnwrittenDeadLetterIsDeliveredAfterTheStoreHasFailed(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.broken.Store(true)
+		d.reject("source")
+		d.awaitProbe()
+		d.expectQueue("a", "job")
+		d.close()
+		if err := d.e.Close(); !errors.Is(err, syscall.EIO) {
+			d.t.Errorf("got %v from Close, want the error of the write", err)
+		}
+		c := connect(d.t, open(d.t, engine.Options{Dir: d.dir}))
+		c.expectQueue("source", "job")
 	})
 }

@@ -250,6 +250,9 @@ func (w *writer) dirty() bool {
 
 // complete notifies the waiters of a group that it was written, or that it failed with err.
 func (c *committer) complete(g *group, err error) {
+	if err != nil {
+		c.reportUnwritten(&g.pending)
+	}
 	for _, w := range g.waiters {
 		w.Stored(err)
 	}

@@ -34,9 +34,9 @@
 // index. None of them waits for the disk or for a callback, except Read (one disk read), Sync and
 // Close.
 //
-// The committer calls waiters, Index.Live, Index.Moved and Options.OnChange one at a time, without
-// holding the store's lock. They must not wait for another Waiter, or call Sync or Close. Waiters are
-// called in the order of Append.
+// The committer calls waiters, Index.Live, Index.Moved, Options.OnChange and Options.OnUnwritten one at
+// a time, without holding the store's lock. They must not wait for another Waiter, or call Sync or
+// Close. Waiters are called in the order of Append.
 //
 // Messages are written in the order of the Append calls. Within a group, acks and delivery counts
 // come after the messages, so an ack always follows its message.

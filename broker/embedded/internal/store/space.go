@@ -105,6 +105,14 @@ func (sp *space) allocateReserve() error {
 // behind it. Acks, delivery counts and journal deletions are kept, and retried as a group of their
 // own. The originals of rejected transfers stay live.
 func (c *committer) abandon(g *group, why error) {
+	// The store accepts no messages by now, so the pending ones do not change. Read can return them
+	// until they have been reported.
+	c.mu.Lock()
+	behind := c.next
+	c.mu.Unlock()
+	c.reportUnwritten(&g.pending)
+	c.reportUnwritten(&behind)
+
 	refused := &group{}
 	c.mu.Lock()
 	c.writing = nil

@@ -38,6 +38,9 @@ type Options struct {
 	// accepted again, or else the error that made the store fail permanently. It must not block.
 	OnChange func(err error)
 
+	// OnUnwritten is called for each message whose write has failed, before its waiter. It must not block.
+	OnUnwritten func(u *Unwritten)
+
 	// Fault lets tests inject errors. It is called before each operation that changes the disk, with
 	// the file's name within Dir. If it returns an error, the operation fails with that error;
 	// syscall.ENOSPC simulates a full disk.

@@ -5,9 +5,6 @@ package store
 type Original interface {
 	// Remove takes the message out of the index, without calling Ack, and returns its current position.
 	Remove() Loc
-
-	// CopyNotWritten reports that the new record for refs was abandoned, so Read cannot return it.
-	CopyNotWritten(refs []Ref)
 }
 
 // transfer is a call of Transfer whose original has not been removed yet.
@@ -65,7 +62,6 @@ func (c *committer) keepOriginals(abandoned []*transfer) {
 		for _, ref := range t.to {
 			c.unwritten[ref] = t
 		}
-		t.original.CopyNotWritten(t.to)
 	}
 }
 
