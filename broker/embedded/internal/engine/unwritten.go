@@ -10,19 +10,24 @@ import (
 // position for other records.
 func (x *index) keepUnwritten(u *store.Unwritten) {
 	msg := &message{exchange: u.Exchange, key: u.Key, props: slices.Clone(u.Props), body: slices.Clone(u.Body)}
+	msg.transient = !u.Transferred // the original of a dead letter is still on disk
 	_, msg.hasBCC = extraKeysOf(msg.props)
 	for _, ref := range u.Refs {
 		if at, ok := x.lookup(ref.Queue); ok {
-			at.q.keepInMemory(at.pq, ref, msg, u.Transferred)
+			at.q.keepInMemory(at.pq, ref.Seq, msg, u.Transferred)
 		}
 	}
 }
 
-func (q *Queue) keepInMemory(pq *priorityQueue, ref store.Ref, msg *message, transferred bool) {
+func (q *Queue) keepInMemory(pq *priorityQueue, seq uint64, msg *message, transferred bool) {
 	q.mu.Lock()
 	defer q.unlock()
-	ent := pq.at(ref.Seq)
-	if ent == nil || ent.state() == stateDead {
+	ent := pq.at(seq)
+	if ent == nil {
+		return
+	}
+	ent.loc = q.e.store.Release(ent.loc)
+	if ent.state() == stateDead {
 		return
 	}
 	if ent.msg == nil {
@@ -30,10 +35,7 @@ func (q *Queue) keepInMemory(pq *priorityQueue, ref store.Ref, msg *message, tra
 		q.inMemory++
 		q.e.memory.hold(msg)
 	}
-	// Compaction cannot move a record that does not exist, so the entry must not keep its segment in use.
-	// The ack of a dead letter has to wait, because it removes the original.
-	if !transferred {
-		q.e.store.Ack(ref, ent.loc)
+	if !transferred { // a dead letter still needs its ack, which removes the original
 		ent.loc = store.Loc{}
 		q.onDisk--
 	}

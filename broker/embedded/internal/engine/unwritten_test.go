@@ -23,6 +23,18 @@ func (d *deadLetterDisk) publishOnFullDisk(exchange, key, body string) {
 	d.awaitProbe()
 }
 
+// expectOldSegmentsToBeDeleted sends several segments' worth of messages through the queue "source".
+func (d *deadLetterDisk) expectOldSegmentsToBeDeleted() {
+	for range 8 {
+		d.publish("source", strings.Repeat("x", store.MinSegmentBytes))
+		d.drain("source")
+		d.awaitProbe()
+	}
+	if got := d.e.Stats().Segments; got > 3 {
+		d.t.Errorf("got %d segments, want at most 3", got)
+	}
+}
+
 func TestUnwrittenMessageDoesNotBlockItsQueues(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
 		d.publishOnFullDisk("x", "", "unwritten")
@@ -69,6 +81,9 @@ func TestOnlyTheUnwrittenMessageIsRefusedAndHeldInMemory(t *testing.T) {
 		if got := info(d.t, d.e, "a").Persistent; got != 1 {
 			d.t.Errorf("got %d messages on disk, want 1", got)
 		}
+		if got := d.e.Stats().TransientBytes; got == 0 {
+			d.t.Error("got 0 bytes that are only in memory, want the size of the unwritten message")
+		}
 		d.drain("a")
 		if got := d.e.Stats().MemoryBytes; got != 0 {
 			d.t.Errorf("got %d bytes in memory after the queue was drained, want 0", got)
@@ -86,14 +101,7 @@ func TestUnwrittenMessageThatIsRejectedDoesNotKeepItsSegment(t *testing.T) {
 		d.full.Store(false)
 		d.awaitProbe()
 		d.expectQueue("last", "unwritten")
-		for range 4 {
-			d.publish("b", strings.Repeat("x", store.MinSegmentBytes))
-			d.drain("b")
-			d.awaitProbe()
-		}
-		if got := d.e.Stats().Segments; got > 2 {
-			d.t.Errorf("got %d segments with empty queues, want at most 2", got)
-		}
+		d.expectOldSegmentsToBeDeleted()
 	})
 }
 
@@ -109,5 +117,15 @@ func TestUnwrittenDeadLetterIsDeliveredAfterTheStoreHasFailed(t *testing.T) {
 		}
 		c := connect(d.t, open(d.t, engine.Options{Dir: d.dir}))
 		c.expectQueue("source", "job")
+	})
+}
+
+func TestUnwrittenDeadLetterThatNobodyReadsDoesNotKeepItsSegment(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectOnFullDisk()
+		d.expectOldSegmentsToBeDeleted()
+		d.expectQueue("a", "job")
+		d.restart()
+		d.expectQueue("source", "job") // the queue b had not passed on its copy
 	})
 }

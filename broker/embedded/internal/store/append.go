@@ -41,6 +41,7 @@ func (p *pending) lazy() bool { return len(p.runs) > 0 || len(p.counts) > 0 }
 // may be reused. If w is not nil, it is notified when the message is durable.
 //
 // The caller must later pass each ref to Ack or AckRange exactly once, even if w receives an error.
+// In that case, Release can replace the ack.
 // If Append itself returns an error (ErrFull, ErrMissing, ErrBacklog, ErrTooBig, ErrClosed, or the
 // error that made the store fail), nothing is stored and w is not called.
 func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {

@@ -1,7 +1,7 @@
 package store
 
 // Original is a stored message that a new record replaces, as when a message is dead-lettered. The
-// committer calls its methods under the same rules as a Waiter.
+// committer calls its method under the same rules as a Waiter.
 type Original interface {
 	// Remove takes the message out of the index, without calling Ack, and returns its current position.
 	Remove() Loc

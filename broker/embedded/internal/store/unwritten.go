@@ -11,6 +11,18 @@ type Unwritten struct {
 	Transferred bool
 }
 
+// Release stops counting one ref of an unwritten message as live. Compaction cannot move a record that
+// does not exist, so the ref would keep its segment and all later ones from being deleted.
+//
+// Release returns a position in no segment, which replaces loc. The ref needs no ack afterwards, unless it
+// belongs to a Transfer.
+func (s *Store) Release(loc Loc) Loc {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.segs.acked(loc.Segment)
+	return Loc{Offset: fileHeader} // segment numbers start at 1
+}
+
 // reportUnwritten passes the messages in p to Options.OnUnwritten.
 func (c *committer) reportUnwritten(p *pending) {
 	if c.opts.OnUnwritten == nil || len(p.buf) <= markBytes {
