@@ -58,6 +58,21 @@ func TestPrefetchShrinksWhenTheLoadHasEnded(t *testing.T) {
 	})
 }
 
+func TestSpeedCheckKeepsTheWatermarksThatAnOperatorHasJustSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 4, Rise: 300, Mux: naps(time.Millisecond)})
+		r.put(20000, "nap")
+		r.until("the prefetch is raised", func() bool { return r.stats().High == 300 })
+		r.expect(r.system.Limit(t.Context(), "work", 100, 10))
+		wait(2 * speedCheckEvery)
+		if s := r.stats(); s.High != 100 || s.Low != 10 {
+			t.Errorf("got the watermarks %d and %d, want 100 and 10", s.High, s.Low)
+		}
+		r.until("all are done", func() bool { return r.stats().Acked == 20000 })
+		r.expect(r.finish())
+	})
+}
+
 func TestNoSlotIsIdleBesideLongTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
