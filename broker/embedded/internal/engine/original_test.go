@@ -28,9 +28,14 @@ type deadLetterDisk struct {
 // of synctest keeps the store from noticing a fault before the dead letter is appended.
 func withDeadLetterDisk(t *testing.T, body string, test func(d *deadLetterDisk)) {
 	t.Helper()
+	withDeadLetterDiskAndCache(t, body, -1, test)
+}
+
+func withDeadLetterDiskAndCache(t *testing.T, body string, cacheBytes int64, test func(d *deadLetterDisk)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		d := &deadLetterDisk{dir: filepath.Join(t.TempDir(), "data")}
-		o := engine.Options{Dir: d.dir, BodyMemory: -1, SegmentBytes: store.MinSegmentBytes, Fault: d.fault}
+		o := engine.Options{Dir: d.dir, BodyMemory: cacheBytes, SegmentBytes: store.MinSegmentBytes, Fault: d.fault}
 		e, err := engine.Open(o)
 		if err != nil {
 			t.Fatal(err)

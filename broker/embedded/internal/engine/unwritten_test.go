@@ -91,6 +91,21 @@ func TestOnlyTheUnwrittenMessageIsRefusedAndHeldInMemory(t *testing.T) {
 	})
 }
 
+func TestUnwrittenMessageThatWasCachedCountsAsOnlyInMemory(t *testing.T) {
+	withDeadLetterDiskAndCache(t, "job", 1<<20, func(d *deadLetterDisk) {
+		d.drain("source")
+		d.publishOnFullDisk("x", "", "unwritten")
+		if s := d.e.Stats(); s.TransientBytes == 0 || s.TransientBytes != s.MemoryBytes {
+			d.t.Errorf("got %d bytes that are only in memory, want all %d", s.TransientBytes, s.MemoryBytes)
+		}
+		d.expectQueue("a", "unwritten")
+		d.expectQueue("b", "unwritten")
+		if s := d.e.Stats(); s.TransientBytes != 0 || s.MemoryBytes != 0 {
+			d.t.Errorf("got %d bytes in memory and %d only there after the queues were drained, want 0", s.MemoryBytes, s.TransientBytes)
+		}
+	})
+}
+
 func TestUnwrittenMessageThatIsRejectedDoesNotKeepItsSegment(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
 		d.drain("source")
