@@ -14,8 +14,8 @@
 // The comparison parses the files into declarations, fields, flags with their defaults, and keys.
 // Each one that is gone or has changed is reported with its file and line in the snapshot, and makes
 // the exit status 1. Additions and reworded prose are only counted. The Go packages are also compared
-// with apidiff. To accept a change, copy it as reported into test/surface/meant.txt and describe it
-// in CHANGELOG.md.
+// with apidiff. To accept a change, copy it as reported into test/surface/meant.txt. If an
+// application can notice the change, also describe it in CHANGELOG.md.
 //
 // The exported Go names that the newest snapshot lacks are listed. One that is neither in the manual
 // nor in an example also makes the exit status 1.
