@@ -30,7 +30,8 @@ func (q *Queue) keepInMemory(pq *priorityQueue, seq uint64, msg *message, transf
 	if ent.state() == stateDead {
 		return
 	}
-	if msg.transient { // a cached copy does not count towards the memory limit
+	isCached := ent.msg != nil && !ent.msg.transient
+	if isCached && msg.transient { // a cached copy does not count towards the memory limit
 		q.releaseMessage(ent)
 	}
 	if ent.msg == nil {

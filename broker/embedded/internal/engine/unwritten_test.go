@@ -106,6 +106,20 @@ func TestUnwrittenMessageThatWasCachedCountsAsOnlyInMemory(t *testing.T) {
 	})
 }
 
+func TestUnwrittenMessageThatIsAlsoInATransientQueueCountsOnce(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.declareSpec(engine.QueueSpec{Name: "transient", Exclusive: true})
+		d.must(d.e.BindQueue(d.owner, "transient", "x", "", nil))
+		body := strings.Repeat("x", 2000)
+		d.publishOnFullDisk("x", "", body)
+		if got := d.e.Stats().TransientBytes; got < 2000 || got >= 4000 {
+			d.t.Errorf("got %d bytes that are only in memory, want one body of 2000 bytes and its overhead", got)
+		}
+		d.expectQueue("a", body)
+		d.expectQueue("transient", body)
+	})
+}
+
 func TestUnwrittenMessageThatIsRejectedDoesNotKeepItsSegment(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
 		d.drain("source")
