@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -100,6 +101,7 @@ func (r *orderRig) boot() {
 		r.check(os.CopyFS(r.crashDir+"+", os.DirFS(r.crashDir)))
 		r.crashDir += "+"
 		go stop()
+		synctest.Wait() // otherwise the broker can deliver a new job before it has requeued those of the killed instance
 	}
 }
 
