@@ -5,12 +5,12 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func TestPythonResendsAnUnconfirmedJobWithItsID(t *testing.T) {
@@ -33,12 +33,12 @@ func TestPythonResendsAnUnconfirmedJobWithItsID(t *testing.T) {
 			}
 			queues.Holds("work", 1)
 			// The sender must not reconnect while confirms are still delayed.
-			if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+			if err := testenv.Freeze(cmd.Process); err != nil {
 				t.Fatal(err)
 			}
 			faults.DropConnections()
 			faults.DelayConfirms(0)
-			if err := errors.Join(cmd.Process.Signal(syscall.SIGCONT), cmd.Wait()); err != nil {
+			if err := errors.Join(testenv.Thaw(cmd.Process), cmd.Wait()); err != nil {
 				t.Fatal(err)
 			}
 

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -160,16 +159,16 @@ type fragileBroker struct {
 
 func startFragileBroker(t *testing.T) fragileBroker {
 	t.Helper()
-	if os.Getenv("MAGNE_OUTBOX_RABBITMQ") == "" {
-		b := instance.StartBroker(t)
-		return fragileBroker{b.URL, func() { b.Signal(syscall.SIGSTOP) }, func() { b.Signal(syscall.SIGCONT) }, func() { b.Kill(); b.Again(t) }}
-	}
-	n := testenv.Private(t, testenv.Options{})
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+	if os.Getenv("MAGNE_OUTBOX_RABBITMQ") == "" {
+		b := instance.StartBroker(t)
+		return fragileBroker{b.URL, func() { must(testenv.Freeze(b.Cmd.Process)) }, func() { must(testenv.Thaw(b.Cmd.Process)) }, func() { b.Kill(); b.Again(t) }}
+	}
+	n := testenv.Private(t, testenv.Options{})
 	// RabbitMQ is stopped gracefully, because a new quorum queue may find no leader after a kill -9.
 	return fragileBroker{n.URL, func() { must(n.Pause()) }, func() { must(n.Resume()) }, func() { must(n.Resume()); instance.RestartNode(t, n) }}
 }

@@ -3,14 +3,12 @@ package testenv
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	neturl "net/url"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -69,21 +67,4 @@ func (n *Node) call(ctx context.Context, program, text string) ([]byte, error) {
 	cmd.Dir = n.Dir
 	cmd.Stdin = strings.NewReader(text + "\n")
 	return cmd.CombinedOutput() //nolint:wrapcheck // Eval adds the context
-}
-
-// Pause suspends the node's process with SIGSTOP. Its sockets stay open, but it does not respond
-// until Resume is called.
-func (n *Node) Pause() error { return n.signal(sigStop) }
-
-// Resume continues a paused node with SIGCONT.
-func (n *Node) Resume() error { return n.signal(sigCont) }
-
-func (n *Node) signal(sig syscall.Signal) error {
-	if n.run == nil {
-		return errors.New("testenv: the node is down")
-	}
-	if err := kill(n.run.beam, sig); err != nil {
-		return fmt.Errorf("testenv: signal the node: %w", err)
-	}
-	return nil
 }

@@ -132,15 +132,12 @@ func CPUTime(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("testenv: CPU time: %w", err)
 	}
-	// The command name in parentheses may contain spaces. utime and stime are the 12th and 13th
-	// fields after it.
-	text := string(stat)
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	fields := statFields(stat)
 	if len(fields) < 13 {
-		return 0, fmt.Errorf("testenv: CPU time: unexpected %q", text)
+		return 0, fmt.Errorf("testenv: CPU time: unexpected %q", stat)
 	}
 	var ticks int64
-	for _, f := range fields[11:13] {
+	for _, f := range fields[11:13] { // utime and stime
 		v, err := strconv.ParseInt(f, 10, 64)
 		if err != nil {
 			return 0, fmt.Errorf("testenv: CPU time: %w", err)
@@ -149,6 +146,13 @@ func CPUTime(pid int) (time.Duration, error) {
 	}
 	const ticksPerSecond = 100 // USER_HZ, the unit of the times in /proc
 	return time.Duration(ticks) * time.Second / ticksPerSecond, nil
+}
+
+// statFields returns the fields of a stat file in /proc that follow the command name. The first is the
+// state. The name is in parentheses and may contain spaces.
+func statFields(stat []byte) []string {
+	text := string(stat)
+	return strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 }
 
 // RSS reads the resident memory of a process from /proc, in bytes.
