@@ -68,7 +68,9 @@ func (m *fleetMember) hurt(t *testing.T, n int) (what string) {
 		return "stopped"
 	case 2:
 		what = "frozen"
-		testenv.Freeze(m.Cmd.Process)
+		if err := testenv.Freeze(m.Cmd.Process); err != nil {
+			t.Fatal(err)
+		}
 		time.AfterFunc(long, func() { testenv.Thaw(m.Cmd.Process) })
 	default:
 		what = "cut off"

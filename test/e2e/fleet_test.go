@@ -66,7 +66,9 @@ func TestFleetCommands(t *testing.T) {
 	said(b, 0, "dlq replay p --reason cancelled")
 	e.HasDone(t, 2)
 
-	testenv.Freeze(b.Cmd.Process)
+	if err := testenv.Freeze(b.Cmd.Process); err != nil {
+		t.Fatal(err)
+	}
 	said(a, 1, "pause p --all", "p is paused on a[", "]: no answer", "may still take effect")
 	b.Kill()
 	a.Stop()

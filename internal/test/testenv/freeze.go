@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -45,7 +46,7 @@ func (n *Node) signal(sig syscall.Signal) error {
 }
 
 // waitUntilStopped waits until no thread of the process runs. SIGSTOP takes effect only when the
-// thread that receives it gets a CPU. On a busy machine, the other threads can answer a request first.
+// thread that receives it gets a CPU. Until then, the other threads can still answer requests.
 func waitUntilStopped(pid int) error {
 	deadline := time.After(Timeout)
 	tick := time.NewTicker(time.Millisecond)
@@ -61,8 +62,9 @@ func waitUntilStopped(pid int) error {
 }
 
 // hasActiveThread reports whether /proc lists a thread of the process that has neither stopped nor exited.
+// Without /proc, as on macOS, it reports false.
 func hasActiveThread(pid int) bool {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
+	files := threadStatFiles(pid)
 	for _, file := range files {
 		stat, err := os.ReadFile(file)
 		if err != nil {
@@ -73,5 +75,11 @@ func hasActiveThread(pid int) bool {
 			return true
 		}
 	}
-	return false
+	// A thread may have created another one just before it stopped.
+	return !slices.Equal(files, threadStatFiles(pid))
+}
+
+func threadStatFiles(pid int) []string {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
+	return files
 }

@@ -23,6 +23,7 @@ func TestFreezeReturnsWhenAllThreadsHaveStopped(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
+	Eventually(t, "the child to have several threads", func() bool { return len(threadStatFiles(cmd.Process.Pid)) > 2 })
 	for round := range 100 {
 		check(t, Freeze(cmd.Process))
 		// The kernel reports a stop to the parent only when the last thread has stopped.
