@@ -344,3 +344,25 @@ func TestWatchCancel(t *testing.T) {
 		})
 	}
 }
+
+// Without the cause, a worker process is told that its job was cancelled, and a partial result then counts.
+func TestWatchCancelHasTheCauseIfTheTaskHasCalledDone(t *testing.T) {
+	const tasks = 20_000 // so many that watchers run while the base is still cancelling the others
+	base, cancelBase := context.WithCancelCause(t.Context())
+	causes := make(chan error, tasks)
+	for range tasks {
+		ctx := &taskContext{base: base}
+		ctx.WatchCancel(func() { causes <- context.Cause(ctx) })
+		ctx.Done() // as the request for a step does
+	}
+	cancelBase(ErrShutdown)
+	wrong := 0
+	for range tasks {
+		if !errors.Is(<-causes, ErrShutdown) {
+			wrong++
+		}
+	}
+	if wrong > 0 {
+		t.Errorf("%d of %d watchers did not get the cause ErrShutdown", wrong, tasks)
+	}
+}
