@@ -366,3 +366,18 @@ func TestWatchCancelHasTheCauseIfTheTaskHasCalledDone(t *testing.T) {
 		t.Errorf("%d of %d watchers did not get the cause ErrShutdown", wrong, tasks)
 	}
 }
+
+func TestPoolTimeoutReachesAWorkerProcessAsATimeout(t *testing.T) {
+	r, finish := processRig(t, func(p *Pool) {
+		p.Workers = 1
+		p.Timeout = time.Second
+		p.Retry.MaxAttempts = 1
+	})
+	r.soon("the worker is up", func() bool { return r.stats().Workers == 1 })
+	r.task("slow", "nap", "3600")
+	r.soon("the job is a dead letter", func() bool { return len(r.broker.Ready("dead")) == 1 })
+	if h := r.broker.Ready("dead")[0].Headers; h[job.HeaderReason] != reasonTimeout {
+		t.Errorf("got the reason %v and the error %q, want the reason %s", h[job.HeaderReason], h[job.HeaderError], reasonTimeout)
+	}
+	r.expect(finish())
+}

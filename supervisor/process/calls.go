@@ -62,7 +62,7 @@ func (in *incarnation) revokeOnCancel(c *call) {
 		if named, ok := errors.AsType[SignalError](cause); ok {
 			c.signal.Store(new(string(named)))
 		}
-		in.notify(evRevoke{c, reasonOf(cause)})
+		in.notify(evRevoke{c, reasonOf(c.ctx)})
 	}
 	if w, ok := c.ctx.(CancelWatcher); ok {
 		c.unwatch = w.WatchCancel(revoke)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/osproc"
-	"github.com/magne-actors/magne-actors/internal/stop"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -180,8 +179,7 @@ func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
 		case <-cancelled:
 			cancelled = nil
 			late = nil
-			why = cancelledBy(context.Cause(ctx))
-			why.reason = stop.ReasonOf(ctx)
+			why = cancelledBy(ctx)
 			p.Terminate(osproc.Ladder{Grace: s.o.Timeout.KillAfter})
 		}
 	}

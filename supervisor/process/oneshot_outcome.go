@@ -30,11 +30,13 @@ type stopCause struct {
 
 var errSigtermToAll = errors.New("SIGTERM was sent to every process")
 
-func cancelledBy(cause error) stopCause {
-	if errors.Is(cause, context.DeadlineExceeded) {
-		return stopCause{why: "timeout", cause: cause}
+// cancelledBy returns the stopCause for a task whose context has ended.
+func cancelledBy(ctx context.Context) stopCause {
+	end := stopCause{why: "operator", cause: context.Cause(ctx), reason: stop.ReasonOf(ctx)}
+	if reasonOf(ctx) == cancelTimeout {
+		end.why = "timeout"
 	}
-	return stopCause{why: "operator", cause: cause}
+	return end
 }
 
 // outcomeOf converts the exit of a process to the result of its task. The secrets in exit must

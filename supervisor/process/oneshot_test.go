@@ -19,7 +19,11 @@ import (
 )
 
 func TestVerdict(t *testing.T) {
-	timeout, stopped := stopCause{why: "timeout", after: time.Minute}, cancelledBy(context.Canceled)
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	expired, release := context.WithTimeoutCause(t.Context(), 0, errors.New("the pool's timeout is over"))
+	defer release()
+	timeout, stopped := stopCause{why: "timeout", after: time.Minute}, cancelledBy(cancelled)
 	for _, tt := range []struct {
 		name string
 		exit osproc.Exit
@@ -32,7 +36,7 @@ func TestVerdict(t *testing.T) {
 		{"failed", osproc.Exit{Code: 1}, stopCause{}, task.KindFailed, ""},
 		{"failed late", osproc.Exit{Code: 1}, timeout, task.KindFailed, ""},
 		{"stopped", osproc.Exit{Code: 143}, stopped, task.KindFailed, "operator"},
-		{"the pool's timeout", osproc.Exit{Code: 143}, cancelledBy(context.DeadlineExceeded), task.KindFailed, "timeout"},
+		{"the pool's timeout", osproc.Exit{Code: 143}, cancelledBy(expired), task.KindFailed, "timeout"},
 		{"discard while stopped", osproc.Exit{Code: 65}, stopped, task.KindDiscard, ""},
 		{"retry", osproc.Exit{Code: 75}, stopCause{}, task.KindRetry, ""},
 		{"config", osproc.Exit{Code: 78}, stopCause{}, task.KindDiscard, ""},

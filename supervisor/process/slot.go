@@ -202,13 +202,15 @@ func (s *Slot) submit(c *call, onEnd func(error)) {
 	in.notify(evRun{c})
 }
 
-// reasonOf returns the reason for the cancel frame of a task whose context ended with cause.
-func reasonOf(cause error) string {
-	if errors.Is(cause, context.DeadlineExceeded) {
-		return cancelTimeout
-	}
+// reasonOf returns the reason for the cancel frame of a task whose context has ended.
+func reasonOf(ctx context.Context) string {
+	cause := context.Cause(ctx)
 	if _, stopping := errors.AsType[task.StopError](cause); stopping {
 		return cancelShutdown
+	}
+	// A deadline can have a cause of its own, as that of a pool does.
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(cause, context.DeadlineExceeded) {
+		return cancelTimeout
 	}
 	return cancelRevoked
 }
