@@ -381,3 +381,18 @@ func TestPoolTimeoutReachesAWorkerProcessAsATimeout(t *testing.T) {
 	}
 	r.expect(finish())
 }
+
+func TestPoolTimeoutUsesTheAttemptsOfAOneshot(t *testing.T) {
+	testenv.Slow(t)
+	r := wallRig(t, withQueue(Pool{
+		Mode: Oneshot, Timeout: 500 * time.Millisecond,
+		Process: &process.Options{Spec: process.Spec{Command: []string{testenv.Program(t, "sleep"), "3600"}}},
+		Retry:   Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: time.Millisecond}},
+	}))
+	r.task("slow", "nap", "")
+	r.soon("the job is a dead letter", func() bool { return len(r.broker.Ready("dead")) == 1 })
+	if h := r.broker.Ready("dead")[0].Headers; h[job.HeaderReason] != reasonTimeout {
+		t.Errorf("got the reason %v and the error %q, want the reason %s", h[job.HeaderReason], h[job.HeaderError], reasonTimeout)
+	}
+	r.expect(r.finish())
+}

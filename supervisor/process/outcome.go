@@ -43,7 +43,7 @@ func (e SignalError) Error() string { return "signal " + string(e) }
 
 // The causes in LostError.Why and Autopsy.Why.
 const (
-	WhyTimeout  = "timeout"  // the task reached Timeout.Hard
+	WhyTimeout  = "timeout"  // the task reached Timeout.Hard or the deadline of its context
 	WhyWatchdog = "watchdog" // the worker sent no frame for Options.Watchdog
 	WhyHung     = "hung"     // the worker did not read its pipe, or did not reply to pings
 	WhyProtocol = "protocol" // the worker violated the protocol

@@ -208,7 +208,7 @@ func reasonOf(ctx context.Context) string {
 	if _, stopping := errors.AsType[task.StopError](cause); stopping {
 		return cancelShutdown
 	}
-	// A deadline can have a cause of its own, as that of a pool does.
+	// Err is checked too, because the cause of a deadline can be another error, such as actors.ErrTimeout.
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(cause, context.DeadlineExceeded) {
 		return cancelTimeout
 	}
