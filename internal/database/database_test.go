@@ -70,7 +70,7 @@ func TestConnectErrorNamesEachCauseOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	config.DialFunc = refused
-	_, err = postgresConnector{Connector: stdlib.GetConnector(*config)}.Connect(t.Context())
+	_, err = (&postgresConnector{Connector: stdlib.GetConnector(*config)}).Connect(t.Context())
 	if !errors.Is(err, syscall.ECONNREFUSED) || strings.Count(err.Error(), "refused") != 1 || strings.Contains(err.Error(), "\n") {
 		t.Errorf("got %q, want one line that says refused once", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -85,9 +86,12 @@ type postgresConnector struct {
 	driver.Connector
 	pool       *sql.DB
 	mayPrepare bool
+
+	mu       sync.Mutex // held while the lifetime is set
+	refusals int        // how often the server had too many connections
 }
 
-func (c postgresConnector) Driver() driver.Driver {
+func (c *postgresConnector) Driver() driver.Driver {
 	return postgresDriver{c.Connector.Driver(), c.mayPrepare}
 }
 
@@ -101,15 +105,23 @@ func (postgresDriver) Configured() {}
 
 func (d postgresDriver) MayPrepare() bool { return d.mayPrepare }
 
-func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
+func (c *postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	c.mu.Lock()
+	refusalsBefore := c.refusals
+	c.mu.Unlock()
 	conn, err := c.Connector.Connect(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if sqlstate.Is(err, sqlstate.TooManyConnections) {
+		c.refusals++
 		c.pool.SetConnMaxLifetime(0) // another client would take the place of a connection that is closed
 	}
 	if err != nil {
 		return nil, connectError{err}
 	}
-	c.pool.SetConnMaxLifetime(postgresLifetime)
+	if c.refusals == refusalsBefore { // after a refusal during this attempt, the server may still be full
+		c.pool.SetConnMaxLifetime(postgresLifetime)
+	}
 	return conn, nil
 }
 

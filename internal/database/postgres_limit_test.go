@@ -36,7 +36,8 @@ func TestPoolMaxConnsOnlyLowersTheLimit(t *testing.T) {
 // limitedServer accepts a number of connections. Another client takes the place of each one that is closed.
 type limitedServer struct {
 	free, attempts atomic.Int64
-	code           string // the SQLSTATE of a refusal
+	code           string        // the SQLSTATE of a refusal
+	login          time.Duration // how long an accepted connection takes to open
 }
 
 func (*limitedServer) Driver() driver.Driver { return nil }
@@ -46,6 +47,7 @@ func (s *limitedServer) Connect(context.Context) (driver.Conn, error) {
 	if s.free.Add(-1) < 0 {
 		return nil, &pgconn.PgError{Code: s.code}
 	}
+	<-time.After(s.login)
 	return slowConn{}, nil
 }
 
@@ -111,6 +113,17 @@ func TestRefusedStatementsShareAConnectionUntilTheServerHasRoom(t *testing.T) {
 		<-time.After(2 * postgresLifetime)
 		if got := db.Stats().OpenConnections; got != 0 {
 			t.Errorf("got %d connections after their lifetime, want 0", got)
+		}
+	})
+}
+
+func TestAConnectionIsKeptIfOthersWereRefusedWhileItOpened(t *testing.T) {
+	onLimitedServer(t, 1, func(t *testing.T, server *limitedServer, db *pooler.DB) {
+		server.login = 5 * time.Millisecond
+		runTogether(t, db)
+		<-time.After(2 * postgresLifetime)
+		if got := db.Stats().OpenConnections; got != 1 {
+			t.Errorf("got %d connections, want 1", got)
 		}
 	})
 }
