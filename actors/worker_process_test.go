@@ -391,8 +391,8 @@ func TestPoolTimeoutUsesTheAttemptsOfAOneshot(t *testing.T) {
 	}))
 	r.task("slow", "nap", "")
 	r.soon("the job is a dead letter", func() bool { return len(r.broker.Ready("dead")) == 1 })
-	if h := r.broker.Ready("dead")[0].Headers; h[job.HeaderReason] != reasonTimeout {
-		t.Errorf("got the reason %v and the error %q, want the reason %s", h[job.HeaderReason], h[job.HeaderError], reasonTimeout)
+	if h := r.broker.Ready("dead")[0].Headers; h[job.HeaderReason] != reasonTimeout || count(h[job.HeaderAttempt], 0) != 2 {
+		t.Errorf("got the reason %v in attempt %v, want %s in attempt 2", h[job.HeaderReason], h[job.HeaderAttempt], reasonTimeout)
 	}
 	r.expect(r.finish())
 }

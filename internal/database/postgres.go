@@ -87,7 +87,7 @@ type postgresConnector struct {
 	pool       *sql.DB
 	mayPrepare bool
 
-	mu       sync.Mutex // held while the lifetime is set
+	mu       sync.Mutex // guards refusals and the calls to SetConnMaxLifetime
 	refusals int        // how often the server had too many connections
 }
 
@@ -119,7 +119,8 @@ func (c *postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, connectError{err}
 	}
-	if c.refusals == refusalsBefore { // after a refusal during this attempt, the server may still be full
+	// If another attempt was refused during this one, the server may still be full, so the lifetime stays off.
+	if c.refusals == refusalsBefore {
 		c.pool.SetConnMaxLifetime(postgresLifetime)
 	}
 	return conn, nil
