@@ -29,8 +29,17 @@ func TestUnread(t *testing.T) {
 	_ = write.Close()
 	got := <-text
 	whole := strings.Count(got, line)
-	if want := fmt.Sprintf("%d missing\n", lines-whole); whole == lines || !strings.HasSuffix(got, want) {
-		t.Errorf("got %d lines and %.40q at the end, want some, and %q", whole, got[strings.LastIndex(got, "x")+1:], want)
+	// If the first lines are taken from the buffer late, there are two notices.
+	missing := 0
+	for notice := range strings.Lines(strings.ReplaceAll(got, line, "")) {
+		var n int
+		if _, err := fmt.Sscanf(notice, "%d missing\n", &n); err != nil {
+			t.Fatalf("got %.40q, want a notice of missing lines", notice)
+		}
+		missing += n
+	}
+	if whole == 0 || missing == 0 || whole+missing != lines {
+		t.Errorf("got %d lines and %d missing ones, want some of each and %d in all", whole, missing, lines)
 	}
 }
 
