@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // TestUnread: who writes waits for no reader, who reads again is told what is missing, and
@@ -25,7 +26,9 @@ func TestUnread(t *testing.T) {
 		all, _ := io.ReadAll(read)
 		text <- string(all)
 	}()
-	u.close()
+	// The fake clock does not advance while close waits for a goroutine outside of synctest, so a busy
+	// machine cannot exceed unreadWait.
+	synctest.Test(t, func(*testing.T) { u.close() })
 	_ = write.Close()
 	got := <-text
 	whole := strings.Count(got, line)
