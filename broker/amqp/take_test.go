@@ -108,13 +108,23 @@ func TestTakeCut(t *testing.T) {
 		t.Errorf("empty: got %v, %v", d, err)
 	}
 	cancel()
-	if _, err := k.Next(); !errors.Is(err, context.Canceled) {
+	// Another goroutine closes the connection, and Next works until then.
+	testenv.Eventually(t, "an error from Next", func() bool {
+		_, err = k.Next()
+		return err != nil
+	})
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("after the end: got %v", err)
 	}
 	if err := k.Close(); err == nil {
 		t.Error("Close has put something back by a connection that was cut")
 	}
-	if got, err := admin(t, amqp.Dialer{URL: url}).Peek(t.Context(), name, 5); err != nil || len(got) != 3 {
+	other := admin(t, amqp.Dialer{URL: url})
+	testenv.Eventually(t, "3 requeued messages", func() bool {
+		c, err := other.Queue(t.Context(), name)
+		return err == nil && c.Ready == 3
+	})
+	if got, err := other.Peek(t.Context(), name, 5); err != nil || len(got) != 3 {
 		t.Errorf("got %d messages, %v, want 3", len(got), err)
 	}
 }
