@@ -326,7 +326,7 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 		return err
 	}
 	stop := watchBlocks(session, e.Stderr, t.timeout)
-	out, err := t.run(ctx, session, interruptible(ctx, messages), newTally(e.Stderr, total))
+	out, err := t.run(ctx, session, messages, newTally(e.Stderr, total))
 	stop(err == nil)
 	t.records.close(ctx)
 	if t.spool != nil {
@@ -365,9 +365,7 @@ func (t *target) run(ctx context.Context, session broker.Session, messages iter.
 	id, err := t.send(ctx, out, messages, tally)
 	out.Close(lasting)
 	counts, first, unsent := tally.end()
-	if errors.Is(unsent, sendqueue.ErrClosed) {
-		unsent = ctx.Err() // the end of ctx closed the send queue
-	}
+	unsent = explainUnsent(ctx, unsent)
 	closing, cancel := context.WithTimeout(lasting, t.timeout)
 	defer cancel()
 	if tally.stalled != "" {
@@ -392,6 +390,22 @@ func adviseOnRepeating(err error, anySent bool) error {
 	return err
 }
 
+// errIncomplete means that publishing has stopped at a job that could not be sent, but may be sent later.
+var errIncomplete = errors.New("the remaining jobs were not sent")
+
+// explainUnsent converts the reason why a job was not sent. It returns nil only for nil.
+func explainUnsent(ctx context.Context, reason error) error {
+	switch {
+	case reason == nil, errors.Is(reason, broker.ErrInvalid), errors.Is(reason, broker.ErrForbidden), errors.Is(reason, broker.ErrTopology):
+		return reason
+	case ctx.Err() != nil: // the end of ctx closes the send queue
+		return ctx.Err()
+	case errors.Is(reason, sendqueue.ErrClosed):
+		return fmt.Errorf("%w: the connection to the broker was lost", errIncomplete)
+	}
+	return fmt.Errorf("%w: %w", errIncomplete, reason)
+}
+
 // errStalled means that the broker accepted or confirmed nothing for the whole --idle-timeout.
 var errStalled = errors.New("the broker blocks publishers (memory or disk alarm?), or the queue has no leader (nodes down?)")
 
@@ -402,8 +416,17 @@ func (t *target) stalled(what string) error {
 // send publishes the messages and reports the result of each to tally. If there was exactly one
 // message, it returns its id.
 func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.Seq2[*task.Raw, error], tally *tally) (id string, _ error) {
+	// A failure must be reported at once, even if the next line of the input takes hours.
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	record := func(r sendqueue.Result) {
+		tally.record(r)
+		if tally.failed() {
+			stopReading()
+		}
+	}
 	first := true
-	for raw, err := range messages {
+	for raw, err := range interruptible(reading, messages) {
 		if err != nil {
 			return id, err
 		}
@@ -412,7 +435,7 @@ func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.S
 			id = raw.MessageID
 			first = false
 		}
-		done := t.records.track(ctx, raw, tally.record)
+		done := t.records.track(ctx, raw, record)
 		p := t.publication(raw)
 		// A message that the broker refuses is not retried. It goes to the spool, if there is one.
 		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: done})

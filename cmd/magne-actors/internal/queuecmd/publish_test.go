@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -192,5 +193,40 @@ func TestAnArgumentThatIsTooDeepIsNotSentAsText(t *testing.T) {
 		if (errList != nil) != refused || (errNamed != nil) != refused {
 			t.Errorf("%.20s: got %v and %v, want refused = %t", text, errList, errNamed, refused)
 		}
+	}
+}
+
+// endingSession loses its connection when done is closed.
+type endingSession struct {
+	stallingSession
+	done chan struct{}
+}
+
+func (s *endingSession) Done() <-chan struct{} { return s.done }
+func (*endingSession) Err() error              { return io.EOF }
+
+func TestPublishFailsIfTheConnectionIsLostBetweenTwoJobs(t *testing.T) {
+	for _, before := range []int{0, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			json, err := codec.ByName("json")
+			if err != nil {
+				t.Fatal(err)
+			}
+			target := target{queue: broker.Queue{Name: "q"}, codec: json, timeout: time.Minute}
+			session := &endingSession{stallingSession{accept: before, confirm: before}, make(chan struct{})}
+			slowInput := func(yield func(*task.Raw, error) bool) {
+				target.repeat(before, "t", nil)(yield)
+				<-time.After(time.Hour)
+				close(session.done)
+				<-time.After(time.Hour)
+				yield(target.encode("t", nil))
+				<-t.Context().Done() // the input never ends
+			}
+			got, err := target.run(t.Context(), session, slowInput, newTally(io.Discard, -1))
+			failure, ok := errors.AsType[*exit.StatusError](err)
+			if !ok || failure.Status != exit.CodeTemporary || got.Confirmed != before || !strings.Contains(failure.Hint, "from number "+strconv.Itoa(before+1)) {
+				t.Errorf("got %+v and %#v, want %d confirmed, status 75 and the number of the first missing job", got, err, before)
+			}
+		})
 	}
 }

@@ -117,6 +117,9 @@ func (p *published) failure(sent, first error) error {
 	case errors.Is(first, broker.ErrForbidden):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first), "the user needs write permission on that exchange: `magne-actors topology permissions`; "+
 			"a producer\n  that may not use the default exchange, amq.default, publishes with --exchange %s", topology.EntryExchange)
+	case errors.Is(sent, errIncomplete):
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d confirmed, %s: %w", p.Confirmed, said, sent),
+			"when the broker is reachable again, send the jobs from number %d on", p.Confirmed+p.Spooled+p.Unroutable+p.Refused+p.Unknown+1)
 	case p.Unroutable > 0 && p.Due != nil && errors.Is(first, broker.ErrTopology):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
 			"the delay queues for this delay are not declared, and this user may not declare them: as a user who may, run `magne-actors topology apply --delays`")
