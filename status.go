@@ -115,9 +115,14 @@ func callStore(ctx context.Context, to Caller, m *task.Message, result any) erro
 	m.ID = rand.Text() // by its id, a repeated signal counts once
 	raw, err := to.Call(ctx, store.Queue, m)
 	if errors.Is(err, broker.ErrUnknown) && ctx.Err() == nil { // a restart of the broker has lost the reply
+		first := err
 		raw, err = to.Call(ctx, store.Queue, m)
+		if _, replied := errors.AsType[*publisher.TaskError](err); err != nil && !replied {
+			// The second error may say "not published", although the first attempt may have arrived. %.0w only wraps it.
+			err = fmt.Errorf("%w%.0w", first, err)
+		}
 	}
-	if errors.Is(err, broker.ErrUnroutable) {
+	if errors.Is(err, broker.ErrUnroutable) && !errors.Is(err, broker.ErrUnknown) {
 		err = fmt.Errorf("no instance with a job store has ever been started on this broker: start one whose pool has store: true in magne.yaml: %w", err)
 	}
 	if err != nil {

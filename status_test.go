@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/magnetest"
 	"github.com/magne-actors/magne-actors/store"
@@ -44,6 +46,35 @@ func TestErrorsOfTheStoreLeaveOutTheRequestID(t *testing.T) {
 		}
 		if got := task.ErrorKind(err); got != "publisher.TaskError" {
 			t.Errorf("%s: got the kind %s for retry_on, want publisher.TaskError", action, got)
+		}
+	}
+}
+
+// failingCaller fails with each of its errors in turn.
+type failingCaller struct{ errs []error }
+
+func (c *failingCaller) Call(context.Context, string, *task.Message, ...publisher.TaskOption) (json.RawMessage, error) {
+	err := c.errs[0]
+	c.errs = c.errs[1:]
+	return nil, err
+}
+
+func TestARequestThatMayHaveArrivedIsNotReportedAsNotSent(t *testing.T) {
+	ctx := t.Context()
+	for name, request := range map[string]func(magne.Caller) (store.Record, error){
+		"signal": func(to magne.Caller) (store.Record, error) { return magne.Signal(ctx, to, "a", "paid", true) },
+		"cancel": func(to magne.Caller) (store.Record, error) { return magne.Cancel(ctx, to, "a") },
+	} {
+		for _, cause := range []error{publisher.ErrClosed, context.DeadlineExceeded, broker.ErrUnroutable} {
+			unsent := fmt.Errorf("not published: %w", cause)
+			_, err := request(&failingCaller{[]error{broker.ErrUnknown, unsent}})
+			want := "magne: magne." + name + ` of job "a": ` + broker.ErrUnknown.Error()
+			if !errors.Is(err, broker.ErrUnknown) || !errors.Is(err, cause) || err.Error() != want {
+				t.Errorf("%s, %v: got %v, want %s", name, cause, err, want)
+			}
+			if _, err := request(&failingCaller{[]error{unsent}}); errors.Is(err, broker.ErrUnknown) || !errors.Is(err, unsent) {
+				t.Errorf("%s, %v: got %v for a single attempt, want %v", name, cause, err, unsent)
+			}
 		}
 	}
 }

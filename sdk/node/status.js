@@ -2,7 +2,17 @@
 // Job records, and the requests that read them from the job store (docs/reference/store.md).
 const { setTimeout: sleep } = require('node:timers/promises')
 const util = require('node:util')
-const { JobFailed, SendError, TimeoutError, Unknown, Unroutable, encode, parseResult, sharedClass } = require('./job')
+const {
+  JobFailed,
+  SendError,
+  TimeoutError,
+  Unknown,
+  Unroutable,
+  Unsent,
+  encode,
+  parseResult,
+  sharedClass,
+} = require('./job')
 const { internal } = require('./magne-worker')
 
 /** @typedef {import('./job').Definition} Definition */
@@ -76,14 +86,17 @@ class Store {
   async #replyTo(job, wait) {
     const closes = this.#closes
     const deadline = performance.now() + 1000 * wait
+    let earlier
     for (;;) {
       try {
         return await (
           await this.#publish(job, wait)
         )?.reply
       } catch (cause) {
+        if (earlier && cause instanceof Unsent) throw unavailable(earlier) // that attempt may have arrived
         const mayRepeat = job.task !== 'magne.wait' && closes === this.#closes && performance.now() < deadline
         if (!(cause instanceof Unknown && mayRepeat)) throw cause instanceof SendError ? unavailable(cause) : cause
+        earlier = cause
       }
     }
   }
@@ -139,7 +152,9 @@ function unavailable(cause) {
       { cause },
     )
   }
-  const why = cause.message.replace(`job ${cause.id}`, 'the request') // its id would look like that of another job
+  const [why] = cause.message
+    .replace(`job ${cause.id}`, 'the request') // its id would look like that of another job
+    .split('. If you send it again') // that advice is for jobs
   return new (cause instanceof Unknown ? Interrupted : StoreUnavailable)(`cannot reach the job store: ${why}`, {
     cause,
   })

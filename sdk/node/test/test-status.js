@@ -3,7 +3,7 @@
 const assert = require('node:assert/strict')
 const test = require('node:test')
 const { Discard, Jobs, RESULT, Worker, current, define, job } = require('..')
-const { Unknown } = require('../job')
+const { Unknown, Unroutable, Unsent } = require('../job')
 const { Store } = require('../status')
 
 function fake() {
@@ -92,6 +92,21 @@ test('wait continues after a lost connection and an outage of the database', asy
     () => reply({ state: 'done', result: { state: 'done', result: 1 } }),
   ]
   assert.equal((await new Store(async () => script.shift()()).finalRecord('a', 600)).result, 1)
+})
+
+test('a request that may have arrived is not reported as not sent', async () => {
+  const lost = new Unknown('job r may have arrived. If you send it again, use this id', 'r')
+  const failing = (...errors) => new Store(() => Promise.reject(errors.shift()))
+  for (const task of ['magne.signal', 'magne.cancel']) {
+    for (const unsent of [new Unsent('job r was not sent', 'r'), new Unroutable('job r was not sent', 'r')]) {
+      await assert.rejects(failing(lost, lost, unsent).request(task, ['a'], 600), {
+        name: 'StoreUnavailable',
+        message: /the request may have arrived$/,
+        cause: lost,
+      })
+      await assert.rejects(failing(unsent).request(task, ['a'], 600), { name: 'StoreUnavailable', cause: unsent })
+    }
+  }
 })
 
 test('wait sends no more requests after close', async () => {

@@ -367,6 +367,7 @@ class BaseJobs:
 
         The job need not be waiting yet. For a durable task, the signals of a name form a queue. Those with the same key
         count once, so with a key it is safe to repeat the call. expires drops the signal if no wait takes it in time.
+        If this raises StoreUnavailable, the signal may still have arrived.
         """
         return status_of(
             _block(

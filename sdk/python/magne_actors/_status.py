@@ -12,7 +12,7 @@ from typing import Any, Callable, Dict, Generic, List, Literal, Optional, Protoc
 
 from magne_worker import Seconds, _copy, _seconds, _short
 
-from ._job import Job, JobFailed, Options, SendError, Unknown, Unroutable, decode_result, encode, timed_out
+from ._job import Job, JobFailed, Options, SendError, Unknown, Unroutable, Unsent, decode_result, encode, timed_out
 
 T = TypeVar("T")
 Record = Dict[str, Any]
@@ -178,11 +178,16 @@ async def reply_to(jobs: _Publisher, job: Job, blocking: bool) -> Record:
     """Publish a request, and return its result."""
     patience = job.options.wait
     deadline = time.monotonic() + patience
+    earlier: Optional[Unknown] = None
     while True:
         (reply,) = await jobs._publish([job], blocking, call=True)
+        if earlier and isinstance(reply, Unsent):
+            reply = earlier  # that attempt may have arrived
+            break
         # A restart of the broker loses the reply. Requests are safe to repeat, and final_record repeats its own.
         if not isinstance(reply, Unknown) or job.task == "magne.wait" or time.monotonic() >= deadline:
             break
+        earlier = reply
     if isinstance(reply, Unroutable):
         raise StoreUnavailable(
             f"no instance with a job store has been started on this broker, so it has no queue {_QUEUE}: "

@@ -15,6 +15,8 @@ from magne_actors import (
     Progress,
     StoreUnavailable,
     Unknown,
+    Unroutable,
+    Unsent,
     Worker,
     current,
     job,
@@ -64,6 +66,19 @@ class Requests(unittest.TestCase):
                 self.assertLess(len(str(caught.exception)), 200)
         with replying():
             self.assertRaisesRegex(ValueError, "empty", self.jobs.status, "")
+
+    def test_a_request_that_may_have_arrived_is_not_reported_as_not_sent(self):
+        jobs = self.jobs.options(wait=600)
+        lost = Unknown("it may have arrived")
+        for use in lambda: jobs.signal("a", "paid"), lambda: jobs.cancel("a"):
+            for unsent in Unsent("it was not sent"), Unroutable("it was not sent"):
+                with replying(lost, lost, unsent), self.assertRaises(StoreUnavailable) as caught:
+                    use()
+                self.assertRegex(str(caught.exception), "may have arrived$")
+                self.assertIs(caught.exception.__cause__, lost)
+                with replying(unsent), self.assertRaises(StoreUnavailable) as caught:
+                    use()
+                self.assertIs(caught.exception.__cause__, unsent)
 
     def test_wait_outlasts_an_outage(self):
         with (
