@@ -125,6 +125,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	t.Run("0.2.0", func(t *testing.T) { testUpgradeAndRollback(t, "5559a8d") })
 	t.Run("0.7.0", func(t *testing.T) { testUpgradeAndRollback(t, "4fb3c83a") })
 	t.Run("0.8.0", func(t *testing.T) { testUpgradeAndRollback(t, "79118bfc") })
+	t.Run("0.9.0", func(t *testing.T) { testUpgradeAndRollback(t, "d05fc91b") })
 	t.Run("previous", func(t *testing.T) { testUpgradeAndRollback(t, instance.PreviousRelease) })
 }
 

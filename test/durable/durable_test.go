@@ -117,6 +117,7 @@ func TestUpgrade(t *testing.T) {
 		{"0.7.0", "4fb3c83a", currentSDK},
 		{"0.8.0", "79118bfc", currentSDK},
 		{"0.9.0", "d05fc91b", currentSDK},
+		{"0.10.0", "6bd45b73", currentSDK},
 	} {
 		t.Run(r.version, func(t *testing.T) {
 			dir := instance.Release(t, r.commit)

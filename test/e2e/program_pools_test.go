@@ -114,7 +114,7 @@ slow: {program: "tasks:worker", timeout: {kill_after: 1m}, concurrency: 1}
 	}
 }
 
-func TestAScheduleStaysInItsPoolBesideThePreviousRelease(t *testing.T) {
+func TestAScheduleStaysInItsPoolBesideRelease090(t *testing.T) {
 	t.Parallel()
 	current := instance.Program(t)
 	previous := instance.Release(t, "d05fc91b")

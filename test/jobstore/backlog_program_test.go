@@ -155,6 +155,12 @@ func TestLimitsWithRelease080(t *testing.T) {
 	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "79118bfc"), "magne-actors"))
 }
 
+func TestLimitsWithRelease090(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	testLimitsWithRelease(t, filepath.Join(instance.Release(t, "d05fc91b"), "magne-actors"))
+}
+
 func TestLimitsWithThePreviousRelease(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -10,7 +10,7 @@ import (
 )
 
 // PreviousRelease is the commit of the latest release, the only one that CI builds.
-const PreviousRelease = "d05fc91b"
+const PreviousRelease = "6bd45b73"
 
 // releaseBuild serializes the builds of releases. They share most of their dependencies, and with an
 // empty build cache, concurrent builds would each compile them.

@@ -8,7 +8,18 @@ import tempfile
 import unittest
 
 SDK_DIR = pathlib.Path(__file__).resolve().parents[1]
-RELEASES = ["fd6053c", "5559a8d", "080e6e7c", "bce2d074", "9c790561", "deda26ec", "4fb3c83a", "79118bfc", "d05fc91b"]
+RELEASES = [
+    "fd6053c",
+    "5559a8d",
+    "080e6e7c",
+    "bce2d074",
+    "9c790561",
+    "deda26ec",
+    "4fb3c83a",
+    "79118bfc",
+    "d05fc91b",
+    "6bd45b73",
+]
 
 CHECK = """
 import magne_worker as installed
