@@ -84,7 +84,9 @@ func (c *change) forRecord(v ruling) *change {
 	}
 	endedOtherwise := r.State.Final() && r.State != o.State
 	keptForOthers := r.State == Cancelled && !r.awaitsCancellation() && r.until > r.now // see deletion.byID
-	if endedOtherwise || keptForOthers || !c.claim.endsRecord(v) {
+	// An instance that was cut off can write the end of a message after its redelivery has ended and was replayed.
+	replayedSince := r.awaitsReplay() && c.claim.job.Replayed.IsZero() && c.claim.deleted == nil
+	if endedOtherwise || keptForOthers || replayedSince || !c.claim.endsRecord(v) {
 		return nil
 	}
 	claim := &Claim{job: c.claim.job, key: r.key, id: noClaim, version: r.version + 1}
