@@ -179,21 +179,43 @@ func leaseArguments(all []jobrecord.Lease) []any {
 	return []any{encode(keys), encode(numbered)}
 }
 
-// ReleaseLeases frees messages whose jobs have not started.
+// ReleaseLeases frees messages whose jobs have not started. After an error, repeat it with the same elements, in which it
+// has set Released. The next lease of a message gets the same number, and only its later end tells it from this one.
 func (s runtime) ReleaseLeases(ctx context.Context, all []jobrecord.Lease) error {
-	return s.changeLeases(ctx, all, "retry = 0, claim = claim - 1")
+	if len(all) == 0 {
+		return nil
+	}
+	now, err := s.now(ctx)
+	if err != nil {
+		return err
+	}
+	byTime := map[int64][]jobrecord.Lease{}
+	for i := range all {
+		l := &all[i]
+		l.Released = cmp.Or(l.Released, now)
+		byTime[l.Released] = append(byTime[l.Released], *l)
+	}
+	for released, leases := range byTime {
+		err := s.writeOtherRows(ctx, false, statement{
+			sql:  "UPDATE magne_suspended SET retry = 0, claim = claim - 1 WHERE " + ownLeases + " AND retry + 0 <= $3 AND {unsynced}",
+			args: append(leaseArguments(leases), released+s.options.Lease.Milliseconds()),
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // RenewLeases extends the leases that nobody else has taken over.
 func (s runtime) RenewLeases(ctx context.Context, all []jobrecord.Lease) error {
-	return s.changeLeases(ctx, all, fmt.Sprint("retry = {now} + ", s.options.Lease.Milliseconds()))
-}
-
-func (s runtime) changeLeases(ctx context.Context, all []jobrecord.Lease, assignments string) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return s.writeOtherRows(ctx, false, statement{sql: "UPDATE magne_suspended SET " + assignments + " WHERE " + ownLeases + " AND {unsynced}", args: leaseArguments(all)})
+	return s.writeOtherRows(ctx, false, statement{
+		sql:  "UPDATE magne_suspended SET retry = {now} + CAST($3 AS BIGINT) WHERE " + ownLeases + " AND {unsynced}",
+		args: append(leaseArguments(all), s.options.Lease.Milliseconds()),
+	})
 }
 
 // StillWaiting returns the keys of the leases that are valid, and whose jobs have neither been deleted nor ended.

@@ -20,34 +20,76 @@ const (
   ORDER BY s.number DESC LIMIT 1), 0)`
 
 	insertStart = `INSERT INTO magne_start (scope, number, at, updated) SELECT $1, n.number, {now}, {now} + CAST($3 AS BIGINT)
-FROM ` + nextStart + ` WHERE ` + startWait + ` <= 0 AND {unsynced} ON CONFLICT DO NOTHING RETURNING number`
+FROM ` + nextStart + ` WHERE ` + startWait + ` <= 0 AND {unsynced} ON CONFLICT DO NOTHING RETURNING number, at`
 )
 
 func quotaScope(q jobrecord.Quota) string { return jobrecord.LimitHash(q.Throttle) + q.Key }
 
-// CountStart counts a start and returns its number, or else returns how long the quota is used up. A failure
-// begins an [Outage].
-func (s runtime) CountStart(ctx context.Context, q jobrecord.Quota) (number int64, wait time.Duration, err error) {
+// CountStart counts a start, or else returns how long the quota is used up. A failure begins an [Outage]. If the answer
+// to its INSERT is lost, that start counts although no job gets it.
+func (s runtime) CountStart(ctx context.Context, q jobrecord.Quota) (start jobrecord.Start, wait time.Duration, err error) {
 	args := []any{quotaScope(q), q.Starts, q.Period.Milliseconds()}
 	var millis int64
-	for err == nil && number == 0 && millis <= 0 {
+	for err == nil && start.Number == 0 && millis <= 0 {
 		err = twice(func() error {
-			return s.writeSingle(ctx, false, statement{insertStart, args, func(r *sql.Rows) error { return r.Scan(&number) }})
+			return s.writeSingle(ctx, false, statement{insertStart, args, func(r *sql.Rows) error { return r.Scan(&start.Number, &start.At) }})
 		})
-		if err == nil && number == 0 {
+		if err == nil && start.Number == 0 {
 			err = s.readSingle(ctx, statement{"SELECT " + startWait + " FROM " + nextStart, args, func(r *sql.Rows) error { return r.Scan(&millis) }})
 		}
 	}
 	if err != nil {
 		s.fail(ctx, err)
-		return 0, 0, fmt.Errorf("store: count a start of the throttle %s: %w", q.Throttle, err)
+		return jobrecord.Start{}, 0, fmt.Errorf("store: count a start of the throttle %s: %w", q.Throttle, err)
 	}
-	return number, time.Duration(millis) * time.Millisecond, nil
+	return start, time.Duration(millis) * time.Millisecond, nil
 }
 
-// RefundStart takes back a start whose job did not run.
-func (s runtime) RefundStart(ctx context.Context, q jobrecord.Quota, number int64) error {
-	return s.writeSingle(ctx, false, statement{sql: "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND {unsynced}", args: []any{quotaScope(q), number}})
+// refund is a start whose job did not run.
+type refund struct {
+	scope string
+	jobrecord.Start
+}
+
+func (r refund) identity() (string, int) { return fmt.Sprint(r.scope, " ", r.Number), 0 }
+
+// RefundStart takes back a start whose job did not run. It blocks for at most one statement. If that fails, an [Outage]
+// begins, and [Store.Run] writes the refund before the outage ends.
+func (s runtime) RefundStart(ctx context.Context, q jobrecord.Quota, start jobrecord.Start) {
+	r := refund{quotaScope(q), start}
+	var err error
+	if s.Outage() == nil {
+		if err = twice(func() error { return s.writeRefund(ctx, r) }); err == nil {
+			return
+		}
+	}
+	s.queue.refunds.add(r)
+	if err != nil {
+		s.fail(ctx, err)
+	}
+	s.queue.notify()
+}
+
+func (s *Store) writeRefund(ctx context.Context, r refund) error {
+	return s.writeSingle(ctx, false, statement{
+		sql:  "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND at = $3 AND {unsynced}",
+		args: []any{r.scope, r.Number, r.At},
+	})
+}
+
+// flushRefunds writes the refunds that RefundStart has left, or keeps them in their queue.
+func (s *Store) flushRefunds(ctx context.Context) (err error) {
+	for err == nil && !s.queue.refunds.empty() {
+		_, err = s.queue.refunds.commit(func(batch []refund) error {
+			for _, r := range batch {
+				if err := s.writeRefund(ctx, r); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return err
 }
 
 // ResetQuota forgets the starts of a throttle, and returns their number.

@@ -79,6 +79,8 @@ type Lease struct {
 	Key string
 	// Number is 1, plus the earlier leases that have expired.
 	Number int64
+	// Released is when the first attempt to release it began, in Unix milliseconds by the database's clock, or 0.
+	Released int64
 }
 
 // LeasedJob is a message that an instance has leased.
@@ -107,4 +109,10 @@ type Quota struct {
 	Throttle, Key string
 	Starts        int
 	Period        time.Duration
+}
+
+// Start identifies a start that the store has counted. Its number is used again after a refund.
+type Start struct {
+	Number int64 // 0 if nothing was counted
+	At     int64 // in Unix milliseconds by the database's clock
 }

@@ -167,9 +167,9 @@ func testContendedKeys(t *testing.T, url string, connections int) {
 			if decision == store.Run {
 				holders[i%keys].Add(1)
 			}
-			number, _, err := s.Runtime(private.Access{}).CountStart(t.Context(), jobrecord.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
+			start, _, err := s.Runtime(private.Access{}).CountStart(t.Context(), jobrecord.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
 			want(t, "the start's error", err, nil)
-			if number > 0 {
+			if start.Number > 0 {
 				starts[i%keys].Add(1)
 			}
 		})
