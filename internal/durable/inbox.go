@@ -150,12 +150,21 @@ func (in *Inbox) Requeued(t Taken) (r Row, isNew bool) {
 	return Row{Kind: KindInbox, Name: Pair(t.Name, id), Number: t.Number, Value: t.Value}, !in.seen[id] && !in.recorded()[id]
 }
 
-// maxKeys is how many keys of signals a job remembers across a restart.
-const maxKeys = 1000
+// maxRemembered is how many signals with a key a job remembers across a restart, and how many without one.
+const maxRemembered = 1000
 
 // Remembered returns the ids that the round after a restart must know as taken: those of this run, whose
-// rows still exist, and the latest earlier ones that were sent with a key. rows are those of NewInbox.
+// rows still exist, and the latest earlier ones. A signal without a key can arrive twice too, because its request
+// may be redelivered. rows are those of NewInbox.
 func (in *Inbox) Remembered(rows []Row) []string {
-	keyed := slices.DeleteFunc(TakenIDs(rows), func(id string) bool { return !HasKey(id) })
-	return append(keyed[max(0, len(keyed)-maxKeys):], in.taken...)
+	var keyed, others []string
+	for _, id := range TakenIDs(rows) {
+		if HasKey(id) {
+			keyed = append(keyed, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	latest := func(ids []string) []string { return ids[max(0, len(ids)-maxRemembered):] }
+	return slices.Concat(latest(keyed), latest(others), in.taken)
 }
