@@ -4,31 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 )
 
 // This file cancels jobs, and undoes that.
 
-// cancelRecords cancels the records with the keys in $1, at the time $3 or later. until becomes the due time plus
-// $2, the longest delay, which also keeps an instance of release 0.3.0 from deleting the record too early.
+// cancelRecords cancels the records in $1 that still have their versions, at the time $3 or later. until becomes the due
+// time plus $2, the longest delay, which also keeps an instance of release 0.3.0 from deleting the record too early.
 const cancelRecords = `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled, until)
-SELECT value->>0, 'cancelled', 1, 0, {now}, CASE WHEN CAST($3 AS BIGINT) > {now} THEN CAST($3 AS BIGINT) ELSE {now} END,
-  {now} + CAST($2 AS BIGINT) FROM {rows} WHERE true
+SELECT value->>0, 'cancelled', CAST(value->>1 AS BIGINT) + 1, 0, {now},
+  CASE WHEN CAST($3 AS BIGINT) > {now} THEN CAST($3 AS BIGINT) ELSE {now} END, {now} + CAST($2 AS BIGINT) FROM {rows} WHERE true
 ON CONFLICT (id) DO UPDATE SET cancelled = excluded.cancelled, version = j.version + 1,
   state = CASE WHEN j.state = 'running' THEN j.state ELSE 'cancelled' END,
   updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END,
   until = CASE WHEN j.state = 'running' THEN j.until
     WHEN j.until > excluded.updated AND j.task IS NOT NULL THEN j.until + CAST($2 AS BIGINT) ELSE excluded.until END
-WHERE (j.state IN ('running', 'waiting') OR j.updated < 0) AND COALESCE(j.cancelled, -1) < CAST($3 AS BIGINT)`
+WHERE j.version = excluded.version - 1 AND (j.state IN ('running', 'waiting') OR j.updated < 0) AND COALESCE(j.cancelled, -1) < CAST($3 AS BIGINT)`
 
-// cancelKeys cancels records, and the replacements up to a revision that wait for them.
-func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) error {
-	rows := make([][]string, len(keys))
-	for i, key := range keys {
-		rows[i] = []string{key}
+// cancelUnchanged cancels records, and the replacements up to a revision that wait for them. It leaves a record that has
+// changed since it was read, because that may describe a replay or another job.
+func (s *Store) cancelUnchanged(ctx context.Context, revision int64, records ...*row) error {
+	versions := map[string]int64{}
+	for _, r := range records {
+		versions[r.key] = r.version
 	}
-	write := s.singleOr(s.write, len(keys))
+	var rows [][]any
+	for _, key := range slices.Sorted(maps.Keys(versions)) { // instances that lock rows in the same order cannot deadlock
+		rows = append(rows, []any{key, versions[key]})
+	}
+	write := s.singleOr(s.write, len(rows))
 	return twice(func() error {
 		return write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
 	})
@@ -85,36 +91,38 @@ func (s *Store) cancelBatch(ctx context.Context, ids []string) (snapshot, error)
 		if began < 0 {
 			began = current.readAt()
 		}
-		keys := found.uncancelled(ids, began)
-		if len(keys) == 0 {
+		if answered, err := s.isAnswered(ctx); answered || err != nil {
+			return found, err
+		}
+		groups := found.uncancelled(ids, began)
+		if len(groups) == 0 {
 			return found, errors.Join(s.repeatCancellations(ctx, current, began), s.wakeCancelled(ctx, current))
 		}
-		for revision, group := range keys {
-			slices.Sort(group) // instances that lock rows in the same order cannot deadlock
-			if err := s.cancelKeys(ctx, revision, slices.Compact(group)...); err != nil {
+		for revision, records := range groups {
+			if err := s.cancelUnchanged(ctx, revision, records...); err != nil {
 				return nil, err
 			}
 		}
 	}
 }
 
-// uncancelled returns the keys of the records that still have to be cancelled, by the revision to pass to
-// cancelKeys. A revision is a time, so one statement serves all those up to began.
-func (found snapshot) uncancelled(ids []string, began int64) map[int64][]string {
-	keys := map[int64][]string{}
+// uncancelled returns the records that still have to be cancelled, by the revision to pass to
+// cancelUnchanged. A revision is a time, so one statement serves all those up to began.
+func (found snapshot) uncancelled(ids []string, began int64) map[int64][]*row {
+	groups := map[int64][]*row{}
 	for _, id := range ids {
 		current := found.current(id, "")
 		if len(current) == 0 {
-			keys[0] = append(keys[0], id)
+			groups[0] = append(groups[0], &row{key: id})
 		}
 		for _, r := range current {
 			if !r.State.Final() && r.cancelled < max(r.latestRevision, 1) {
 				revision := max(r.latestRevision, began)
-				keys[revision] = append(keys[revision], r.key)
+				groups[revision] = append(groups[revision], r)
 			}
 		}
 	}
-	return keys
+	return groups
 }
 
 // repeatCancellations moves earlier cancellations to the time began, so that they apply to a job that has been
@@ -189,7 +197,14 @@ func (s runtime) Restore(ctx context.Context, id, queue string) (restored bool, 
 		if r == nil {
 			return restored, nil
 		}
-		if err := s.restore(ctx, r); err != nil {
+		answered, err := s.isAnswered(ctx)
+		if answered {
+			return restored, nil
+		}
+		if err == nil {
+			err = s.restore(ctx, r)
+		}
+		if err != nil {
 			return false, fmt.Errorf("store: undo the cancellation of job %q: %w", id, err)
 		}
 		restored = true

@@ -181,7 +181,7 @@ func (found snapshot) current(id, queue string) (all []*row) {
 			case !r.continues():
 				all = append(all, r)
 			case len(found[r.next].visible()) == 0:
-				all = append(all, &row{Record: Record{ID: r.next, State: Waiting, Updated: r.Updated}, key: r.next})
+				all = append(all, found.nextStepOf(r))
 			case !slices.Contains(steps, r.next):
 				steps = append(steps, r.next)
 			}
@@ -191,6 +191,16 @@ func (found snapshot) current(id, queue string) (all []*row) {
 		return []*row{r}
 	}
 	return all
+}
+
+// nextStepOf returns a record for the step after r, which has not started. Its key may have an emptied record.
+func (found snapshot) nextStepOf(r *row) *row {
+	next := &row{Record: Record{ID: r.next, State: Waiting, Updated: r.Updated}, key: r.next}
+	if stored := found[r.next].find(func(other *row) bool { return other.key == r.next }); stored != nil {
+		next.version = stored.version
+		next.revision = stored.revision
+	}
+	return next
 }
 
 // summary returns the record that stands for all copies of a job: one that has not ended if there is

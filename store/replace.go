@@ -125,7 +125,7 @@ func (s *Store) confirmClaim(ctx context.Context, c *Claim, revision int64) (hel
 	case all.find(func(r *row) bool { return r.revision > revision }) != nil:
 		state = Dropped
 	case all.cancels(&c.job, revision):
-		if err := s.cancelKeys(ctx, revision, c.key); err != nil {
+		if err := s.cancelUnchanged(ctx, revision, &row{key: c.key, version: c.version}); err != nil {
 			return true, err
 		}
 		state = Waiting // which is written as Cancelled now

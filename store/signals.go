@@ -47,12 +47,15 @@ type signal struct {
 	name, id, value string
 }
 
-// signal continues until the current step of a chain has the signal, because a step may end meanwhile.
+// signal continues until the current step of a chain has the signal, because a step may end or be replaced meanwhile.
 func (s *Store) signal(ctx context.Context, id string, sig *signal) error {
+	if err := CheckID(id); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	for reached := map[string]bool{}; ; {
-		current, err := s.current(ctx, id, "")
+		_, current, err := s.handedOver(ctx, id)
 		switch outage := s.Outage(); {
 		case err != nil:
 			return err
@@ -67,18 +70,21 @@ func (s *Store) signal(ctx context.Context, id string, sig *signal) error {
 		if len(current) == 0 {
 			return nil
 		}
+		if answered, err := s.isAnswered(ctx); answered || err != nil {
+			return err
+		}
 		for _, r := range current {
-			reached[r.key] = true
-			if err := s.signalRecord(ctx, r, sig); err != nil {
+			if reached[r.key], err = s.signalRecord(ctx, r, sig); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-func (s *Store) signalRecord(ctx context.Context, r *row, sig *signal) error {
+// signalRecord writes nothing if the record has passed to another job since it was read.
+func (s *Store) signalRecord(ctx context.Context, r *row, sig *signal) (written bool, err error) {
 	var isDurable, hasSteps bool
-	err := s.read(ctx, statement{
+	err = s.read(ctx, statement{
 		`SELECT COUNT(CASE WHEN name LIKE 'round:%' THEN 1 END) > 0,
 		  COUNT(CASE WHEN name NOT LIKE 'inbox:%' AND name NOT LIKE 'hook:%' AND (name NOT LIKE 'signal:%' OR claim IS NOT NULL) THEN 1 END) > 0
 		FROM magne_step WHERE job = $1 AND ` + notReplaced,
@@ -94,56 +100,61 @@ func (s *Store) signalRecord(ctx context.Context, r *row, sig *signal) error {
 		keys = []StepKey{first}
 	}
 	if err == nil && r.State == Failed && r.Error != nil && r.Error.Kind == "StepError" {
-		err = s.replaceRefused(ctx, r.key, sig)
+		err = s.replaceRefused(ctx, r, sig)
 	}
 	var u usage
 	if err == nil {
 		u, err = s.usageOf(ctx, r.key, keys[0])
 	}
 	if err := cmp.Or(err, u.checkRoom(sig.value)); err != nil {
-		return err
+		return false, err
 	}
 	if r.Queue == "" {
-		if err := s.keepForSignal(ctx, r.key, sig); err != nil {
-			return err
+		if err := s.keepForSignal(ctx, r, sig); err != nil {
+			return false, err
 		}
 	}
-	values := []*stepValue{{key: r.key, name: keys[0].column(), value: sig.value, wakes: true}}
+	values := []*stepValue{{key: r.key, receiver: r, name: keys[0].column(), value: sig.value, wakes: true}}
 	if keys[0] == queued {
 		values[0].number = max(u.last, 0) + 1
 		values[0].expires = sig.Expires
 	}
 	if len(keys) > 1 {
-		values = append(values, &stepValue{key: r.key, name: first.column(), number: durable.Copy, value: sig.value, wakes: true})
+		values = append(values, &stepValue{key: r.key, receiver: r, name: first.column(), number: durable.Copy, value: sig.value, wakes: true})
 	}
-	return s.putAndWait(ctx, values...)
+	if err := s.putAndWait(ctx, values...); err != nil {
+		return false, err
+	}
+	return values[0].written, nil
 }
 
 // keepForSignal gives an id a record, and keeps that until the signal expires. Without a limit it is kept as
 // long as a cancellation, because the job's message may be delayed.
-func (s *Store) keepForSignal(ctx context.Context, key string, sig *signal) error {
+func (s *Store) keepForSignal(ctx context.Context, r *row, sig *signal) error {
 	return s.writeSingle(ctx, true, statement{
 		sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, until)
 		VALUES ($1, 'waiting', 1, 0, {now}, {now} + CAST($2 AS BIGINT))
 		ON CONFLICT (id) DO UPDATE SET state = 'waiting', until = excluded.until, updated = excluded.updated
-		WHERE j.updated < 0 OR (j.state = 'waiting' AND j.queue IS NULL AND j.task IS NULL AND j.until < excluded.until)`,
-		args: []any{key, cmp.Or(sig.Expires, longestDelay).Milliseconds()},
+		WHERE j.updated < 0 AND j.version = $3 OR (j.state = 'waiting' AND j.queue IS NULL AND j.task IS NULL AND j.until < excluded.until)`,
+		args: []any{r.key, cmp.Or(sig.Expires, longestDelay).Milliseconds(), r.version},
 	})
 }
 
-// replaceRefused makes room for a signal in a dead letter whose task may have refused an earlier value.
-func (s *Store) replaceRefused(ctx context.Context, key string, sig *signal) error {
+// replaceRefused makes room for a signal in a dead letter whose task may have refused an earlier value. It changes
+// nothing after a replay, and no signal that has arrived since the record was read.
+func (s *Store) replaceRefused(ctx context.Context, r *row, sig *signal) error {
+	const unchanged = " WHERE job = $1 AND (SELECT version FROM magne_job WHERE id = $1) = $2 AND at <= $3"
 	err := s.writeSingle(ctx, true, statement{
-		sql:  "UPDATE magne_step SET value = $3 WHERE job = $1 AND name = $2 AND value <> ''",
-		args: []any{key, StepKey{sig.name, StepSignal}.column(), sig.value},
+		sql:  "UPDATE magne_step SET value = $5, at = {now}" + unchanged + " AND name = $4 AND value <> ''",
+		args: []any{r.key, r.version, r.now, StepKey{sig.name, StepSignal}.column(), sig.value},
 	})
 	if err != nil {
 		return err
 	}
 	prefix := StepKey{durable.Pair(sig.name, ""), durable.KindInbox}.column()
 	return s.writeSingle(ctx, true, statement{
-		sql:  "DELETE FROM magne_step WHERE job = $1 AND number = $2 AND name > $3 AND name < $4",
-		args: []any{key, durable.Rejected, prefix, prefix + "~"},
+		sql:  "DELETE FROM magne_step" + unchanged + " AND number = $4 AND name > $5 AND name < $6",
+		args: []any{r.key, r.version, r.now, durable.Rejected, prefix, prefix + "~"},
 	})
 }
 
@@ -158,7 +169,7 @@ func (s runtime) MarkSignals(ctx context.Context, c *Claim, signals []durable.Ro
 		number = fmt.Sprint(durable.Rejected)
 	}
 	return s.writeSingle(ctx, false, statement{
-		sql:  "UPDATE magne_step SET claim = $3, number = " + number + " WHERE job = $2 AND name {among} AND {unsynced}",
+		sql:  "UPDATE magne_step SET claim = $3, number = " + number + " WHERE job = $2 AND name {among} AND " + hasClaim + " AND {unsynced}",
 		args: []any{columnsOf(signals), c.key, c.id},
 	})
 }
@@ -186,13 +197,15 @@ func (s runtime) AdoptSignals(ctx context.Context, c *Claim, earlier []string) (
 	if err != nil || len(signals) == 0 {
 		return rows, true, err
 	}
+	const stillClaimed = " AND (SELECT claim FROM magne_job WHERE id = $3) = $4 AND at <= $5"
+	args := []any{encode(keys), columnsOf(signals), c.key, c.id, newestOf(signals)}
 	err = s.writeSingle(ctx, true, statement{
 		sql: `INSERT INTO magne_step (job, name, number, at, due, value)
-		SELECT CAST($3 AS TEXT), name, number, at, due, value FROM magne_step WHERE job {among} AND name {among2} ON CONFLICT DO NOTHING`,
-		args: []any{encode(keys), columnsOf(signals), c.key},
+		SELECT CAST($3 AS TEXT), name, number, at, due, value FROM magne_step WHERE job {among} AND name {among2}` + stillClaimed + ` ON CONFLICT DO NOTHING`,
+		args: args,
 	})
 	if err == nil {
-		err = s.writeSingle(ctx, true, statement{sql: "DELETE FROM magne_step WHERE job {among} AND name {among2}", args: []any{encode(keys), columnsOf(signals)}})
+		err = s.writeSingle(ctx, true, statement{sql: "DELETE FROM magne_step WHERE job {among} AND name {among2}" + stillClaimed, args: args})
 	}
 	return rows, true, err
 }

@@ -115,7 +115,7 @@ func (s *Store) LoadSteps(ctx context.Context, c *Claim) ([]Step, error) {
 	return stepsOf(rows, now), err
 }
 
-// ErrClaimLost is the error of [Store.RecordStep] if another attempt has taken over the job.
+// ErrClaimLost is the error of [Store.RecordStep] if another attempt has taken over the job. Nothing is recorded then.
 var ErrClaimLost = errors.New("another worker has claimed the job")
 
 // RecordStep records the value of a step unless it has one, and returns the value that it has now. The
@@ -174,6 +174,7 @@ func (s *Store) memberValue(m Membership, r *Record) *stepValue {
 	}
 	reported := Record{ID: r.ID, State: r.State, Task: r.Task, Queue: r.Queue, Attempt: r.Attempt, Result: r.Result, Error: r.Error}
 	v := &stepValue{key: clean(m.Parent, 2*MaxID), name: StepKey{clean(m.Name, MaxID), StepMember}.column(), value: encode(reported), wakes: true}
+	v.gather = StepKey{clean(m.Name[:max(strings.LastIndex(m.Name, "/"), 0)], MaxID), StepGather}.column()
 	if len(r.Result) > smallResult {
 		v.withoutResult = encode(withoutResult(reported))
 	}

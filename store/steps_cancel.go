@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -51,7 +52,7 @@ func (s *Store) cancelMembers(ctx context.Context, parents []string) error {
 			return err
 		}
 		for batch := range slices.Chunk(members, batchRows) {
-			if err := s.cancelKeys(ctx, 0, batch...); err != nil {
+			if err := s.cancelKeys(ctx, batch); err != nil {
 				return err
 			}
 			if err := s.wake(ctx, batch); err != nil {
@@ -61,6 +62,28 @@ func (s *Store) cancelMembers(ctx context.Context, parents []string) error {
 		parents = members
 	}
 	return nil
+}
+
+// cancelKeys cancels the jobs with these keys that have not ended.
+func (s *Store) cancelKeys(ctx context.Context, keys []string) error {
+	for {
+		found, err := s.recordsByKey(ctx, keys)
+		if err != nil {
+			return err
+		}
+		var records []*row
+		for _, key := range keys {
+			if r := cmp.Or(found[key], &row{key: key}); !r.State.Final() && !r.CancelRequested {
+				records = append(records, r)
+			}
+		}
+		if len(records) == 0 {
+			return nil
+		}
+		if err := s.cancelUnchanged(ctx, 0, records...); err != nil {
+			return err
+		}
+	}
 }
 
 // unfinishedMembers returns the sorted ids of the members that have not reported to their durable parents.

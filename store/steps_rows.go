@@ -1,9 +1,11 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -76,7 +78,8 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 	case c.version == 1 && c.job.Previous == "": // the claim has created the record
 		return nil, 0, nil
 	}
-	timeouts := "UPDATE magne_step SET value = '', at = due WHERE job = $1 AND value IS NULL AND due <= {now} AND name NOT LIKE 'wait:%' AND {unsynced}"
+	timeouts := "UPDATE magne_step SET value = '', at = due WHERE job = $1 AND value IS NULL AND due <= {now} AND name NOT LIKE 'wait:%' AND {unsynced}" +
+		" AND (SELECT claim FROM magne_job WHERE id = $1) = $2"
 	if ordered {
 		timeouts += " AND " + notAmongBranches
 	}
@@ -84,11 +87,14 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 		return r.Open && r.Due <= now && r.Kind != durable.KindWait && r.Kind != string(StepSleep)
 	}
 	for {
-		err = s.writeSingle(ctx, false, statement{sql: timeouts, args: []any{c.key}})
+		err = s.writeSingle(ctx, false, statement{sql: timeouts, args: []any{c.key, c.id}})
 		if err == nil {
 			all, now, err = s.readRows(ctx, "value", "job = $1 AND "+notReplaced, c.key)
 		}
 		if err != nil || !slices.ContainsFunc(all, isDue) {
+			break
+		}
+		if err = s.CheckClaim(ctx, c); err != nil {
 			break
 		}
 	}
@@ -96,6 +102,17 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 		return nil, 0, fmt.Errorf("store: read the steps of job %q: %w", c.job.ID, err)
 	}
 	return all, now, nil
+}
+
+// CheckClaim returns [ErrClaimLost] if the job's record no longer has the claim.
+func (s runtime) CheckClaim(ctx context.Context, c *Claim) error {
+	lost := ErrClaimLost
+	err := s.readSingle(ctx, statement{
+		"SELECT 1 FROM magne_job WHERE id = $1 AND claim = $2",
+		[]any{c.key, c.id},
+		func(*sql.Rows) error { lost = nil; return nil },
+	})
+	return cmp.Or(err, lost)
 }
 
 // Arrivals returns the database's time, and rows that include the signals which MarkSignals has not marked for c,
@@ -113,13 +130,13 @@ func (s runtime) Arrivals(ctx context.Context, c *Claim, members []durable.Row) 
 func (s runtime) RecordRows(ctx context.Context, c *Claim, rows []durable.Row) error {
 	values := make([]*stepValue, len(rows))
 	for i, r := range rows {
-		values[i] = &stepValue{key: c.key, name: columnOf(r), number: r.Number, checksum: r.Checksum, value: string(r.Value)}
+		values[i] = &stepValue{key: c.key, claim: c.id, name: columnOf(r), number: r.Number, checksum: r.Checksum, value: string(r.Value)}
 	}
 	if err := s.putAndWait(ctx, values...); err != nil {
 		return err
 	}
 	for i, v := range values {
-		if v.holder != c.id {
+		if !v.written {
 			return ErrClaimLost
 		}
 		if v.cancelled {
@@ -133,15 +150,27 @@ func (s runtime) RecordRows(ctx context.Context, c *Claim, rows []durable.Row) e
 	return nil
 }
 
-// DeleteRows deletes rows of a claimed job in one transaction.
+// hasClaim is the condition that the record with the key $2 has the claim $3.
+const hasClaim = "(SELECT claim FROM magne_job WHERE id = $2) = $3"
+
+// DeleteRows deletes rows of a claimed job in one transaction. It spares rows that are newer than all of these, because
+// after a restart or a replay the run writes rows with the same names.
 func (s runtime) DeleteRows(ctx context.Context, c *Claim, rows []durable.Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	return s.writeSingle(ctx, false, statement{
-		sql:  "DELETE FROM magne_step WHERE job = $2 AND name {among} AND (SELECT claim FROM magne_job WHERE id = $2) = $3 AND {unsynced}",
-		args: []any{columnsOf(rows), c.key, c.id},
+		sql:  "DELETE FROM magne_step WHERE job = $2 AND name {among} AND at <= $4 AND " + hasClaim + " AND {unsynced}",
+		args: []any{columnsOf(rows), c.key, c.id, newestOf(rows)},
 	})
+}
+
+// newestOf returns the latest time of the rows. A row that was not read has no time, and counts as later than any.
+func newestOf(rows []durable.Row) (newest int64) {
+	for _, r := range rows {
+		newest = max(newest, cmp.Or(r.At, math.MaxInt64))
+	}
+	return newest
 }
 
 // SentAgain reports whether the claim has taken over the record of a dead letter.
@@ -157,7 +186,7 @@ func (s runtime) SuspendWith(c *Claim, u Suspension, rows []durable.Row, failure
 		}
 	}
 	for _, r := range rows {
-		s.queueValues(&stepValue{key: c.key, name: columnOf(r), number: r.Number, value: string(r.Value), done: written})
+		s.queueValues(&stepValue{key: c.key, claim: c.id, name: columnOf(r), number: r.Number, value: string(r.Value), done: written})
 	}
 	written()
 }

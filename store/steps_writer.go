@@ -5,13 +5,15 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
-// This file writes the values of steps and the suspended jobs in batches. Each statement is safe to repeat.
+// This file writes the values of steps and the suspended jobs in batches. A repeated or late copy of a statement
+// changes nothing, except as putSuspended says.
 
 // stepValue is one pending write of a step.
 type stepValue struct {
@@ -24,10 +26,15 @@ type stepValue struct {
 
 	withoutResult string // replaces the value of a member if its parent has no room for that
 
-	// The write replaces value with the recorded one, and sets the other fields from the job's record.
+	// At most one of these says what the value is meant for. The name of a failure hook's row has a revision.
+	claim    int64  // of the run that records it
+	receiver *row   // of a signal, as it was read
+	gather   string // of a member: the name of that row
+
+	// The write replaces value with the recorded one, and sets the other fields.
 	value     string
-	holder    int64 // the claim that has the job
-	cancelled bool
+	written   bool
+	cancelled bool // the job's record has a cancellation
 }
 
 func (v *stepValue) identity() (string, int) { return v.key + "\x00" + v.name, len(v.value) }
@@ -90,20 +97,61 @@ func (q *batchQueue[T]) commit(write func([]T) error) ([]T, error) {
 	return batch, nil
 }
 
-// putValues keeps the first value of each step. It also records the value of an attempt that has lost
-// its claim, because that step has run. A job without a record gets no value. An open wait gets the number of
+// putValues keeps the first value of each step. A job without a record gets no value. An open wait gets the number of
 // its end in place of its due time; see durable.Order.
 const putValues = `INSERT INTO magne_step (job, name, number, at, due, value, claim)
 SELECT r.job, r.name, r.number, {now}, {now} + r.expires, r.text, r.checksum
 FROM (SELECT value->>0 AS job, value->>1 AS name, CAST(value->>2 AS INTEGER) AS number, value->>3 AS text,
-  CAST(value->>4 AS BIGINT) AS expires, CAST(value->>5 AS BIGINT) AS checksum FROM {rows}) AS r
-WHERE (SELECT 1 FROM magne_job WHERE id = r.job) IS NOT NULL
+  CAST(value->>4 AS BIGINT) AS expires, CAST(value->>5 AS BIGINT) AS checksum, CAST(value->>6 AS BIGINT) AS claim{otherColumns} FROM {rows}) AS r
+WHERE (SELECT 1 FROM magne_job j WHERE j.id = r.job AND CASE
+  WHEN r.claim IS NOT NULL THEN ` + hasClaimOfRun + `{otherCases} END) IS NOT NULL
 ON CONFLICT (job, name) DO UPDATE SET value = COALESCE(magne_step.value, excluded.value),
   at = CASE WHEN magne_step.value IS NULL THEN excluded.at ELSE magne_step.at END,
   number = CASE WHEN magne_step.value IS NULL AND excluded.number > 0 THEN excluded.number ELSE magne_step.number END,
   due = CASE WHEN magne_step.value IS NULL AND excluded.number > 0 THEN NULL ELSE magne_step.due END
-RETURNING job, name, value, (SELECT j.claim FROM magne_job j WHERE j.id = magne_step.job),
-  (SELECT j.cancelled FROM magne_job j WHERE j.id = magne_step.job) IS NOT NULL`
+RETURNING job, name, value, (SELECT j.cancelled FROM magne_job j WHERE j.id = magne_step.job) IS NOT NULL`
+
+const (
+	// A run that has lost its claim records nothing, because the name may belong to a later round or another job by
+	// then. A step that has outlasted its job's timeout is recorded until the next attempt claims the job. A dead
+	// letter gets no wait, because the run may have deleted that row to refuse its signal.
+	hasClaimOfRun = `j.claim = r.claim AND (j.state IN ('running', 'waiting') OR j.state <> 'done' AND r.name NOT LIKE 'wait:%')`
+
+	// These are for signals and members. Most batches have neither, and are planned faster without them.
+	otherColumns = `, CAST(value->>7 AS BIGINT) AS revision, CAST(value->>8 AS BIGINT) AS digest, value->>9 AS gather`
+	otherCases   = `
+  WHEN r.revision IS NOT NULL THEN {revision} = r.revision AND (r.digest IS NULL OR j.digest = r.digest) AND j.state <> 'done' AND j.updated >= 0
+  WHEN r.gather IS NOT NULL THEN (SELECT 1 FROM magne_step g WHERE g.job = r.job AND g.name IN (r.gather, r.name) LIMIT 1) IS NOT NULL
+  ELSE true`
+)
+
+// valuesStatement completes putValues for a batch.
+func (s *Store) valuesStatement(batch []*stepValue) string {
+	var columns, cases string
+	if slices.ContainsFunc(batch, func(v *stepValue) bool { return v.claim == noClaim }) {
+		revision := "0"
+		if s.has(jobschema.Revisions) {
+			revision = "COALESCE(j.revision, 0)"
+		}
+		columns = otherColumns
+		cases = strings.Replace(otherCases, "{revision}", revision, 1)
+	}
+	text := strings.Replace(putValues, "{otherColumns}", columns, 1)
+	return strings.Replace(text, "{otherCases}", cases, 1)
+}
+
+// columns returns the values of v for putValues.
+func (v *stepValue) columns() []any {
+	expires := (v.expires + time.Millisecond - 1).Milliseconds()
+	all := []any{v.key, v.name, v.number, v.value, null(expires), null(v.checksum), null(v.claim)}
+	switch {
+	case v.receiver != nil:
+		return append(all, v.receiver.revision, null(v.receiver.digest))
+	case v.gather != "":
+		return append(all, nil, nil, v.gather)
+	}
+	return all
+}
 
 func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 	if err := s.limitMembers(ctx, batch); err != nil {
@@ -113,18 +161,18 @@ func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 	var waking []string
 	byRow := make(map[[2]string]*stepValue, len(batch))
 	for _, v := range batch {
-		rows = append(rows, []any{v.key, v.name, v.number, v.value, null((v.expires + time.Millisecond - 1).Milliseconds()), null(v.checksum)})
+		rows = append(rows, v.columns())
 		byRow[[2]string{v.key, v.name}] = v
 		if v.wakes {
 			waking = append(waking, v.key)
 		}
 	}
-	err := s.writeOtherRows(ctx, true, statement{putValues, []any{encode(rows)}, func(r *sql.Rows) error {
+	err := s.writeOtherRows(ctx, true, statement{s.valuesStatement(batch), []any{encode(rows)}, func(r *sql.Rows) error {
 		var got stepValue
-		err := r.Scan(&got.key, &got.name, &got.value, &got.holder, &got.cancelled)
+		err := r.Scan(&got.key, &got.name, &got.value, &got.cancelled)
 		if v := byRow[[2]string{got.key, got.name}]; v != nil && err == nil {
 			v.value = got.value
-			v.holder = got.holder
+			v.written = true
 			v.cancelled = got.cancelled
 		}
 		return err
@@ -147,15 +195,19 @@ WHERE {unsynced} AND ` + stillSuspended + `
 ON CONFLICT (job, name) DO UPDATE SET claim = excluded.claim,
   number = CASE WHEN magne_step.number > 0 THEN magne_step.number ELSE excluded.number END`
 
-// putSuspended stores the messages. Each is due with the first timeout of its waits, or now if they
-// have all ended.
-const putSuspended = `INSERT INTO magne_suspended (job, claim, queue, kind, due, retry, message)
-SELECT r.job, r.claim, r.queue, r.kind,
-  COALESCE((SELECT MIN(w.due) FROM magne_step w WHERE w.job = r.job AND w.claim = r.claim AND w.value IS NULL), {now}), 0, r.message
-FROM (SELECT value->>0 AS job, CAST(value->>1 AS BIGINT) AS claim, value->>2 AS queue, value->>3 AS kind, value->>4 AS message FROM {rows}) AS r
-WHERE ` + stillSuspended + `
+// putSuspended stores the messages. Each is due with the first timeout of its waits, or now if its job may continue.
+//
+// A late copy leaves a row of its own claim as it is. If that row has been published and deleted, and no run has claimed
+// the job yet, the copy is due at once. The job then has a duplicate message, as after a crash during its resumption.
+const putSuspended = `INSERT INTO magne_suspended AS s (job, claim, queue, kind, due, retry, message)
+SELECT u.job, u.claim, u.queue, u.kind, CASE WHEN ` + mayContinue + ` THEN {now}
+  ELSE (SELECT MIN(w.due) FROM magne_step w WHERE w.job = u.job AND w.claim = u.claim AND w.value IS NULL) END, 0, u.message
+FROM (SELECT r.* FROM (
+  SELECT value->>0 AS job, CAST(value->>1 AS BIGINT) AS claim, value->>2 AS queue, value->>3 AS kind, value->>4 AS message FROM {rows}) AS r
+  WHERE ` + stillSuspended + `) AS u WHERE true
 ON CONFLICT (job) DO UPDATE SET claim = excluded.claim, queue = excluded.queue, kind = excluded.kind,
-  due = excluded.due, retry = 0, message = excluded.message
+  due = CASE WHEN s.claim = excluded.claim THEN s.due ELSE excluded.due END,
+  retry = CASE WHEN s.claim = excluded.claim THEN s.retry ELSE 0 END, message = excluded.message
 RETURNING job`
 
 // writeSuspended ends with a wake, because a signal, a member or a cancellation that was written at the
@@ -194,18 +246,20 @@ func (s *Store) writeSuspended(ctx context.Context, batch []*suspending) error {
 	return nil
 }
 
-// wakeSuspended makes a suspended job due if it is cancelled, or if all its waits have ended. A durable job
-// is also due if it waits for signals and has one that its last run has not seen, or if all members of one
-// gather have ended. Those members have the same number. + 0 keeps the planners on the primary key.
-const wakeSuspended = `UPDATE magne_suspended AS u SET due = {now} WHERE job {among} AND due + 0 > {now} AND (
+// mayContinue is the condition that the suspended job u is cancelled, or that all its waits have ended. A durable job
+// also continues if it waits for signals and has one that its last run has not seen, or if all members of one
+// gather have ended. Those members have the same number.
+const mayContinue = `(
   (SELECT j.state FROM magne_job j WHERE j.id = u.job) = 'cancelled' OR
   (SELECT 1 FROM magne_step w WHERE w.job = u.job AND w.claim = u.claim AND w.value IS NULL LIMIT 1) IS NULL OR
   (SELECT 1 FROM magne_step w WHERE w.job = u.job AND w.name > 'round:' AND w.name < 'round;' LIMIT 1) IS NOT NULL AND (
     (SELECT 1 FROM magne_step w WHERE w.job = u.job AND w.name > 'inbox:' AND w.name < 'inbox;' AND COALESCE(w.claim, 0) <> u.claim LIMIT 1) IS NOT NULL AND
     (SELECT 1 FROM magne_step w WHERE w.job = u.job AND w.name > 'wait:' AND w.name < 'wait;' AND w.claim = u.claim AND w.value IS NULL LIMIT 1) IS NOT NULL OR
     (SELECT 1 FROM magne_step w WHERE w.job = u.job AND w.name > 'member:' AND w.name < 'member;' AND w.claim = u.claim
-      GROUP BY w.number HAVING COUNT(w.value) = COUNT(*) LIMIT 1) IS NOT NULL))
-RETURNING 1`
+      GROUP BY w.number HAVING COUNT(w.value) = COUNT(*) LIMIT 1) IS NOT NULL))`
+
+// wakeSuspended makes the jobs due that may continue. + 0 keeps the planners on the primary key.
+const wakeSuspended = `UPDATE magne_suspended AS u SET due = {now} WHERE job {among} AND due + 0 > {now} AND ` + mayContinue + ` RETURNING 1`
 
 func (s *Store) wake(ctx context.Context, keys []string) error {
 	return s.wakeWith(ctx, s.singleOr(s.writeOtherRows, len(keys)), keys)

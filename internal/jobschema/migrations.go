@@ -73,7 +73,8 @@ func All() []Migration {
 //
 // In magne_key, job and claim identify the latest attempt that held a unique key. covered is the
 // start of the latest earlier attempt that succeeded. The row with the key revision:ID instead has the last
-// revision that a sender got for that id in covered, and the queue of its job in job.
+// revision that a sender got for that id in covered, and the queue of its job in job. A row whose key begins
+// with request: says that a request has been answered; see store/answered.go.
 const recordTables = `CREATE TABLE IF NOT EXISTS magne_job (
   id TEXT{collate} PRIMARY KEY, state TEXT NOT NULL, version BIGINT NOT NULL, claim BIGINT NOT NULL,
   queue TEXT, task TEXT, digest BIGINT, attempt INTEGER, node TEXT, next TEXT,

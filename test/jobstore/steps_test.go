@@ -392,7 +392,7 @@ func testStepAfterLostClaim(t *testing.T, db *sql.DB) {
 	if _, err := s.RecordStep(ctx, old, k, 1, []byte("1")); !errors.Is(err, store.ErrClaimLost) {
 		t.Errorf("got %v, want ErrClaimLost", err)
 	}
-	want(t, "the value of the step that has run first", string(must(s.RecordStep(ctx, current, k, 1, []byte("2")))(t)), "1")
+	want(t, "the value of the attempt with the claim", string(must(s.RecordStep(ctx, current, k, 1, []byte("2")))(t)), "2")
 	want(t, "the old attempt suspends the job", storetest.Suspend(s, old, store.StepSleep, "s", 0), false)
 	want(t, "suspended jobs", storetest.CountRows(t, db, "magne_suspended"), 0)
 }

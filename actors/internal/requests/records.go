@@ -24,8 +24,12 @@ func (h *handlers) status(ctx context.Context, r request) (store.Record, error) 
 	return found, err
 }
 
-func (h *handlers) cancel(ctx context.Context, r request) (store.Record, error) {
-	return h.Store.Cancel(ctx, r.id)
+func (h *handlers) cancel(ctx context.Context, r request) (found store.Record, err error) {
+	err = h.once(ctx, task.Current(ctx), func(ctx context.Context) (err error) {
+		found, err = h.Store.Cancel(ctx, r.id)
+		return err
+	})
+	return found, err
 }
 
 func (h *handlers) wait(ctx context.Context, r request) (store.Record, error) {
@@ -52,7 +56,12 @@ func (h *handlers) signal(ctx context.Context, m *task.Message) error {
 		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s are key, a string, and expires, in seconds", store.ErrInvalid, store.TaskSignal))
 	}
 	expires := time.Duration(max(min(options.Expires, 1e9), -1) * float64(time.Second))
-	found, err := h.Store.Signal(durable.WithSignalOptions(ctx, durable.SignalOptions{Key: options.Key, Request: m.ID, Expires: expires}), id, name, value)
+	var found store.Record
+	err := h.once(ctx, m, func(ctx context.Context) (err error) {
+		ctx = durable.WithSignalOptions(ctx, durable.SignalOptions{Key: options.Key, Request: m.ID, Expires: expires})
+		found, err = h.Store.Signal(ctx, id, name, value)
+		return err
+	})
 	found.Args = ""
 	found.Steps = nil
 	return respond(ctx, found, err)

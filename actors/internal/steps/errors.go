@@ -55,7 +55,7 @@ func untilAnswered(ctx context.Context, f func() error) error {
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, longestPause) {
 		err := f()
 		pendingTooLong := errors.Is(err, errOutcomePending) && time.Since(began) > outcomeWait
-		if err == nil || errors.Is(err, store.ErrNoStepTables) || pendingTooLong {
+		if err == nil || errors.Is(err, store.ErrNoStepTables) || errors.Is(err, store.ErrClaimLost) || pendingTooLong {
 			return err
 		}
 		select {
@@ -64,4 +64,18 @@ func untilAnswered(ctx context.Context, f func() error) error {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}
+}
+
+// whileClaimed is like untilAnswered. After a failure it also checks the claim, because the lease may have ended
+// meanwhile, and another run may have recorded steps that this one would repeat.
+func (s *Run) whileClaimed(f func() error) error {
+	failed := false
+	return untilAnswered(s.job, func() error {
+		err := f()
+		if err == nil && failed {
+			return s.store.CheckClaim(s.job, s.claim)
+		}
+		failed = err != nil
+		return err
+	})
 }

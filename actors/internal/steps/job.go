@@ -62,6 +62,7 @@ type Judgement struct {
 type Store interface {
 	Cancelled(*store.Claim) bool
 	CheckStepValue(json.RawMessage) error
+	CheckClaim(context.Context, *store.Claim) error
 	LoadForRun(ctx context.Context, c *store.Claim, ordered bool) (all []durable.Row, now int64, err error)
 	Arrivals(ctx context.Context, c *store.Claim, members []durable.Row) (all []durable.Row, now int64, err error)
 	RecordRows(context.Context, *store.Claim, []durable.Row) error

@@ -36,6 +36,8 @@ type memoryStore struct {
 
 func (m *memoryStore) Cancelled(*store.Claim) bool { return m.cancelled.Load() }
 
+func (m *memoryStore) CheckClaim(context.Context, *store.Claim) error { return m.refusal }
+
 func (m *memoryStore) CheckStepValue(value json.RawMessage) error {
 	if len(value) > 1<<20 {
 		return store.ErrInvalid

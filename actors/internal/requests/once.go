@@ -1,0 +1,31 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file keeps a copy of an answered request from changing a later job with the same id. The requests that
+// name a revision, a version or a time do not need it.
+
+// keyBytes is the length of the hash that identifies a request.
+const keyBytes = 16
+
+// once calls change with a context in which the store changes no job after a copy of m has been answered.
+func (h *handlers) once(ctx context.Context, m *task.Message, change func(context.Context) error) error {
+	if m.ID == "" { // nothing tells its copies from other requests
+		return change(ctx)
+	}
+	content := fmt.Sprintf("%q %q %q %q", m.ID, m.Name, m.Args, m.Kwargs)
+	r := jobrecord.Request{Key: durable.Hash(content, keyBytes), Redelivered: m.Redelivered, Received: time.Now()}
+	if err := change(jobrecord.WithRequest(ctx, r)); err != nil {
+		return err
+	}
+	return h.Store.Runtime(private.Access{}).NoteAnswered(ctx, r)
+}
