@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -80,7 +81,7 @@ func benchAppend(b *testing.B, o Options, size int) {
 
 // BenchmarkAppendParallel is the cost of Append itself, several at once.
 func BenchmarkAppendParallel(b *testing.B) {
-	s, _ := open(b, Options{Dir: "d", Interval: time.Hour, fs: nullFS{newPowerFS()}})
+	s, _ := open(b, Options{Dir: "d", Interval: time.Hour, FS: nullFS{simdisk.New()}})
 	b.ReportAllocs()
 	b.RunParallel(func(p *testing.PB) {
 		m := benchRecord()
@@ -217,14 +218,14 @@ func TestMemory(t *testing.T) {
 }
 
 // nullFS writes to nowhere.
-type nullFS struct{ *powerFS }
+type nullFS struct{ *simdisk.Disk }
 
 type nullFile struct{ file }
 
-func (f nullFS) open(name string, flag int) (file, error) {
-	inner, err := f.powerFS.open(name, flag)
+func (f nullFS) Open(name string, flag int) (file, error) {
+	inner, err := f.Disk.Open(name, flag)
 	return nullFile{inner}, err
 }
 
 func (nullFile) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
-func (nullFile) sync() error                            { return nil }
+func (nullFile) Sync() error                            { return nil }

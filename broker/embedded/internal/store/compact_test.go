@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 const kilobyte = 1 << 10
@@ -19,8 +21,8 @@ const kilobyte = 1 << 10
 // TestSegmentsGo: what is drained is deleted.
 func TestSegmentsGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		s, x := open(t, Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, fs: disk})
+		disk := simdisk.New()
+		s, x := open(t, Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, FS: disk})
 		for i := range 1000 {
 			if err := x.put(s, strings.Repeat("x", kilobyte), nil, Ref{1, uint64(i)}); err != nil {
 				t.Fatal(err)
@@ -49,8 +51,8 @@ func TestSegmentsGo(t *testing.T) {
 // TestOldMessage checks that one old message does not keep all later segments on disk.
 func TestOldMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, fs: disk}
+		disk := simdisk.New()
+		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, FS: disk}
 		s, x := open(t, o)
 		if err := x.put(s, "old", nil, Ref{1, 0}, Ref{2, 0}, Ref{3, 0}); err != nil {
 			t.Fatal(err)
@@ -96,7 +98,7 @@ func TestOldMessage(t *testing.T) {
 func TestSpaceBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := newRand(1)
-		s, x := open(t, Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, fs: newPowerFS()})
+		s, x := open(t, Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, FS: simdisk.New()})
 		const live = 100
 		for i := range 5000 {
 			if err := x.put(s, strings.Repeat("x", kilobyte), nil, Ref{1, uint64(i)}); err != nil {
@@ -138,7 +140,7 @@ func (x *ackOnLive) Live(ref Ref, loc Loc) (uint32, bool) {
 func TestAckWhileMoving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &ackOnLive{memIndex: newIndex(), asked: map[Ref]bool{}}
-		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, fs: newPowerFS()}
+		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 1, FS: simdisk.New()}
 		s, err := Open(o, x)
 		if err != nil {
 			t.Fatal(err)
@@ -236,7 +238,7 @@ func TestASegmentStaysUntilItsMovedMessageIsSynced(t *testing.T) {
 				}
 				return nil
 			}
-			s, x = open(t, Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, Interval: interval, Fault: fault, fs: newPowerFS()})
+			s, x = open(t, Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, Interval: interval, Fault: fault, FS: simdisk.New()})
 			for seq, body := range []string{strings.Repeat("x", MinSegmentBytes), "in the second segment", "causes a write"} {
 				moveAtNextWrite.Store(seq == 2)
 				if err := x.put(s, body, nil, Ref{1, uint64(seq)}); err != nil {

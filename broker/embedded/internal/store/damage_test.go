@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // fill makes a store of a few small segments, with every kind of record. Each
@@ -61,7 +64,7 @@ type files map[string][]byte
 
 func load(t *testing.T, dir string) files {
 	t.Helper()
-	names, err := osFS{}.list(dir)
+	names, err := filesys.OS{}.List(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,13 +82,13 @@ func load(t *testing.T, dir string) files {
 }
 
 // disk returns a disk with the files in the directory d, one of them changed.
-func (fs files) disk(name string, content []byte) *powerFS {
-	disk := newPowerFS()
+func (fs files) disk(name string, content []byte) *simdisk.Disk {
+	disk := simdisk.New()
 	for n, b := range fs {
 		if n == name {
 			b = content
 		}
-		disk.names[filepath.Join("d", n)] = &inode{data: bytes.Clone(b)}
+		disk.WriteFile(filepath.Join("d", n), b)
 	}
 	return disk
 }
@@ -94,7 +97,7 @@ func (fs files) disk(name string, content []byte) *powerFS {
 func (fs files) reopen(t *testing.T, name string, content []byte) (*memIndex, Stats, error) {
 	t.Helper()
 	x := newIndex()
-	s, err := Open(Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, fs: fs.disk(name, content)}, x)
+	s, err := Open(Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, FS: fs.disk(name, content)}, x)
 	if err != nil {
 		return nil, Stats{}, err
 	}
@@ -235,21 +238,21 @@ func flip(t *testing.T, fs files, name string, bit int, clean *memIndex) {
 }
 
 // checkRepair looks at what Fsck and Repair make of a damaged record.
-func checkRepair(t *testing.T, disk *powerFS, name string, start int) {
+func checkRepair(t *testing.T, disk *simdisk.Disk, name string, start int) {
 	t.Helper()
-	report, err := check(&checker{fs: disk, dir: "d"}, disk.lock)
+	report, err := check(&checker{fs: disk, dir: "d"}, noLock)
 	found := append(report.Problems, report.Torn...)
 	if err != nil || len(found) == 0 || found[0].File != name || found[0].Offset != int64(start) {
 		t.Fatalf("fsck of damage at %d in %s: %+v, %v", start, name, report, err)
 	}
-	if _, err := check(&checker{fs: disk, dir: "d", fix: true}, disk.lock); err != nil {
+	if _, err := check(&checker{fs: disk, dir: "d", fix: true}, noLock); err != nil {
 		t.Fatalf("repair of damage at %d in %s: %v", start, name, err)
 	}
-	if report, err := check(&checker{fs: disk, dir: "d"}, disk.lock); err != nil || len(report.Problems) > 0 {
+	if report, err := check(&checker{fs: disk, dir: "d"}, noLock); err != nil || len(report.Problems) > 0 {
 		t.Fatalf("fsck after repair of damage at %d in %s: %+v, %v", start, name, report, err)
 	}
 	x := newIndex()
-	s, err := Open(Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, fs: disk}, x)
+	s, err := Open(Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, FS: disk}, x)
 	if err != nil {
 		t.Fatalf("open after repair of damage at %d in %s: %v", start, name, err)
 	}

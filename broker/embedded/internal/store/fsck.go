@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
 	"unique"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // Report is the result of Fsck or Repair.
@@ -48,7 +49,7 @@ func (p Problem) String() string {
 // number of queued messages. Damaged data is listed in the report. The error is a *LockedError if a
 // process is using the directory, or else the error that prevented reading it.
 func Fsck(dir string, queues QueueNames) (Report, error) {
-	return check(&checker{fs: osFS{}, dir: dir, queues: queues}, lockShared)
+	return check(&checker{fs: filesys.OS{}, dir: dir, queues: queues}, lockShared)
 }
 
 // QueueNames returns the queues that journal entries declare, by their ids. If it is nil, every queue
@@ -68,8 +69,8 @@ func InUse(dir string) bool {
 // Contents returns the journal, and the routing key of each queued message. It takes no lock, so that a
 // broker can start meanwhile, and it skips what it cannot read.
 func Contents(dir string) (journal map[string][]byte, messages map[Ref]unique.Handle[string], err error) {
-	c := &checker{fs: osFS{}, dir: dir}
-	_, err = check(c, func(string) (io.Closer, error) { return io.NopCloser(nil), nil })
+	c := &checker{fs: filesys.OS{}, dir: dir}
+	_, err = check(c, noLock)
 	return c.keys, c.live, err
 }
 
@@ -88,7 +89,7 @@ type checker struct {
 
 // check locks the directory and checks every segment, and then the journal.
 func check(c *checker, lock locker) (Report, error) {
-	if _, err := c.fs.list(c.dir); err != nil {
+	if _, err := c.fs.List(c.dir); err != nil {
 		return Report{}, fmt.Errorf("store: %w", err)
 	}
 	l, err := lock(c.dir)
@@ -224,7 +225,7 @@ func (c *checker) open(name string, kind uint16, n uint32, newest bool) (*walker
 	if c.fix {
 		flag = os.O_RDWR
 	}
-	f, err := c.fs.open(filepath.Join(c.dir, name), flag)
+	f, err := c.fs.Open(filepath.Join(c.dir, name), flag)
 	if err != nil {
 		return nil, nil, fmt.Errorf("store: open: %w", err)
 	}

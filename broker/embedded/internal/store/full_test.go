@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // changes collects what Options.OnChange is told.
@@ -95,18 +97,18 @@ func fullDisk(t *testing.T, o Options) {
 
 func TestFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		disk.limit = 100 << 10
-		fullDisk(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 16 << 10, fs: disk})
+		disk := simdisk.New()
+		disk.SetCapacity(100 << 10)
+		fullDisk(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 16 << 10, FS: disk})
 	})
 }
 
 // TestFullSmallDisk: the disk is smaller than a segment, which is closed early.
 func TestFullSmallDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		disk.limit = 100 << 10
-		fullDisk(t, Options{Dir: "d", SegmentBytes: 1 << 20, ReserveBytes: 16 << 10, fs: disk})
+		disk := simdisk.New()
+		disk.SetCapacity(100 << 10)
+		fullDisk(t, Options{Dir: "d", SegmentBytes: 1 << 20, ReserveBytes: 16 << 10, FS: disk})
 	})
 }
 
@@ -114,17 +116,17 @@ func TestFullSmallDisk(t *testing.T) {
 // afterwards, survive a power failure.
 func TestFullAndPowerLoss(t *testing.T) {
 	for seed := range rounds("MAGNE_STORE_POWER", 8) {
-		disk := newPowerFS()
-		disk.limit = 40 << 10
+		disk := simdisk.New()
+		disk.SetCapacity(40 << 10)
 		l := newLedger()
-		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 4 << 10, fs: disk})
+		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 4 << 10, FS: disk})
 		d := &driver{s: s, x: x, l: l, rng: newRand(seed)}
 		var promised *ledger
-		var after *powerFS
+		var after *simdisk.Disk
 		rng := newRand(seed + 1000)
 		at := rng.IntN(200)
-		disk.mu.Lock()
-		disk.onOp = func(Op) {
+		var lost atomic.Bool
+		beforeChange(disk, func(simdisk.Op) {
 			s.mu.Lock()
 			full := s.full
 			s.mu.Unlock()
@@ -133,23 +135,18 @@ func TestFullAndPowerLoss(t *testing.T) {
 			}
 			at--
 			if at == 0 {
-				promised, after = l.clone(), disk.afterLoss(rng)
+				promised, after = l.clone(), disk.AfterPowerLoss(rng)
+				lost.Store(true)
 			}
-		}
-		disk.mu.Unlock()
-		lost := func() bool {
-			disk.mu.Lock()
-			defer disk.mu.Unlock()
-			return after != nil
-		}
-		for !lost() && d.seq < 10_000 {
+		})
+		for !lost.Load() && d.seq < 10_000 {
 			d.step()
 			d.sync()
 		}
 		if promised == nil {
 			t.Fatal("the disk did not fill up")
 		}
-		_, x = open(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 1, fs: after})
+		_, x = open(t, Options{Dir: "d", SegmentBytes: 8 << 10, ReserveBytes: 1, FS: after})
 		if err := promised.check(x); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
@@ -161,8 +158,8 @@ func TestFullAndPowerLoss(t *testing.T) {
 func TestNothingFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		disk := newPowerFS()
-		o := Options{Dir: "d", fs: disk, Fault: func(op Op, _ string) error {
+		disk := simdisk.New()
+		o := Options{Dir: "d", FS: disk, Fault: func(op Op, _ string) error {
 			if full.Load() && (op == OpWrite || op == OpAllocate || op == OpCreate) {
 				return syscall.ENOSPC
 			}
@@ -210,10 +207,8 @@ func TestNothingFits(t *testing.T) {
 		}
 		flush(t, s)
 		want := x.bodies()
-		disk.mu.Lock()
-		after := disk.afterLoss(newRand(0))
-		disk.mu.Unlock()
-		_, x = open(t, Options{Dir: "d", fs: after})
+		after := disk.AfterPowerLoss(newRand(0))
+		_, x = open(t, Options{Dir: "d", FS: after})
 		if diff := cmp.Diff(want, x.bodies()); diff != "" {
 			t.Errorf("after reopening (-want +got):\n%s", diff)
 		}
@@ -227,8 +222,8 @@ func TestNothingFits(t *testing.T) {
 func TestJournalDoesNotFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		disk := newPowerFS()
-		o := Options{Dir: "d", fs: disk, Fault: func(op Op, file string) error {
+		disk := simdisk.New()
+		o := Options{Dir: "d", FS: disk, Fault: func(op Op, file string) error {
 			if full.Load() && op == OpWrite && strings.HasPrefix(file, journalName) {
 				return syscall.ENOSPC
 			}
@@ -261,8 +256,8 @@ func TestFailure(t *testing.T) {
 	}{{OpWrite, syscall.EIO}, {OpSync, syscall.EIO}, {OpSync, syscall.ENOSPC}} {
 		t.Run(fmt.Sprint(f.op, f.err), func(t *testing.T) {
 			var broken atomic.Bool
-			disk := newPowerFS()
-			o := Options{Dir: "d", fs: disk, Fault: func(op Op, file string) error {
+			disk := simdisk.New()
+			o := Options{Dir: "d", FS: disk, Fault: func(op Op, file string) error {
 				if broken.Load() && op == f.op && strings.HasSuffix(file, segmentSuffix) {
 					return f.err
 				}
@@ -293,7 +288,7 @@ func TestFailure(t *testing.T) {
 				}
 			}
 			broken.Store(false)
-			_, x = open(t, Options{Dir: "d", fs: disk})
+			_, x = open(t, Options{Dir: "d", FS: disk})
 			if x.live[Ref{1, 1}].body != "good" {
 				t.Errorf("the confirmed message is lost: %v", x.live)
 			}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"path/filepath"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // FuzzRecord: whatever bytes are there, a record is taken apart without a panic,
@@ -71,7 +73,7 @@ func FuzzOpen(f *testing.F) {
 			journalName:    append(header{kind: kindMeta, number: 1, salt: 1}.append(nil), journal...),
 		}.disk("", nil)
 		if opens(disk) != nil {
-			if _, err := check(&checker{fs: disk, dir: "d", fix: true}, disk.lock); err != nil {
+			if _, err := check(&checker{fs: disk, dir: "d", fix: true}, noLock); err != nil {
 				t.Fatalf("repair: %v", err)
 			}
 			if err := opens(disk); err != nil {
@@ -81,7 +83,7 @@ func FuzzOpen(f *testing.F) {
 		if err := opens(disk); err != nil {
 			t.Fatalf("opened once, then: %v", err)
 		}
-		if report, err := check(&checker{fs: disk, dir: "d"}, disk.lock); err != nil || len(report.Problems) > 0 {
+		if report, err := check(&checker{fs: disk, dir: "d"}, noLock); err != nil || len(report.Problems) > 0 {
 			t.Fatalf("opened, then fsck: %+v, %v", report, err)
 		}
 	})
@@ -102,8 +104,8 @@ func seal(b []byte) []byte {
 	return b
 }
 
-func opens(disk *powerFS) error {
-	s, err := Open(Options{Dir: filepath.Clean("d"), ReserveBytes: 1, fs: disk}, newIndex())
+func opens(disk *simdisk.Disk) error {
+	s, err := Open(Options{Dir: filepath.Clean("d"), ReserveBytes: 1, FS: disk}, newIndex())
 	if err != nil {
 		return err
 	}

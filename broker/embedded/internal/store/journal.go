@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 const (
@@ -142,7 +144,7 @@ func (j *journal) replace(f file, buf []byte) error {
 	if err := syncFile(f, journalNew); err != nil {
 		return err
 	}
-	if err := j.fs.rename(filepath.Join(j.dir, journalNew), filepath.Join(j.dir, journalName)); err != nil {
+	if err := j.fs.Rename(filepath.Join(j.dir, journalNew), filepath.Join(j.dir, journalName)); err != nil {
 		return fmt.Errorf("store: rewrite the journal: %w", err)
 	}
 	return syncDir(j.fs, j.dir)
@@ -152,13 +154,13 @@ func (j *journal) replace(f file, buf []byte) error {
 // cannot be written, as on a full disk, it removes the file.
 func createFile(fs fsys, dir, name string, h header) (file, error) {
 	path := filepath.Join(dir, name)
-	f, err := fs.open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	f, err := fs.Open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return nil, fmt.Errorf("store: create: %w", err)
 	}
 	if _, err := f.WriteAt(h.append(nil), 0); err != nil {
 		f.Close()
-		if rerr := fs.remove(path); rerr != nil {
+		if rerr := fs.Remove(path); rerr != nil {
 			return nil, fmt.Errorf("store: remove %s after %w: %w", name, err, rerr)
 		}
 		return nil, fmt.Errorf("store: create %s: %w", name, err)
@@ -177,7 +179,7 @@ func createFile(fs fsys, dir, name string, h header) (file, error) {
 // syncDir syncs a directory. Like syncFile it does not wrap the error, so that a failed sync is never
 // treated as a recoverable full disk.
 func syncDir(fs fsys, dir string) error {
-	if err := fs.syncDir(dir); err != nil {
+	if err := filesys.SyncDir(fs, dir); err != nil {
 		return fmt.Errorf("store: sync directory: %v", err) //nolint:errorlint // see syncFile
 	}
 	return nil

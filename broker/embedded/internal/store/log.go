@@ -94,7 +94,7 @@ func (w *writer) countSyncs(n uint64) {
 // for a full disk and continue. After a failed fsync the contents of the file are unknown, even if a
 // later fsync succeeds.
 func syncFile(f file, name string) error {
-	if err := f.sync(); err != nil {
+	if err := f.Sync(); err != nil {
 		return fmt.Errorf("store: sync %s: %v", name, err) //nolint:errorlint // see above
 	}
 	return nil
@@ -115,7 +115,7 @@ func (w *writer) roll(number uint32) error {
 	w.mu.Lock()
 	next := w.segs.get(number)
 	w.mu.Unlock()
-	f, err := createFile(w.opts.fs, w.opts.Dir, segmentName(number), header{kind: kindSegment, number: number, salt: next.salt})
+	f, err := createFile(w.opts.FS, w.opts.Dir, segmentName(number), header{kind: kindSegment, number: number, salt: next.salt})
 	if err != nil {
 		return err
 	}

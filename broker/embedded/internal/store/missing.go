@@ -16,8 +16,8 @@ import (
 func (c *committer) checkFiles(now time.Time) {
 	c.checkDue = now.Add(align.Until(now, ProbeInterval))
 	dir := c.opts.Dir
-	missing := !c.active.file.hasPath(filepath.Join(dir, segmentName(c.active.number))) ||
-		!c.journal.f.hasPath(filepath.Join(dir, journalName))
+	missing := !c.active.file.HasPath(filepath.Join(dir, segmentName(c.active.number))) ||
+		!c.journal.f.HasPath(filepath.Join(dir, journalName))
 	if missing == c.missing {
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // TestLock: a second store in the same directory is refused, from this process
@@ -192,8 +194,8 @@ func (x badIndex) Meta(string, []byte) error { return x.err }
 // not wait for it.
 func TestInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		s, x := open(t, Options{Dir: "d", Interval: time.Minute, ReserveBytes: 1, fs: disk})
+		disk := simdisk.New()
+		s, x := open(t, Options{Dir: "d", Interval: time.Minute, ReserveBytes: 1, FS: disk})
 		put := func(seq uint64) {
 			stored := make(chan error, 1)
 			if err := x.put(s, "body", waiterFunc(func(err error) { stored <- err }), Ref{1, seq}); err != nil {
@@ -226,7 +228,7 @@ func TestInterval(t *testing.T) {
 // TestAckDelay checks that acks wait for other records, but at most for AckDelay.
 func TestAckDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, x := open(t, Options{Dir: "d", ReserveBytes: 1, fs: newPowerFS()})
+		s, x := open(t, Options{Dir: "d", ReserveBytes: 1, FS: simdisk.New()})
 		for i := range 10 {
 			if err := x.put(s, "body", nil, Ref{1, uint64(i)}); err != nil {
 				t.Fatal(err)

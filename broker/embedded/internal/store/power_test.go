@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // rounds returns the number in the environment variable env, or n if that is not set.
@@ -272,12 +274,12 @@ func TestPowerLoss(t *testing.T) {
 func powerLoss(t *testing.T, seed uint64, interval time.Duration) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
-	disk, seq := newPowerFS(), uint64(0)
+	disk, seq := simdisk.New(), uint64(0)
 	l := newLedger()
 	var copied uint64
 	for life := range 8 {
 		x := newIndex()
-		o := Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, Interval: interval, fs: disk, journalMin: 4 << 10}
+		o := Options{Dir: "d", SegmentBytes: MinSegmentBytes, ReserveBytes: 1, Interval: interval, FS: disk, JournalBytes: 4 << 10}
 		s, err := Open(o, x)
 		if err != nil {
 			t.Fatalf("seed %d, life %d: %v", seed, life, err)
@@ -287,31 +289,29 @@ func powerLoss(t *testing.T, seed uint64, interval time.Duration) {
 		}
 		l = restart(x, interval)
 		d := &driver{s: s, x: x, l: l, rng: rng, seq: seq}
-		var after *powerFS
+		var after *simdisk.Disk
 		var promised *ledger
 		lossRNG := rand.New(rand.NewPCG(seed, uint64(life)))
-		at, kind := lossRNG.IntN(400), Op("")
+		at, kind := lossRNG.IntN(400), simdisk.Op("")
 		switch lossRNG.IntN(3) {
 		case 0: // where the order of operations matters most
-			ops := []Op{OpCreate, OpRename, OpRemove, OpSyncDir}
+			ops := []simdisk.Op{simdisk.Create, simdisk.Rename, simdisk.Remove, simdisk.SyncDir}
 			at, kind = lossRNG.IntN(12), ops[lossRNG.IntN(len(ops))]
 		case 1: // when it has just started
 			at = lossRNG.IntN(6)
 		}
-		disk.mu.Lock()
-		disk.onOp = func(op Op) {
+		beforeChange(disk, func(op simdisk.Op) {
 			if kind != "" && op != kind {
 				return
 			}
 			at--
 			if at == 0 {
-				promised, after = d.l.clone(), disk.afterLoss(lossRNG)
+				promised, after = d.l.clone(), disk.AfterPowerLoss(lossRNG)
 				if lossRNG.IntN(3) == 0 {
-					after = disk.afterKill()
+					after = disk.AfterKill()
 				}
 			}
-		}
-		disk.mu.Unlock()
+		})
 		for range 400 {
 			d.step()
 		}
@@ -324,7 +324,7 @@ func powerLoss(t *testing.T, seed uint64, interval time.Duration) {
 			promised, after = l.clone(), disk
 			promised.durable = len(promised.acked)
 		}
-		disk.onOp = nil
+		disk.SetHook(nil)
 		disk, l = after, promised
 	}
 	if copied == 0 {
@@ -347,3 +347,13 @@ func restart(x *memIndex, interval time.Duration) *ledger {
 }
 
 func newRand(seed int) *rand.Rand { return rand.New(rand.NewPCG(uint64(seed), 7)) }
+
+// beforeChange calls f before each operation that changes the disk.
+func beforeChange(disk *simdisk.Disk, f func(op simdisk.Op)) {
+	disk.SetHook(func(op simdisk.Op, _ string) error {
+		if op.Changes() {
+			f(op)
+		}
+		return nil
+	})
+}

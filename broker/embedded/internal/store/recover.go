@@ -19,10 +19,10 @@ func Open(o Options, index Index) (*Store, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	if err := o.fs.makeDir(o.Dir); err != nil {
+	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("store: make directory: %w", err)
 	}
-	lock, err := o.fs.lock(o.Dir)
+	lock, err := o.lock(o.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func Open(o Options, index Index) (*Store, error) {
 		opts: o, index: index, lock: lock,
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
 	}
-	j := &journal{fs: o.fs, dir: o.Dir, min: o.journalMin, live: map[string][]byte{}}
+	j := &journal{fs: o.FS, dir: o.Dir, min: o.JournalBytes, live: map[string][]byte{}}
 	c := &committer{writer: writer{Store: s, journal: j}, space: space{Store: s}, compactor: compactor{Store: s}}
 	if err := c.recover(); err != nil {
 		c.closeFiles()
@@ -49,7 +49,7 @@ type layout struct {
 }
 
 func readLayout(fsys fsys, dir string) (layout, error) {
-	names, err := fsys.list(dir)
+	names, err := fsys.List(dir)
 	if err != nil {
 		return layout{}, fmt.Errorf("store: %w", err)
 	}
@@ -80,7 +80,7 @@ func (l layout) check() error {
 
 // recover replays the journal and all segments into the index, and truncates interrupted writes.
 func (w *writer) recover() error {
-	l, err := readLayout(w.opts.fs, w.opts.Dir)
+	l, err := readLayout(w.opts.FS, w.opts.Dir)
 	if err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func (w *writer) truncateTail(c tornTail) error {
 	w.opts.Logger.Warn("truncated an incomplete write left by a crash", "file", c.name, "offset", c.damage.from,
 		"bytes", c.damage.to-c.damage.from, "err", c.damage.reason)
 	if c.f == nil {
-		if err := w.opts.fs.remove(filepath.Join(w.opts.Dir, c.name)); err != nil {
+		if err := w.opts.FS.Remove(filepath.Join(w.opts.Dir, c.name)); err != nil {
 			return fmt.Errorf("store: remove an incomplete file: %w", err)
 		}
-		return syncDir(w.opts.fs, w.opts.Dir)
+		return syncDir(w.opts.FS, w.opts.Dir)
 	}
 	if err := c.f.Truncate(c.damage.from); err != nil {
 		return fmt.Errorf("store: truncate %s: %w", c.name, err)
@@ -150,7 +150,7 @@ func (w *writer) prepareFiles() error {
 			}
 		}
 	}
-	if err := syncDir(w.opts.fs, w.opts.Dir); err != nil {
+	if err := syncDir(w.opts.FS, w.opts.Dir); err != nil {
 		return err
 	}
 	if err := w.makeFiles(); err != nil {
@@ -168,7 +168,7 @@ func (w *writer) makeFiles() error {
 			return err
 		}
 	}
-	if err := w.opts.fs.remove(filepath.Join(w.opts.Dir, journalNew)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := w.opts.FS.Remove(filepath.Join(w.opts.Dir, journalNew)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("store: remove %s: %w", journalNew, err)
 	}
 	if w.active == nil {
@@ -178,7 +178,7 @@ func (w *writer) makeFiles() error {
 	if a.file != nil {
 		return nil
 	}
-	f, err := createFile(w.opts.fs, w.opts.Dir, segmentName(a.number), header{kind: kindSegment, number: a.number, salt: a.salt})
+	f, err := createFile(w.opts.FS, w.opts.Dir, segmentName(a.number), header{kind: kindSegment, number: a.number, salt: a.salt})
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (w *writer) makeFiles() error {
 
 // openLog opens a segment or the journal, and returns the file, its header and its size.
 func openLog(fsys fsys, dir, name string, kind uint16, number uint32) (file, header, int64, error) {
-	f, err := fsys.open(filepath.Join(dir, name), os.O_RDWR)
+	f, err := fsys.Open(filepath.Join(dir, name), os.O_RDWR)
 	if err != nil {
 		return nil, header{}, 0, fmt.Errorf("store: open: %w", err)
 	}
@@ -202,7 +202,7 @@ func openLog(fsys fsys, dir, name string, kind uint16, number uint32) (file, hea
 }
 
 func readHeader(f file, name string, kind uint16, number uint32) (header, int64, error) {
-	size, err := f.size()
+	size, err := f.Size()
 	if err != nil {
 		return header{}, 0, fmt.Errorf("store: open: %w", err)
 	}
@@ -225,7 +225,7 @@ func (w *writer) replayJournal(exists bool) ([]tornTail, error) {
 		return nil, nil
 	}
 	j := w.journal
-	f, h, size, err := openLog(w.opts.fs, w.opts.Dir, journalName, kindMeta, 0)
+	f, h, size, err := openLog(w.opts.FS, w.opts.Dir, journalName, kindMeta, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -276,7 +276,7 @@ func (w *writer) headerlessSegment(numbers []uint32) (*tornTail, error) {
 		return nil, nil
 	}
 	n := numbers[len(numbers)-1]
-	f, _, size, err := openLog(w.opts.fs, w.opts.Dir, segmentName(n), kindSegment, n)
+	f, _, size, err := openLog(w.opts.FS, w.opts.Dir, segmentName(n), kindSegment, n)
 	if err == nil {
 		return nil, f.Close()
 	}
@@ -288,7 +288,7 @@ func (w *writer) headerlessSegment(numbers []uint32) (*tornTail, error) {
 
 func (w *writer) replaySegment(r *replay, n uint32, newest bool) error {
 	name := segmentName(n)
-	f, h, size, err := openLog(w.opts.fs, w.opts.Dir, name, kindSegment, n)
+	f, h, size, err := openLog(w.opts.FS, w.opts.Dir, name, kindSegment, n)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // hold returns a waiter that keeps the committer from its next group until
@@ -27,15 +30,15 @@ func TestRefusedStaysAway(t *testing.T) {
 
 func refuse(t *testing.T, seed int) {
 	t.Helper()
-	disk, rng := newPowerFS(), newRand(seed)
-	o := Options{Dir: "d", ReserveBytes: 1, fs: disk}
+	disk, rng := simdisk.New(), newRand(seed)
+	o := Options{Dir: "d", ReserveBytes: 1, FS: disk}
 	s, x := open(t, o)
 	w, held, release := hold()
 	if err := x.put(s, "first", w, Ref{1, 0}); err != nil {
 		t.Fatal(err)
 	}
 	<-held
-	var after *powerFS
+	var after *simdisk.Disk
 	told := 0
 	refused := waiterFunc(func(err error) {
 		if !errors.Is(err, ErrFull) {
@@ -43,9 +46,7 @@ func refuse(t *testing.T, seed int) {
 		}
 		told++
 		if told == 1 {
-			disk.mu.Lock()
-			after = disk.afterLoss(rng)
-			disk.mu.Unlock()
+			after = disk.AfterPowerLoss(rng)
 		}
 	})
 	put := func(seq int) {
@@ -60,21 +61,19 @@ func refuse(t *testing.T, seed int) {
 	for i := range 10 {
 		put(1 + i)
 	}
-	disk.mu.Lock()
-	disk.limit = disk.used() + 2000
-	disk.onOp = func(op Op) {
-		if op == OpWrite {
-			disk.onOp = nil
+	disk.SetCapacity(disk.Used() + 2000)
+	beforeChange(disk, func(op simdisk.Op) {
+		if op == simdisk.Write {
+			disk.SetHook(nil)
 			put(11)
 		}
-	}
-	disk.mu.Unlock()
+	})
 	release()
 	synctest.Wait()
 	if told != 11 {
 		t.Fatalf("%d were refused, want 11", told)
 	}
-	_, x = open(t, Options{Dir: "d", ReserveBytes: 1, fs: after})
+	_, x = open(t, Options{Dir: "d", ReserveBytes: 1, FS: after})
 	if len(x.live) != 1 || len(x.meta) != 0 {
 		t.Errorf("seed %d: %d messages and %d keys after power loss, want 1 and 0", seed, len(x.live), len(x.meta))
 	}
@@ -84,8 +83,8 @@ func refuse(t *testing.T, seed int) {
 // keep the disk busy.
 func TestNoRoomToCompact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := newPowerFS()
-		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 32 * kilobyte, fs: disk}
+		disk := simdisk.New()
+		o := Options{Dir: "d", SegmentBytes: 16 * kilobyte, ReserveBytes: 32 * kilobyte, FS: disk}
 		told := changes(&o)
 		s, x := open(t, o)
 		put := func(seq, size int) error {
@@ -103,31 +102,25 @@ func TestNoRoomToCompact(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		disk.mu.Lock()
-		disk.limit = disk.used()
-		disk.mu.Unlock()
+		disk.SetCapacity(disk.Used())
 		if err := put(101, kilobyte); err != nil { // takes the reserve
 			t.Fatal(err)
 		}
 		if err := <-told; !errors.Is(err, ErrFull) {
 			t.Fatalf("told %v", err)
 		}
-		disk.mu.Lock()
-		disk.limit = disk.used() + kilobyte
-		ops := 0
-		disk.onOp = func(Op) { ops++ }
-		disk.mu.Unlock()
+		disk.SetCapacity(disk.Used() + kilobyte)
+		var ops atomic.Int64
+		beforeChange(disk, func(simdisk.Op) { ops.Add(1) })
 		for i := 101; i > 0; i-- {
 			x.ack(s, Ref{1, uint64(i)})
 		}
 		<-time.After(10 * time.Second)
 		synctest.Wait()
-		disk.mu.Lock()
-		if ops > 200 {
-			t.Errorf("%d operations in 10 s", ops)
+		if ops.Load() > 200 {
+			t.Errorf("%d operations in 10 s", ops.Load())
 		}
-		disk.limit = 0
-		disk.mu.Unlock()
+		disk.SetCapacity(0)
 		if err := <-told; err != nil {
 			t.Errorf("told %v", err)
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // locker locks a directory until the result is closed.
@@ -17,7 +19,12 @@ const damagedSuffix = ".damaged"
 // again. A file without a valid header is kept, with ".damaged" appended to its name. Copy the
 // directory first.
 func Repair(dir string, queues QueueNames) (Report, error) {
-	return check(&checker{fs: osFS{}, dir: dir, fix: true, queues: queues}, lockDir)
+	return check(&checker{fs: filesys.OS{}, dir: dir, fix: true, queues: queues}, lockDir)
+}
+
+// Check is Fsck, or Repair if repair is true, on a test's file system. It takes no lock.
+func Check(fs filesys.FS, dir string, queues QueueNames, repair bool) (Report, error) {
+	return check(&checker{fs: fs, dir: dir, fix: repair, queues: queues}, noLock)
 }
 
 // markLost turns a damaged part of a file into a single recLost record, which readers skip. It
@@ -47,7 +54,7 @@ func (w *walker) markLost(f file, d damage) error {
 
 // endSegment appends the end record to a closed segment that lacks one.
 func endSegment(f file, salt, n uint32) error {
-	size, err := f.size()
+	size, err := f.Size()
 	if err != nil {
 		return fmt.Errorf("store: repair: %w", err)
 	}
@@ -90,7 +97,7 @@ func (c *checker) renameDamaged(name string) error {
 		return nil
 	}
 	path := filepath.Join(c.dir, name)
-	if err := c.fs.rename(path, path+damagedSuffix); err != nil {
+	if err := c.fs.Rename(path, path+damagedSuffix); err != nil {
 		return fmt.Errorf("store: repair: %w", err)
 	}
 	return syncDir(c.fs, c.dir)

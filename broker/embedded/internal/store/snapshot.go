@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // ErrChanged means that the store has replaced a file or a part of one, so that a Snapshot no longer describes one
@@ -44,7 +46,7 @@ type logEnd struct {
 }
 
 type snapshotFile struct {
-	osFile
+	file
 	name   string
 	kind   uint16
 	number uint32
@@ -71,11 +73,11 @@ func OpenSnapshot(dir string) (*Snapshot, error) {
 
 // readLogEnd lists a directory. The layout leaves out a newest segment without records.
 func readLogEnd(dir string) (l layout, end logEnd, err error) {
-	if l, err = readLayout(osFS{}, dir); err != nil || len(l.segments) == 0 {
+	if l, err = readLayout(filesys.OS{}, dir); err != nil || len(l.segments) == 0 {
 		return l, end, err
 	}
 	if err := l.check(); err != nil {
-		again, _ := readLayout(osFS{}, dir) // a listing is not atomic
+		again, _ := readLayout(filesys.OS{}, dir) // a listing is not atomic
 		if !slices.Equal(again.segments, l.segments) {
 			return l, end, ErrChanged
 		}
@@ -110,7 +112,7 @@ func (s *Snapshot) openFiles(l layout) (err error) {
 			return err
 		}
 		s.segments = append(s.segments, f)
-		if f.length, err = f.size(); err != nil {
+		if f.length, err = f.Size(); err != nil {
 			return err
 		}
 	}
@@ -118,11 +120,11 @@ func (s *Snapshot) openFiles(l layout) (err error) {
 }
 
 func (s *Snapshot) open(name string, kind uint16, number uint32) (*snapshotFile, error) {
-	f, err := os.Open(filepath.Join(s.dir, name))
+	f, err := filesys.OS{}.Open(filepath.Join(s.dir, name), os.O_RDONLY)
 	if err != nil {
 		return nil, changedIfMissing(err)
 	}
-	return &snapshotFile{osFile: osFile{f}, name: name, kind: kind, number: number}, nil
+	return &snapshotFile{file: f, name: name, kind: kind, number: number}, nil
 }
 
 // Note makes the present the moment of the snapshot. It takes a few system calls, and may be repeated.
@@ -133,7 +135,7 @@ func (s *Snapshot) Note() error {
 	if err := s.segments[len(s.segments)-1].noteEnd(); err != nil {
 		return err
 	}
-	length, err := s.journal.size()
+	length, err := s.journal.Size()
 	if err == nil && length != s.journal.length {
 		return ErrChanged // the log may have messages for a queue that the noted journal lacks
 	}
@@ -141,7 +143,7 @@ func (s *Snapshot) Note() error {
 }
 
 func (f *snapshotFile) noteEnd() (err error) {
-	if f.length, err = f.size(); err != nil {
+	if f.length, err = f.Size(); err != nil {
 		return err
 	}
 	f.tail, err = f.readTail()
@@ -160,7 +162,7 @@ func (f *snapshotFile) readTail() ([]byte, error) {
 // Confirm returns ErrChanged if the store may have been writing to other files at the last Note.
 func (s *Snapshot) Confirm() error {
 	_, end, err := readLogEnd(s.dir)
-	if err == nil && (end != s.end || !s.journal.hasPath(filepath.Join(s.dir, journalName))) {
+	if err == nil && (end != s.end || !s.journal.HasPath(filepath.Join(s.dir, journalName))) {
 		return ErrChanged
 	}
 	return err
@@ -181,7 +183,7 @@ func (s *Snapshot) Bytes() (sum int64) {
 func (s *Snapshot) Journal() (map[string][]byte, error) {
 	j := &journal{live: map[string][]byte{}}
 	r := replay{file: journalName}
-	_, err := s.journal.walk(s.journal.osFile, true, func(kind byte, p []byte, off int64) error { return r.journal(j, kind, p, off) })
+	_, err := s.journal.walk(s.journal.file, true, func(kind byte, p []byte, off int64) error { return r.journal(j, kind, p, off) })
 	return j.live, err
 }
 
@@ -210,7 +212,7 @@ func (f *snapshotFile) copyTo(dir string, mayBeTorn bool, write func(to *os.File
 	if err := f.checkTail(); err != nil {
 		return err
 	}
-	end, err := f.walk(osFile{to}, mayBeTorn, func(byte, []byte, int64) error { return nil })
+	end, err := f.walk(filesys.OSFile{File: to}, mayBeTorn, func(byte, []byte, int64) error { return nil })
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (sp *space) withReserve(f func() error, now time.Time) error {
 		return err
 	}
 	sp.reserve = false
-	if rerr := sp.opts.fs.remove(filepath.Join(sp.opts.Dir, reserveName)); rerr != nil {
+	if rerr := sp.opts.FS.Remove(filepath.Join(sp.opts.Dir, reserveName)); rerr != nil {
 		return errors.Join(err, rerr)
 	}
 	return f()
@@ -90,13 +90,13 @@ func (sp *space) restoreReserve(now time.Time) {
 
 func (sp *space) allocateReserve() error {
 	path := filepath.Join(sp.opts.Dir, reserveName)
-	f, err := sp.opts.fs.open(path, os.O_RDWR|os.O_CREATE)
+	f, err := sp.opts.FS.Open(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return err
 	}
-	if err = f.allocate(sp.opts.ReserveBytes); err != nil {
+	if err = f.Allocate(sp.opts.ReserveBytes); err != nil {
 		f.Close()
-		return errors.Join(err, sp.opts.fs.remove(path))
+		return errors.Join(err, sp.opts.FS.Remove(path))
 	}
 	return f.Close()
 }
@@ -230,10 +230,10 @@ func (c *committer) deleteSegment(seg *segment) error {
 		return err
 	}
 	path := filepath.Join(c.opts.Dir, segmentName(seg.number))
-	if err := c.opts.fs.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := c.opts.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("store: delete: %w", err)
 	}
-	if err := syncDir(c.opts.fs, c.opts.Dir); err != nil {
+	if err := syncDir(c.opts.FS, c.opts.Dir); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -253,7 +253,7 @@ func (c *committer) rewriteJournal() error {
 	if isFull(err) {
 		c.journal.limit = 2 * c.journal.size
 		err = nil
-		if rerr := c.opts.fs.remove(filepath.Join(c.opts.Dir, journalNew)); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
+		if rerr := c.opts.FS.Remove(filepath.Join(c.opts.Dir, journalNew)); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 			err = fmt.Errorf("store: rewrite the journal: %w", rerr)
 		}
 	}

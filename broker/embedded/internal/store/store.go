@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // The defaults and limits of Options, and the store's fixed intervals.
@@ -48,8 +50,12 @@ type Options struct {
 
 	Logger *slog.Logger // nil disables logging
 
-	fs         fsys  // nil means the operating system's file system
-	journalMin int64 // a smaller journal is never rewritten; 0 means defaultJournalMin
+	// FS is the file system; nil means the operating system's. On any other, the directory is not locked.
+	FS filesys.FS
+
+	JournalBytes int64 // a smaller journal is never rewritten; 0 means 1 MiB
+
+	lock locker
 }
 
 // Op is an operation that changes the disk.
@@ -70,15 +76,17 @@ const (
 func (o Options) withDefaults() Options {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
 	o.ReserveBytes = cmp.Or(o.ReserveBytes, DefaultReserveBytes)
-	o.journalMin = cmp.Or(o.journalMin, defaultJournalMin)
+	o.JournalBytes = cmp.Or(o.JournalBytes, defaultJournalMin)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.fs == nil {
-		o.fs = osFS{}
+	o.lock = noLock
+	if o.FS == nil {
+		o.lock = lockDir
+		o.FS = filesys.OS{}
 	}
 	if o.Fault != nil {
-		o.fs = faultFS{o.fs, o.Fault}
+		o.FS = faultFS{o.FS, o.Fault}
 	}
 	return o
 }

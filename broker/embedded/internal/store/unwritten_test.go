@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // The second message arrives while the first is being written, so it fails with the next group.
@@ -29,7 +31,7 @@ func TestUnwrittenMessagesAreReportedOnce(t *testing.T) {
 				}
 				putSecond := sync.OnceFunc(func() { put("second", Ref{1, 3}) })
 				s, x = open(t, Options{
-					Dir: "d", ReserveBytes: 16 << 10, fs: newPowerFS(),
+					Dir: "d", ReserveBytes: 16 << 10, FS: simdisk.New(),
 					OnUnwritten: func(u *Unwritten) { got = append(got, fmt.Sprintf("%s %s %v", u.Key, u.Body, u.Refs)) },
 					Fault: func(op Op, _ string) error {
 						if op != OpWrite || !failing.Load() {

@@ -8,14 +8,16 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // smallDisk holds about 1 MiB. When it is full, compaction may copy 16 KiB. Syncs are rare, because the
 // simulated ones are slow.
 func smallDisk(segmentBytes int64) Options {
-	disk := newPowerFS()
-	disk.limit = 1100 * kilobyte
-	return Options{Dir: "d", SegmentBytes: segmentBytes, ReserveBytes: 64 * kilobyte, Interval: time.Hour, fs: disk}
+	disk := simdisk.New()
+	disk.SetCapacity(1100 * kilobyte)
+	return Options{Dir: "d", SegmentBytes: segmentBytes, ReserveBytes: 64 * kilobyte, Interval: time.Hour, FS: disk}
 }
 
 // putMany stores n messages of a size in a queue, or fewer if the disk becomes full, and returns them.
@@ -121,9 +123,9 @@ func TestCompactionLeavesTheReserveToAcks(t *testing.T) {
 func TestCompactionStopsWhenItFillsTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const megabyte = 1024 * kilobyte
-		disk := newPowerFS()
-		disk.limit = 22 * megabyte
-		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 * megabyte, ReserveBytes: 3 * megabyte, Interval: time.Hour, fs: disk})
+		disk := simdisk.New()
+		disk.SetCapacity(22 * megabyte)
+		s, x := open(t, Options{Dir: "d", SegmentBytes: 8 * megabyte, ReserveBytes: 3 * megabyte, Interval: time.Hour, FS: disk})
 		kept := putMany(t, s, x, 1, 7, megabyte)
 		ackAll(s, x, putMany(t, s, x, 2, 10, megabyte))
 		afterSomeProbes()

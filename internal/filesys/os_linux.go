@@ -1,4 +1,4 @@
-package store
+package filesys
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// datasync calls fdatasync, which unlike fsync does not flush the file's timestamps. The store never
+// datasync calls fdatasync, which unlike fsync does not flush the file's timestamps. No caller
 // reads them.
 func datasync(f *os.File) error {
 	for {
