@@ -73,7 +73,8 @@ func (s *Store) cancelKeys(ctx context.Context, keys []string) error {
 		}
 		var records []*row
 		for _, key := range keys {
-			if r := cmp.Or(found[key], &row{key: key}); !r.State.Final() && !r.CancelRequested {
+			r := cmp.Or(found[key], copies{}.unused(key))
+			if !r.State.Final() && !r.CancelRequested {
 				records = append(records, r)
 			}
 		}

@@ -61,6 +61,8 @@ type rig struct {
 	t     *testing.T
 	store *store.Store
 	mux   *task.Mux
+
+	redelivered bool // of the next requests
 }
 
 // newRig returns handlers whose store has the running jobs with these ids, in the queue "work".
@@ -84,13 +86,13 @@ func newRig(t *testing.T, ids ...string) *rig {
 		}
 	}
 	mux := NewMux(Options{Store: records, Pools: poolsFor, Session: func() broker.Session { return session{} }, MaxListBytes: 2000})
-	return &rig{t, records, mux}
+	return &rig{t: t, store: records, mux: mux}
 }
 
 // call sends a request as the instance's own user, and returns the reply.
 func (r *rig) call(name, args, kwargs string) string {
 	r.t.Helper()
-	m := &task.Message{ID: "request", Name: name, Args: []byte(args), Kwargs: []byte(kwargs)}
+	m := &task.Message{ID: "request", Name: name, Args: []byte(args), Kwargs: []byte(kwargs), Redelivered: r.redelivered}
 	out := &reply{sender: "instance"}
 	ctx := context.WithValue(r.t.Context(), task.ResultKey{}, out)
 	if err := r.mux.Run(context.WithValue(ctx, task.CurrentKey{}, m), m); err != nil {
