@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/brokerfault"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
@@ -48,6 +49,8 @@ func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Op
 		if r.broker, err = embedded.Open(embedded.Options{Dir: o.Dir, Users: startup.From(ctx).Users, Logger: o.Logger}); err != nil {
 			return err
 		}
+		running, r.stop = brokerfault.UntilFailure(running, r.broker, o.Logger)
+		r.done = running.Done()
 	}
 	if len(system.Pools) > 0 {
 		if err := r.run(ctx, running, system); err != nil {
@@ -203,7 +206,7 @@ func (r *Runtime) System() *actors.System { return r.system }
 func (r *Runtime) Broker() *embedded.Broker { return r.broker }
 
 // Done returns a channel that is closed when the runtime stops running jobs: after Stop, or because
-// the supervision tree has given up. Stop returns the reason.
+// the supervision tree has given up or the disk of the embedded broker has failed. Stop returns the reason.
 func (r *Runtime) Done() <-chan struct{} { return r.done }
 
 // Stop shuts down gracefully. It stops taking jobs, gives running jobs up to actors.Options.Shutdown
@@ -222,7 +225,9 @@ func (r *Runtime) Stop(ctx context.Context) error {
 		err = errors.Join(err, r.sender.Close(ctx))
 	}
 	if r.broker != nil {
-		err = errors.Join(err, r.broker.Close())
+		failure := brokerfault.GaveUp(r.broker)
+		closing := r.broker.Close()
+		err = errors.Join(cmp.Or(failure, closing), err) // after a failure, Close only repeats it
 	}
 	return err
 }

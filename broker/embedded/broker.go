@@ -25,6 +25,9 @@ type Broker struct {
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 
+	failed  chan struct{} // closed by fail
+	failure error         // set before failed is closed
+
 	mu        sync.Mutex
 	closed    bool
 	conns     map[*conn]struct{}
@@ -48,7 +51,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b := &Broker{
 		o: o, log: o.Logger, auth: newAuthenticator(o.Users), opened: time.Now(),
-		conns: map[*conn]struct{}{}, listeners: map[net.Listener]struct{}{},
+		conns: map[*conn]struct{}{}, listeners: map[net.Listener]struct{}{}, failed: make(chan struct{}),
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	ownDir := isOwnDir(o.Dir)
@@ -57,6 +60,7 @@ func Open(o Options) (*Broker, error) {
 		Limits:          engine.Limits{Queues: o.Limits.Queues, TransientBytes: o.Limits.TransientBytes},
 		ConsumerTimeout: o.ConsumerTimeout,
 		OnBlocked:       func(reason string) { b.setAlarm(alarmEngine, reason) },
+		OnFailure:       b.fail,
 		Logger:          o.Logger,
 	})
 	if err != nil {

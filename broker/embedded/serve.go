@@ -236,6 +236,7 @@ func (b *Broker) Close() error {
 	}
 	b.running.Wait()
 	b.warnDiscarded()
+	defer b.warnUnwritten() // afterwards, because Close tries to write them
 	return b.engine.Close()
 }
 

@@ -67,6 +67,7 @@ type QueueStatus struct {
 	Consumers  int            `json:"consumers"`
 	Persistent int            `json:"persistent"` // number of messages stored on disk
 	BodyBytes  int64          `json:"body_bytes"`
+	Unreadable int            `json:"unreadable,omitempty"` // number of ready messages that cannot be read from disk
 }
 
 // Status returns a snapshot of the broker. It does not wait for the disk or for any client.
@@ -102,7 +103,7 @@ func (b *Broker) warnDiscarded() {
 	total := 0
 	queues := []string{}
 	for _, q := range b.engine.Queues() {
-		if n := q.Ready + q.Unacked - q.Persistent; n > 0 && !q.AutoDelete && !q.Exclusive && q.Args["x-expires"] == nil && q.Name != fleetQueue {
+		if n := q.Ready + q.Unacked - q.Persistent - q.Unwritten; n > 0 && !q.AutoDelete && !q.Exclusive && q.Args["x-expires"] == nil && q.Name != fleetQueue {
 			total = total + n
 			queues = append(queues, q.Name)
 		}
@@ -120,7 +121,7 @@ func queueStatus(q engine.QueueInfo) QueueStatus {
 	return QueueStatus{
 		Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive,
 		Args: q.Args, Ready: q.Ready, Unacked: q.Unacked, Consumers: q.Consumers,
-		Persistent: q.Persistent, BodyBytes: q.BodyBytes,
+		Persistent: q.Persistent, BodyBytes: q.BodyBytes, Unreadable: q.Unreadable,
 	}
 }
 

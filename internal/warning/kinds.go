@@ -12,6 +12,7 @@ const (
 	JobsDropped        = "jobs_dropped"         // the broker has moved jobs to the dead-letter queue by itself
 	JobsUndelivered    = "jobs_undelivered"     // a child job or a step of a chain could not reach its queue
 	DeadLettersDropped = "dead_letters_dropped" // the dead-letter queue does not keep what is added to it
+	MessagesUnreadable = "messages_unreadable"  // the embedded broker cannot read messages from its disk
 	NotListening       = "not_listening"        // the embedded broker of a Go program cannot listen
 )
 

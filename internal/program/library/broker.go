@@ -14,7 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/brokerfault"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // dialTimeout limits each attempt to connect or to get credentials for a command.
@@ -121,4 +123,13 @@ func dial(ctx context.Context, d *amqp.Dialer, text string) (net.Conn, error) {
 		conn = tls.Client(conn, secure)
 	}
 	return conn, err
+}
+
+// warnings returns the warnings that the supervision tree of a Go program has no node for.
+func (s *Server) warnings() []supervisor.Warning {
+	all := s.overridden()
+	if b := s.options.Broker; b != nil {
+		all = append(all, brokerfault.Warnings(b)...)
+	}
+	return all
 }

@@ -75,7 +75,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	s.page = sync.OnceValue(s.newPage)
 	s.source = control.Source{Version: version.Current(), Logs: control.NewLogs(slog.DiscardHandler), Configuration: s.configuration, Page: s}
 	s.detach = []func(){
-		s.monitor.Attach(monitor.Subject{System: system, QueueOf: s.queueOf, Drift: s.overridden}, &s.source),
+		s.monitor.Attach(monitor.Subject{System: system, QueueOf: s.queueOf, Drift: s.warnings}, &s.source),
 		logtap.Attach(of.Logger, s.source.Logs.Handler()),
 	}
 	s.monitor.Collector.Meet(system.Tree())

@@ -229,14 +229,15 @@ func (g *Group) Report(ctx context.Context) health.Report {
 func (g *Group) Work() control.Work {
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
-	all := control.Work{Pools: []control.PoolWork{}, Troubles: health.AboutBroker(g.system.Snapshot())}
+	own := g.system.Snapshot()
+	all := control.Work{Pools: []control.PoolWork{}, Troubles: health.AboutBroker(own)}
 	for _, a := range each(g.replicas, func(m *replica) (control.Work, error) { return m.client.Work(ctx) }) {
 		if a.err != nil {
 			a.value = control.Work{Troubles: []string{"it does not answer"}}
 		}
 		health.AddReplica(&all, a.number, a.value, time.Now())
 	}
-	all.Warnings = append(all.Warnings, g.warnings(time.Now())...)
+	all.Warnings = append(all.Warnings, supervisor.Warnings(own)...) // about the replicas and the embedded broker
 	return all
 }
 

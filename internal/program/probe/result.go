@@ -57,6 +57,12 @@ func (r *Result) PublishWarning() supervisor.Warning {
 	case strings.Contains(r.PublishError, "data directory"): // AMQP has no code for the reason
 		w.Remedy = "Put the data directory back at its path, and publishing continues by itself. If you have renamed or moved it, you can instead restart from its new place. " +
 			"If it was deleted, let the queues drain and then restart, or restore " + dbfault.Backup + "."
+	case r.PublishError == "disk failed":
+		w.Remedy = "A write to the broker's disk has failed, and only a restart recovers the broker. An instance shuts down by itself. " +
+			"Check the disk and the kernel's log, then start it again."
+	case r.PublishError == "cannot open a file":
+		w.Remedy = "The broker's log names the file and the error. If there are too many open files, close idle connections or raise the limit (ulimit -n). " +
+			"Publishing then continues by itself."
 	case r.Embedded:
 		w.Remedy = "Free disk space, and publishing continues by itself. " + r.shrinkLog() + " If job records fill the disk, restart with a lower store.keep."
 	default:

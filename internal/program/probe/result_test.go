@@ -10,6 +10,8 @@ import (
 func TestRemedyFitsTheReasonOfTheEmbeddedBroker(t *testing.T) {
 	for reason, want := range map[string]string{
 		"low on disk":                        "Free disk space",
+		"disk failed":                        "A write to the broker's disk has failed",
+		"cannot open a file":                 "The broker's log names the file",
 		"data directory deleted or replaced": "Put the data directory back",
 	} {
 		r := probe.Result{Embedded: true, Blocked: true, PublishError: reason}

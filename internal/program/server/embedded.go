@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/brokerfault"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
@@ -24,10 +25,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
-
-// embeddedID is the id of the embedded broker's node in the supervision tree. No pool can have this
-// name.
-const embeddedID = "broker:embedded"
 
 // ownBroker is the embedded broker of this process with its listener.
 type ownBroker struct {
@@ -110,15 +107,16 @@ func (o *ownBroker) accept(ctx context.Context) {
 
 // service returns the listener as a child of the root supervisor.
 func (o *ownBroker) service() actors.Service {
-	return actors.Service{ID: embeddedID, Kind: treenode.Broker, Run: o.run, Inspect: o.inspect}
+	return actors.Service{ID: brokerfault.NodeID, Kind: treenode.Broker, Run: o.run, Inspect: o.inspect}
 }
 
 // blockedTime is how long publishers must be blocked before that is reported. Short blocks are normal
 // while a backlog exceeds the broker's memory.
 const blockedTime = 2 * time.Second
 
-// inspect marks the broker's node as blocked while the broker refuses publishes.
+// inspect marks the broker's node as blocked while the broker refuses publishes, and adds its warnings.
 func (o *ownBroker) inspect(n *supervisor.Node) {
+	n.Warnings = append(n.Warnings, brokerfault.Warnings(o.Broker)...)
 	if reason, since := o.Blocked(); n.State == treenode.Up && reason != "" && time.Since(since) >= blockedTime {
 		n.State = health.Blocked
 		n.Since = &since
@@ -160,6 +158,9 @@ func explainOpen(err error, dir string) error {
 	}
 	if _, ok := errors.AsType[*embedded.VersionError](err); ok {
 		return exit.Failed(exit.CodeError, err, "use the magne-actors that wrote it, or another directory")
+	}
+	if errors.Is(err, syscall.EIO) {
+		return exit.Failed(exit.CodeError, err, "%s", brokerfault.DiskAdvice)
 	}
 	return exit.Failed(exit.CodeError, err, "check broker.embedded.dir")
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/brokerfault"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
@@ -72,9 +73,9 @@ func runReplicas(ctx context.Context, in *instance, burst bool, socket string, t
 	if s.options.Command, err = replicaCommand(ctx, in, burst); err != nil {
 		return err
 	}
-	return in.withBrokerAndStore(ctx, func(own *ownBroker) error { // only the control API uses the store here
+	return in.withBrokerAndStore(ctx, func(ctx context.Context, own *ownBroker) error { // only the control API uses the store here
 		if own != nil { // it starts before the replicas, which connect to it over TCP
-			c := s.child(embeddedID, "broker", own.serve)
+			c := s.child(brokerfault.NodeID, "broker", own.serve)
 			c.Inspect = own.inspect
 			s.options.Before = append(s.options.Before, c)
 		}

@@ -80,6 +80,8 @@ type QueueInfo struct {
 	Ready, Unacked int
 	Consumers      int
 	Persistent     int   // number of messages on disk, ready or unacked
+	Unwritten      int   // number of messages that could not be written to disk yet, ready or unacked
+	Unreadable     int   // number of ready messages that cannot be read from disk
 	InMemory       int   // number of messages whose bodies are in memory
 	BodyBytes      int64 // total size of the bodies, ready or unacked
 }

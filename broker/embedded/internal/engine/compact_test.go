@@ -1,13 +1,8 @@
 package engine_test
 
 import (
-	"bytes"
 	"fmt"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"runtime"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -75,32 +70,4 @@ func TestTTLAfterReopen(t *testing.T) {
 	if q := info(t, e, "q"); q.Args["x-expires"] != int32(60_000) {
 		t.Errorf("got arguments %v", q.Args)
 	}
-}
-
-// What cannot be read stays where it is, and is delivered when it can be read again.
-func TestUnreadable(t *testing.T) {
-	var log strings.Builder
-	o := engine.Options{Dir: t.TempDir(), BodyMemory: -1, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	e := open(t, o)
-	c := connect(t, e)
-	c.declare("q", wire.Table{"x-dead-letter-exchange": "amq.fanout"})
-	c.publish("q", "a", "b")
-	c.confirmed()
-	segments, err := filepath.Glob(filepath.Join(o.Dir, "*.seg"))
-	if err != nil || len(segments) != 1 {
-		t.Fatal(segments, err)
-	}
-	good, err := os.ReadFile(segments[0])
-	c.must(err)
-	c.must(os.WriteFile(segments[0], bytes.Repeat([]byte{0xff}, len(good)), 0o600))
-	c.consume("q", "x")
-	_, err = c.ch.Get("q", true, func(*engine.Delivery) {})
-	refused(t, err, "541 Cannot get a message from queue 'q' in vhost '/'")
-	c.expect()
-	if n := strings.Count(log.String(), "cannot read a message"); n != 1 {
-		t.Errorf("got %d lines about it, want 1:\n%s", n, log.String())
-	}
-	c.must(os.WriteFile(segments[0], good, 0o600))
-	c.publish("q", "c")
-	c.expect("a", "b", "c")
 }

@@ -138,7 +138,7 @@ func (ch *Channel) Get(queue string, noAck bool, got func(*Delivery)) (ok bool, 
 	q.trim(now)
 	pq, seq, ent := q.head()
 	if ent == nil || ent.isExpired(now) {
-		return false, nil
+		return false, q.unreadableError() // the client must not take the queue for empty
 	}
 	// As in RabbitMQ, expired messages behind this one are dropped before the remaining messages are
 	// counted.
@@ -146,6 +146,8 @@ func (ch *Channel) Get(queue string, noAck bool, got func(*Delivery)) (ok bool, 
 	q.trim(now)
 	h := queuedMessage{pq, seq, ent, ent.msg}
 	switch ok, err = ch.get(q, h, noAck, now, got); {
+	case err != nil:
+		q.setAside(unreadableMessage{pq: pq, seq: seq})
 	case !ok:
 		q.requeue(pq, seq, ent)
 	case noAck:

@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+import (
+	"slices"
+
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+)
 
 // contents holds the messages of a queue and their totals. It knows nothing about consumers, limits
 // or expiry. The queue's lock protects it.
@@ -11,7 +15,9 @@ type contents struct {
 	unacked      int
 	readyBytes   int64 // total body size of the ready messages
 	unackedBytes int64 // total body size of the unacked messages
-	onDisk       int   // number of messages stored on disk
+	onDisk       int   // number of ready and unacked messages that are stored on disk
+	unwritten    int   // number of ready and unacked messages that the store has yet to write
+	leaving      int   // number of messages that are being dead-lettered
 	inMemory     int   // number of messages held in memory
 }
 
@@ -38,11 +44,27 @@ func (c *contents) countAdded(ent *entry) {
 		c.inMemory++
 		c.e.memory.hold(ent.msg)
 	}
-	if ent.onDisk() {
-		c.onDisk++
-	}
+	c.countStored(ent, 1)
 	c.ready++
 	c.readyBytes += int64(ent.size)
+}
+
+// countStored adds n to the total that matches the entry's position. An entry in stateDead counts for none.
+func (c *contents) countStored(ent *entry, n int) {
+	switch {
+	case ent.state() == stateDead:
+	case ent.loc == store.Nowhere:
+		c.unwritten += n
+	case ent.onDisk():
+		c.onDisk += n
+	}
+}
+
+// relocate changes the position of a stored message.
+func (c *contents) relocate(ent *entry, to store.Loc) {
+	c.countStored(ent, -1)
+	ent.loc = to
+	c.countStored(ent, 1)
 }
 
 // take moves the message at the head of pq from the ready state to the state to.
@@ -72,9 +94,7 @@ func (c *contents) ackEntry(pq *priorityQueue, seq uint64, ent *entry) {
 // releaseEntry updates the disk and memory totals for an entry that is being removed. It does not
 // notify the store.
 func (c *contents) releaseEntry(ent *entry) {
-	if ent.onDisk() {
-		c.onDisk--
-	}
+	c.countStored(ent, -1)
 	c.releaseMessage(ent)
 }
 
@@ -100,9 +120,10 @@ func (c *contents) requeue(pq *priorityQueue, seq uint64, ent *entry) {
 func (c *contents) finish(pq *priorityQueue, seq uint64, ent *entry, to state) {
 	c.unacked--
 	c.unackedBytes -= int64(ent.size)
-	ent.setState(to)
 	if to == stateGone {
 		c.remove(pq, seq, ent)
+	} else {
+		ent.setState(to)
 	}
 }
 
@@ -125,8 +146,7 @@ func (c *contents) purge() int {
 		if pq.ready == 0 {
 			continue
 		}
-		first, _ := pq.head()
-		c.ackRange(pq, first, func(e *entry) bool { return e.state() == stateReady })
+		c.ackAll(pq, func(e *entry) bool { return e.state() == stateReady })
 		for pq.ready > 0 {
 			seq, ent := pq.head()
 			c.releaseEntry(ent)
@@ -138,12 +158,30 @@ func (c *contents) purge() int {
 	return n
 }
 
-// ackRange writes one ack to the store for all sequence numbers from first on. keep selects the
-// entries whose disk space the store can release.
-func (c *contents) ackRange(pq *priorityQueue, first uint64, keep func(*entry) bool) {
-	if c.e.store != nil && c.onDisk > 0 && pq.next > first {
-		c.e.store.AckRange(pq.id, first, pq.next-1, pq.locs(keep))
+// ackAll acks the stored entries that drop selects, in as few ranges as possible. No range covers an entry that
+// stays, such as the original of a dead letter.
+func (c *contents) ackAll(pq *priorityQueue, drop func(*entry) bool) {
+	var locs []store.Loc
+	var first, last uint64
+	flush := func() {
+		if len(locs) > 0 {
+			c.e.store.AckRange(pq.id, first, last, slices.Values(locs))
+			locs = locs[:0]
+		}
 	}
+	for seq, ent := range pq.all() {
+		switch {
+		case !drop(ent):
+			flush()
+		case ent.onDisk():
+			if len(locs) == 0 {
+				first = seq
+			}
+			last = seq
+			locs = append(locs, ent.loc)
+		}
+	}
+	flush()
 }
 
 // clear drops the messages of a queue that is being deleted. Messages that are waiting to be
@@ -152,7 +190,7 @@ func (c *contents) clear() {
 	for i := range c.byPriority {
 		pq := &c.byPriority[i]
 		alive := func(e *entry) bool { return e.state() != stateDead }
-		c.ackRange(pq, 1, alive)
+		c.ackAll(pq, alive)
 		for _, ent := range pq.all() {
 			if alive(ent) {
 				c.releaseEntry(ent)

@@ -44,28 +44,36 @@ type deadLetter struct {
 }
 
 // discard removes a ready or unacked message from the queue. If the queue has a dead-letter exchange,
-// the message is sent there by the next q.unlock. Otherwise it is dropped.
+// the message is sent there by the next q.unlock, or set aside if it cannot be read. Otherwise it is dropped.
 func (q *Queue) discard(pq *priorityQueue, seq uint64, ent *entry, reason deadletter.Reason) {
 	to := stateGone
 	msg := ent.msg
 	if q.dead.hasExchange() {
-		to = stateDead
-		if msg == nil && q.read(ent) {
+		if msg == nil {
+			if !q.read(ent) {
+				q.setAside(unreadableMessage{pq: pq, seq: seq, discarded: true, reason: reason})
+				return
+			}
 			r := q.record
 			msg = &message{exchange: r.Exchange, key: r.Key, props: slices.Clone(r.Props), body: slices.Clone(r.Body)}
 		}
+		to = stateDead
+		q.countStored(ent, -1)
+		q.leaving++
+		q.dead.waiting = append(q.dead.waiting, deadLetter{
+			pq: pq, seq: seq, msg: msg, reason: reason, expires: ent.expires, onDisk: ent.onDisk(),
+		})
 	}
 	if ent.state() == stateReady {
 		q.take(pq, seq, ent, to)
 	} else {
 		q.finish(pq, seq, ent, to)
 	}
-	if to == stateDead && msg != nil { // a message that cannot be read stays on disk
-		q.dead.waiting = append(q.dead.waiting, deadLetter{
-			pq: pq, seq: seq, msg: msg, reason: reason, expires: ent.expires, onDisk: ent.onDisk(),
-		})
-	}
 }
+
+// canDiscard reports whether expired and excess messages may be discarded now. If not, sendBatch or
+// retryUnreadable continues with them.
+func (q *Queue) canDiscard() bool { return !q.dead.full() && !q.unreadable.paused }
 
 // unlock releases the queue's lock and then publishes the waiting dead letters, unless another
 // goroutine is already doing so.
@@ -106,6 +114,15 @@ func (d *deadLetters) waitForRoom() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for d.sending && d.full() && !q.deleted && !q.e.closed.Load() {
+		d.room.Wait()
+	}
+}
+
+// awaitSent blocks until nobody is sending dead letters.
+func (d *deadLetters) awaitSent() {
+	d.q.mu.Lock()
+	defer d.q.mu.Unlock()
+	for d.sending {
 		d.room.Wait()
 	}
 }
@@ -197,7 +214,6 @@ func (d *deadLetters) sent(m *deadLetter, safe bool) {
 	}
 	ent := m.pq.at(m.seq)
 	if m.transferred { // the store removes the entry, and may have done so already
-		d.q.onDisk--
 		if ent != nil {
 			d.q.releaseMessage(ent)
 		}
@@ -208,11 +224,12 @@ func (d *deadLetters) sent(m *deadLetter, safe bool) {
 	} else {
 		d.q.releaseMessage(ent)
 	}
+	d.q.left()
 }
 
 // publish sends one message to the dead-letter exchange and reports whether the original may be
-// removed. It returns false only if the store has refused the dead letter. A dead letter that
-// matches no queue counts as sent.
+// removed. It returns false only if the store has failed, or the dead letter is too big for it.
+// A dead letter that matches no queue counts as sent.
 func (d *deadLetters) publish(dead *deadLetter) bool {
 	q, e, m := d.q, d.q.e, dead.msg
 	extraKeys, hasBCC := extraKeysOf(m.props)
@@ -238,10 +255,11 @@ func (d *deadLetters) publish(dead *deadLetter) bool {
 	queues = slices.DeleteFunc(queues, func(to *Queue) bool { return letter.Cycle(to.name) })
 	in.arrival.msg = &message{exchange: letter.Exchange, key: letter.Key, props: letter.Props, body: m.body}
 	in.late = lateness(dead, q, queues, in.now)
+	in.deadLetter = true
 	if dead.onDisk {
 		in.original = &original{queueRef: queueRef{q, dead.pq}, seq: dead.seq}
 	}
-	_, err = e.enqueue(&in, queues, nil, true)
+	_, err = e.enqueue(&in, queues, nil)
 	if err != nil {
 		e.log.Warn("cannot write a dead letter to disk; it is kept in memory only", "queue", q.name, "err", err)
 	}

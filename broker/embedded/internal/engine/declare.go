@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/queueargs"
@@ -26,7 +27,13 @@ func (tp *topology) DeclareQueue(o *Owner, spec QueueSpec, passive bool) (QueueO
 		return QueueOK{}, err
 	}
 	for {
+		if err := tp.awaitDeletion(spec.Name); err != nil {
+			return QueueOK{}, storeError("cannot declare "+routing.QueueText(spec.Name), err)
+		}
 		q, wait, err := tp.declareQueue(o, spec)
+		if errors.Is(err, errDeleting) {
+			continue
+		}
 		if err == nil {
 			err = tp.awaitJournal(wait, func() { tp.rollBackQueue(q) })
 		}
@@ -51,6 +58,9 @@ func nameQueue(spec *QueueSpec) error {
 	return nil
 }
 
+// errDeleting means that the journal still needs the key of a deleted queue with the same name.
+var errDeleting = errors.New("engine: the queue is being deleted")
+
 const generatedPrefix = "amq.gen-"
 
 func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrite, error) {
@@ -72,7 +82,10 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrit
 		tp.unregisterQueueLocked(q)
 		table = loadTable(&tp.table)
 	}
+	_, deleting := tp.deleting.Load(spec.Name)
 	switch limit := tp.e.options.Limits.Queues; {
+	case deleting:
+		return nil, nil, errDeleting
 	case tp.e.closed.Load():
 		return nil, nil, ErrClosed
 	case limit >= 0 && table.QueueCount() >= limit:
@@ -107,10 +120,10 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrit
 // safe because no client has been told that the queue exists. The caller must hold tp.mu.
 func (tp *topology) rollBackQueue(q *Queue) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
 	q.markDeleted()
+	q.mu.Unlock()
 	tp.unregisterQueueLocked(q)
-	delete(tp.journal.unsaved, queueKey(q.name)) // needed even if the journal rejected the deletion
+	delete(tp.journal.unsaved, queueKey(q.name)) // needed even if the queue was unregistered before
 }
 
 // indexQueue adds a durable queue to tp.byStoreID, so that the store can look up its messages.
@@ -121,66 +134,6 @@ func (tp *topology) indexQueue(q *Queue) {
 	for i := range q.byPriority {
 		tp.byStoreID.Store(q.byPriority[i].id, queueRef{q, &q.byPriority[i]})
 	}
-}
-
-// unregisterQueue removes a deleted queue from the topology and the journal, unless that has already
-// happened.
-func (tp *topology) unregisterQueue(q *Queue) *journalWrite {
-	tp.mu.Lock()
-	defer tp.mu.Unlock()
-	return tp.unregisterQueueLocked(q)
-}
-
-func (tp *topology) unregisterQueueLocked(q *Queue) *journalWrite {
-	wait := &journalWrite{what: "cannot delete " + routing.QueueText(q.name)}
-	table := loadTable(&tp.table)
-	if now, ok := table.Queue(q.name); !ok || now != q {
-		return wait
-	}
-	table, change := table.DeleteQueue(q.name)
-	tp.table.Store(table)
-	for i := range q.byPriority {
-		tp.byStoreID.Delete(q.byPriority[i].id)
-	}
-	if q.owner != nil {
-		q.owner.remove(q)
-	}
-	if q.durable {
-		tp.journal.delete(queueKey(q.name), wait)
-	}
-	tp.journalRemovals(change, wait)
-	return wait
-}
-
-// DeleteQueue deletes a queue and returns the number of ready messages that it held. As in RabbitMQ,
-// deleting a queue that does not exist succeeds.
-func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (int, error) {
-	q, ok := loadTable(&tp.table).Queue(routing.CleanName(name))
-	if !ok {
-		return 0, nil
-	}
-	if err := q.checkOwner(o); err != nil {
-		return 0, err
-	}
-	n, err := q.delete(ifUnused, ifEmpty)
-	if err != nil {
-		return 0, err
-	}
-	return n, tp.unregisterQueue(q).await()
-}
-
-// Purge drops the ready messages of a queue and returns their number.
-func (e *Engine) Purge(o *Owner, name string) (int, error) {
-	q, err := e.queueFor(o, name)
-	if err != nil {
-		return 0, err
-	}
-	q.mu.Lock()
-	defer q.unlock()
-	if q.deleted {
-		return 0, routing.NoQueue(name)
-	}
-	return q.purge(), nil
 }
 
 // CancelConsumers cancels all consumers of a queue, as deleting the queue would, and returns their

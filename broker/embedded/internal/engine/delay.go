@@ -88,7 +88,7 @@ func (x *expiryIndex) next() int64 {
 // expireIndexed discards the expired messages in the index, and reports whether there were any.
 func (q *Queue) expireIndexed(now int64) (found bool) {
 	x := &q.outOfOrder
-	for len(x.entries) > 0 && x.next() <= now && !q.dead.full() {
+	for len(x.entries) > 0 && x.next() <= now && q.canDiscard() {
 		first := stdheap.Pop(&x.entries).(indexEntry)
 		if ent := first.pq.at(first.seq); ent != nil && ent.state() == stateReady {
 			q.takeAnywhere(first.pq, first.seq, ent)

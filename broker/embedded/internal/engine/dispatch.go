@@ -1,11 +1,5 @@
 package engine
 
-import (
-	"errors"
-
-	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
-)
-
 // justPublished identifies the message whose publish triggered a dispatch. It is delivered to an
 // available consumer even if its TTL is 0. Its contents are taken from msg, even if its entry does
 // not keep them in memory. The zero value means no such message.
@@ -19,7 +13,7 @@ func (f *justPublished) is(pq *priorityQueue, seq uint64) bool { return f.pq == 
 
 // dispatch delivers ready messages until none are left or no consumer can take more.
 func (q *Queue) dispatch(now int64, f justPublished) {
-	for q.ready > 0 {
+	for q.ready > 0 && !q.unreadable.paused {
 		c := q.consumers.current()
 		if c == nil {
 			return
@@ -35,7 +29,7 @@ func (q *Queue) dispatch(now int64, f justPublished) {
 			msg = f.msg
 		case ent.isExpired(now):
 			if !q.expire(now) {
-				return // the dead-letter batch is full; sendBatch resumes dispatching
+				return // see canDiscard
 			}
 			continue
 		}
@@ -49,7 +43,7 @@ func (q *Queue) dispatch(now int64, f justPublished) {
 		case refused:
 			q.consumers.block(c)
 		case unreadable:
-			return
+			q.setAside(unreadableMessage{pq: pq, seq: seq})
 		}
 	}
 }
@@ -107,21 +101,4 @@ func (q *Queue) fill(d *Delivery, h queuedMessage) bool {
 		d.Props = withDeliveryCount(d.Props, h.ent.count())
 	}
 	return true
-}
-
-// read loads a message from the store into q.record and reports whether it succeeded.
-func (q *Queue) read(ent *entry) bool {
-	// ent.loc stays valid while the queue's lock is held: compaction calls index.Moved, which needs
-	// that lock, before it deletes a segment.
-	var err error
-	if q.record, err = q.reader.Read(q.e.store, ent.loc); err == nil {
-		q.unreadable = false
-		return true
-	}
-	if !q.unreadable && !errors.Is(err, store.ErrClosed) {
-		q.e.log.Error("cannot read a message from disk; the read is retried at the next operation on the queue",
-			"queue", q.name, "place", ent.loc.String(), "err", err)
-	}
-	q.unreadable = true
-	return false
 }

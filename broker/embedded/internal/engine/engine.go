@@ -28,6 +28,8 @@ type Engine struct {
 
 	topology
 
+	withUnreadable sync.Map // an Unreadable for each *Queue that has unreadable messages
+
 	bytesSinceCheck atomic.Int64 // bytes published since throttle last checked the store's backlog
 
 	channels, consumers         atomic.Int64
@@ -61,6 +63,7 @@ func (e *Engine) Close() error {
 	for _, q := range loadTable(&e.table).Queues() {
 		q.mu.Lock()
 		q.timer.stop()
+		q.unreadable.timer.stop()
 		q.mu.Unlock()
 	}
 	e.senders.Wait() // dead-lettered originals must be acked before the store closes

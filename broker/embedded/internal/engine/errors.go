@@ -30,6 +30,8 @@ func storeError(what string, err error) error {
 		return errorf(wire.CodeResourceError, "%s: no space left on disk", what)
 	case errors.Is(err, store.ErrMissing):
 		return errorf(wire.CodeResourceError, "%s: the data directory was deleted or replaced", what)
+	case errors.Is(err, store.ErrCannotOpen):
+		return errorf(wire.CodeResourceError, "%s: the broker cannot open a file", what)
 	case errors.Is(err, store.ErrTooBig):
 		return errorf(wire.CodePreconditionFailed, "%s: arguments too big", what)
 	case errors.Is(err, store.ErrClosed):

@@ -33,7 +33,8 @@ func (e *Engine) openStore() error {
 	x := &index{e: e, orphanQueue: &Queue{contents: contents{e: e}}, orphans: make(map[uint32]*priorityQueue)}
 	s, err := store.Open(store.Options{
 		Dir: e.options.Dir, Interval: e.options.Fsync, SegmentBytes: e.options.SegmentBytes, Fault: e.options.Fault, Logger: e.options.Logger,
-		OnChange: e.diskChanged, OnUnwritten: x.keepUnwritten,
+		FS: e.options.FS, ReserveBytes: e.options.ReserveBytes, JournalBytes: e.options.JournalBytes,
+		OnChange: e.diskChanged, OnUnwritten: x.keepUnwritten, ReadUnwritten: x.readUnwritten,
 	}, x)
 	if err != nil {
 		return err
@@ -116,11 +117,15 @@ func (e *Engine) diskChanged(err error) {
 		now = lowDisk
 	case errors.Is(err, store.ErrMissing):
 		now = dirMissing
+	case errors.Is(err, store.ErrCannotOpen):
+		now = cannotOpen
 	default:
-		e.log.Error("the message store has failed; persistent messages are rejected until the broker is restarted", "err", err)
 		now = diskFailed
 	}
-	e.pressure.set(lowDisk|dirMissing|diskFailed, now)
+	e.pressure.set(diskCauses, now)
+	if now == diskFailed && e.options.OnFailure != nil {
+		e.options.OnFailure(err)
+	}
 }
 
 func (x *index) lookup(number uint32) (queueRef, bool) {
@@ -241,11 +246,7 @@ func (x *index) Live(ref store.Ref, loc store.Loc) (count uint32, ok bool) {
 	if ent == nil || ent.loc != loc {
 		return 0, false
 	}
-	count = ent.count()
-	if ent.state() == stateUnacked {
-		count++ // include the current delivery, as recordDelivery does
-	}
-	return count, true
+	return ent.storedCount(), true
 }
 
 // Moved implements store.Index.
@@ -260,7 +261,10 @@ func (x *index) Moved(ref store.Ref, from, to store.Loc) bool {
 	if ent == nil || ent.loc != from {
 		return false
 	}
-	ent.loc = to
+	at.q.relocate(ent, to)
+	if from == store.Nowhere {
+		at.q.releaseMessage(ent)
+	}
 	return true
 }
 

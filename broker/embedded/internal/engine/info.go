@@ -22,8 +22,9 @@ func (q *Queue) info() (QueueInfo, bool) {
 	defer q.mu.Unlock()
 	return QueueInfo{
 		Name: q.name, Type: q.typeName(), Durable: q.durable, AutoDelete: q.autoDelete, Exclusive: q.owner != nil, Args: q.args,
-		Ready: q.ready, Unacked: q.unacked, Consumers: len(q.consumers.all),
-		Persistent: q.onDisk, InMemory: q.inMemory, BodyBytes: q.readyBytes + q.unackedBytes,
+		Ready: q.waiting(), Unacked: q.unacked - len(q.unreadable.messages), Consumers: len(q.consumers.all),
+		Persistent: q.onDisk, Unwritten: q.unwritten, Unreadable: len(q.unreadable.messages),
+		InMemory: q.inMemory, BodyBytes: q.readyBytes + q.unackedBytes,
 	}, !q.deleted && !isDirectReplyTo(q.name)
 }
 

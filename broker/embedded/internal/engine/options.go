@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // Defaults of Options and Limits.
@@ -40,11 +41,13 @@ type Options struct {
 	// continue. It must not block or call the engine.
 	OnBlocked func(reason string)
 
-	// SegmentBytes is the size of each log file. 0 means store.DefaultSegmentBytes.
-	SegmentBytes int64
+	// OnFailure is called once if the store fails permanently. It must not block or call the engine.
+	OnFailure func(err error)
 
-	// Fault lets tests inject disk errors; see store.Options.Fault.
-	Fault func(op store.Op, file string) error
+	// These are for tests; see store.Options.
+	SegmentBytes, ReserveBytes, JournalBytes int64
+	Fault                                    func(op store.Op, file string) error
+	FS                                       filesys.FS
 
 	Logger *slog.Logger // nil disables logging
 }

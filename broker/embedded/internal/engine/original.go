@@ -9,8 +9,7 @@ type original struct {
 	transferred bool // the store has accepted the dead letter, and decides when to call Remove
 }
 
-// Remove implements store.Original. It can run before or after deadLetters.sent, which updates the
-// number of messages on disk.
+// Remove implements store.Original. It can run before or after deadLetters.sent.
 func (o *original) Remove() store.Loc {
 	o.q.mu.Lock()
 	defer o.q.mu.Unlock()
@@ -18,5 +17,6 @@ func (o *original) Remove() store.Loc {
 	loc := ent.loc
 	o.q.releaseMessage(ent)
 	o.pq.remove(o.seq)
+	o.q.left()
 	return loc
 }

@@ -19,9 +19,10 @@ import (
 // and "a" dead-letters to "last".
 type deadLetterDisk struct {
 	*client
-	dir    string
-	full   atomic.Bool
-	broken atomic.Bool // every write fails with an I/O error
+	dir     string
+	full    atomic.Bool
+	logFull atomic.Bool // like full, but the journal still fits
+	broken  atomic.Bool // every write fails with an I/O error
 }
 
 // withDeadLetterDisk runs test with one confirmed message in "source". No message is cached. The clock
@@ -41,7 +42,7 @@ func withDeadLetterDiskAndCache(t *testing.T, body string, cacheBytes int64, tes
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			if err := e.Close(); err != nil && !d.broken.Load() {
+			if err := e.Close(); err != nil && !d.broken.Load() && !d.full.Load() {
 				t.Error(err)
 			}
 		})
@@ -70,7 +71,8 @@ func (d *deadLetterDisk) fault(op store.Op, file string) error {
 	if op == store.OpRemove && strings.HasSuffix(file, ".seg") {
 		d.full.Store(false)
 	}
-	if d.full.Load() && (op == store.OpWrite || op == store.OpAllocate) {
+	isFull := d.full.Load() || d.logFull.Load() && file != "journal"
+	if isFull && (op == store.OpWrite || op == store.OpAllocate) {
 		return syscall.ENOSPC
 	}
 	return nil
@@ -89,11 +91,21 @@ func (d *deadLetterDisk) reject(queue string) {
 
 // rejectOnFullDisk dead-letters the message while the disk is full, and then frees space.
 func (d *deadLetterDisk) rejectOnFullDisk() {
+	d.rejectWhileFull()
+	d.full.Store(false)
+	d.awaitProbe()
+}
+
+// rejectWhileFull dead-letters the message on a disk that stays full.
+func (d *deadLetterDisk) rejectWhileFull() {
 	d.full.Store(true)
 	d.reject("source")
 	d.awaitProbe()
-	d.full.Store(false)
-	d.awaitProbe()
+}
+
+// afterCrash returns a client of an engine that has started on a copy of the files.
+func (d *deadLetterDisk) afterCrash() *client {
+	return connect(d.t, crash(d.t.(*testing.T), d.dir, engine.Options{}))
 }
 
 func (d *deadLetterDisk) restart() {
@@ -104,10 +116,81 @@ func (d *deadLetterDisk) restart() {
 
 func TestOriginalSurvivesAFullDisk(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectWhileFull()
+		c := d.afterCrash()
+		c.expectQueue("a")
+		c.expectQueue("source", "job")
+	})
+}
+
+func TestDeadLetterIsWrittenWhenSpaceReturns(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
 		d.rejectOnFullDisk()
+		c := d.afterCrash()
+		c.expectQueue("source")
+		c.expectQueue("a", "job")
+		c.expectQueue("b", "job")
+	})
+}
+
+func TestDeadLetterIsWrittenAtCloseIfSpaceHasReturned(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectWhileFull()
+		d.full.Store(false)
 		d.restart()
-		d.expectQueue("a")
-		d.expectQueue("source", "job")
+		d.expectQueue("source")
+		d.expectQueue("a", "job")
+	})
+}
+
+func TestQueueWithOriginalsIsNotDeleted(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectWhileFull()
+		_, err := d.e.DeleteQueue(d.owner, "source", false, true)
+		refused(d.t, err, "506 cannot delete queue 'source' in vhost '/': it keeps the only stored copies of messages that could not be "+
+			"written to their next queue (low on disk); try again when the broker accepts messages")
+		d.full.Store(false)
+		d.awaitProbe()
+		_, err = d.e.DeleteQueue(d.owner, "source", false, true)
+		d.must(err)
+		d.afterCrash().expectQueue("a", "job")
+	})
+}
+
+func TestAutoDeleteQueueKeepsItsOriginalsUntilTheyAreWritten(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		spec := engine.QueueSpec{Name: "auto", Durable: true, AutoDelete: true, Args: wire.Table{"x-dead-letter-exchange": "x"}}
+		d.declareSpec(spec)
+		d.publish("auto", "other")
+		d.confirmed()
+		d.consume("auto", "c")
+		d.logFull.Store(true)
+		d.must(d.ch.Nack(0, true, false))
+		d.close()
+		d.client = connect(d.t, d.e)
+		d.awaitProbe()
+		d.afterCrash().expectQueue("auto", "other")
+		_, err := d.e.DeclareQueue(d.owner, spec, false)
+		refused(d.t, err, "506 cannot declare queue 'auto' in vhost '/': no space left on disk")
+		d.logFull.Store(false)
+		d.awaitProbe()
+		c := d.afterCrash()
+		c.expectQueue("a", "other")
+		_, err = c.e.DeclareQueue(c.owner, spec, true)
+		refused(d.t, err, "404 no queue 'auto' in vhost '/'")
+		d.declareSpec(spec)
+	})
+}
+
+func TestRemovalsThatCannotBeStoredAreNotReportedAsDone(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.full.Store(true)
+		for range 2 {
+			_, err := d.e.Purge(d.owner, "source")
+			refused(d.t, err, "506 cannot store the purge of queue 'source' in vhost '/', so a restart can undo it: no space left on disk")
+			_, err = d.e.DeleteQueue(d.owner, "b", false, false)
+			refused(d.t, err, "506 cannot delete queue 'b' in vhost '/': no space left on disk")
+		}
 	})
 }
 
@@ -125,10 +208,10 @@ func TestOriginalSurvivesAMissingDirectory(t *testing.T) {
 
 func TestOriginalStaysWhileOneQueueHoldsTheUnwrittenDeadLetter(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
-		d.rejectOnFullDisk()
+		d.rejectWhileFull()
 		d.expectQueue("a", "job")
-		d.restart()
-		d.expectQueue("source", "job")
+		d.awaitProbe()
+		d.afterCrash().expectQueue("source", "job")
 	})
 }
 
@@ -167,7 +250,7 @@ func TestOriginalIsAckedInTheSameWriteAsTheDeadLetter(t *testing.T) {
 		if got := info(d.t, d.e, "source").Persistent; got != 0 {
 			d.t.Errorf("got %d stored messages in the source queue, want 0", got)
 		}
-		c := connect(d.t, crash(d.t.(*testing.T), d.dir, engine.Options{}))
+		c := d.afterCrash()
 		c.expectQueue("source")
 		c.expectQueue("a", "job")
 	})

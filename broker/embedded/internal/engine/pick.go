@@ -101,6 +101,9 @@ func (p *picker) scanBatch(pq *priorityQueue, seq uint64) (next uint64, err erro
 			return 0, err
 		}
 	}
+	if pq == &p.q.byPriority[0] { // the last to be scanned
+		return 0, p.q.unreadableError() // an unreadable message may have one of the ids
+	}
 	return 0, nil
 }
 

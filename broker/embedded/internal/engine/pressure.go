@@ -12,7 +12,10 @@ const (
 	lowMemory cause = 1 << iota
 	lowDisk
 	dirMissing
+	cannotOpen
 	diskFailed
+
+	diskCauses = lowDisk | dirMissing | cannotOpen | diskFailed
 )
 
 // String returns the reason sent in connection.blocked. It uses RabbitMQ's text where RabbitMQ has
@@ -23,6 +26,8 @@ func (c cause) String() string {
 		return "disk failed"
 	case c&dirMissing != 0:
 		return "data directory deleted or replaced"
+	case c&cannotOpen != 0:
+		return "cannot open a file"
 	case c == lowMemory|lowDisk:
 		return "low on memory & disk"
 	case c == lowMemory:

@@ -39,6 +39,15 @@ func (e *entry) setState(s state) { e.bits = e.bits&^stateMask | uint32(s) }
 func (e *entry) count() uint32     { return e.bits >> stateBits }
 func (e *entry) setCount(n uint32) { e.bits = n<<stateBits | e.bits&stateMask }
 
+// storedCount returns the delivery count to store. Like recordDelivery, it includes the current delivery.
+func (e *entry) storedCount() uint32 {
+	if e.state() == stateUnacked {
+		return e.count() + 1
+	}
+	return e.count()
+}
+
+// onDisk reports whether the store knows the message. That includes one that it has yet to write.
 func (e *entry) onDisk() bool { return !e.loc.IsZero() }
 
 type chunk struct {
@@ -193,17 +202,6 @@ func (pq *priorityQueue) all() iter.Seq2[uint64, *entry] {
 				if c[j].state() != stateGone && !yield(pq.base+uint64(i)*chunkLen+uint64(j), &c[j]) {
 					return
 				}
-			}
-		}
-	}
-}
-
-// locs yields the store positions of the on-disk messages for which keep returns true.
-func (pq *priorityQueue) locs(keep func(*entry) bool) iter.Seq[store.Loc] {
-	return func(yield func(store.Loc) bool) {
-		for _, e := range pq.all() {
-			if e.onDisk() && keep(e) && !yield(e.loc) {
-				return
 			}
 		}
 	}

@@ -35,7 +35,9 @@ type Queue struct {
 
 	reader     store.Reader
 	record     *store.Record // the message most recently read from disk
-	unreadable bool          // the last read failed and was logged; suppresses repeated log lines
+	unreadable unreadableSet
+
+	afterLeaving func() // completes the deletion of the queue; see deleteStored
 }
 
 func newQueue(e *Engine, id uint32, d queueargs.Declaration, set settings) *Queue {
@@ -86,12 +88,15 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 	switch {
 	case q.deleted:
 		return 0, nil
-	case ifEmpty && (q.ready > 0 || q.settings.quorum && q.unacked > 0): // RabbitMQ's classic queues ignore unacked messages
+	case ifEmpty && (q.waiting() > 0 || q.settings.quorum && q.unacked > 0): // RabbitMQ's classic queues ignore unacked messages
 		return 0, errorf(wire.CodePreconditionFailed, "%s not empty", routing.QueueText(q.name))
 	case ifUnused && q.consumerCount() > 0:
 		return 0, errorf(wire.CodePreconditionFailed, "%s in use", routing.QueueText(q.name))
+	case q.leaving > 0 && q.durable && q.e.pressure.has(diskCauses):
+		return 0, errorf(wire.CodeResourceError, "cannot delete %s: it keeps the only stored copies of messages that could not be "+
+			"written to their next queue (%s); try again when the broker accepts messages", routing.QueueText(q.name), q.e.pressure.reason())
 	}
-	n := q.ready
+	n := q.waiting()
 	q.markDeleted()
 	return n, nil
 }
@@ -105,6 +110,7 @@ func (q *Queue) markDeleted() {
 	}
 	q.deleted = true
 	q.timer.stop()
+	q.dropUnreadable()
 	q.clear()
 	consumers := q.consumers.all
 	q.consumers = consumerSet{}
@@ -141,7 +147,7 @@ func (q *Queue) declareOK() (QueueOK, error) {
 		return QueueOK{}, routing.NoQueue(q.name)
 	}
 	q.touch(q.e.now())
-	return QueueOK{Name: q.name, Messages: q.ready, Consumers: q.consumerCount()}, nil
+	return QueueOK{Name: q.name, Messages: q.waiting(), Consumers: q.consumerCount()}, nil
 }
 
 func (q *Queue) consumerCount() int { return len(q.consumers.all) + q.heldByGet() }
@@ -152,7 +158,7 @@ func (q *Queue) heldByGet() int {
 	if !q.settings.quorum {
 		return 0
 	}
-	n := q.unacked
+	n := q.unacked - len(q.unreadable.messages)
 	for _, c := range q.consumers.all {
 		n -= c.unacked
 	}

@@ -16,6 +16,7 @@ type topology struct {
 	table     atomic.Value // read it with loadTable
 	nextID    uint32       // store id for the next new queue
 	byStoreID sync.Map     // maps the store ids of durable queues to a queueRef
+	deleting  sync.Map     // the *Queue by name, while its deletion from the journal is postponed; see deleteStored
 	journal   journal
 }
 

@@ -53,7 +53,7 @@ func (q *Queue) expiry(a *arrival) int64 {
 // sets the expiry timer.
 func (q *Queue) trim(now int64) {
 	if q.settings.overflow == queueargs.DropHead {
-		for q.ready > 0 && q.tooLong(0, 0) && !q.dead.full() {
+		for q.ready > 0 && q.tooLong(0, 0) && q.canDiscard() {
 			pq, seq, ent := q.head()
 			q.discard(pq, seq, ent, maxLength)
 		}
@@ -90,7 +90,7 @@ func (q *Queue) tooLong(messages int, bytes int64) bool {
 func (q *Queue) expire(now int64) (any bool) {
 	for i := range q.byPriority {
 		pq := &q.byPriority[i]
-		for !q.dead.full() {
+		for q.canDiscard() {
 			seq, ent := pq.head()
 			if ent == nil || !ent.isExpired(now) {
 				break
@@ -105,10 +105,9 @@ func (q *Queue) expire(now int64) (any bool) {
 }
 
 // arm sets the timer for the next expiry of a message at the head, or of the unused queue itself. It
-// does nothing while the dead-letter batch is full: no message can be discarded then, so the timer
-// would fire in a busy loop. sendBatch resumes expiry when there is room.
+// does nothing while no message can be discarded, because the timer would fire in a busy loop.
 func (q *Queue) arm(now int64) {
-	if q.dead.full() {
+	if !q.canDiscard() {
 		return
 	}
 	at := q.outOfOrder.next()

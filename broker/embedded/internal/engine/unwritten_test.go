@@ -14,11 +14,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// publishOnFullDisk publishes a message whose write fails, and then frees space.
-func (d *deadLetterDisk) publishOnFullDisk(exchange, key, body string) {
+// publishWhileFull publishes a message whose write fails, on a disk that stays full.
+func (d *deadLetterDisk) publishWhileFull(exchange, key, body string) {
 	d.full.Store(true)
 	d.send(exchange, key, wire.Properties{DeliveryMode: wire.Persistent}, body)
 	d.awaitProbe()
+}
+
+// publishOnFullDisk publishes a message whose write fails, and then frees space.
+func (d *deadLetterDisk) publishOnFullDisk(exchange, key, body string) {
+	d.publishWhileFull(exchange, key, body)
 	d.full.Store(false)
 	d.awaitProbe()
 }
@@ -67,34 +72,30 @@ func TestUnwrittenMessageIsKeptWithoutAConfirmAndWhileTheDirectoryIsMissing(t *t
 	})
 }
 
-func TestOnlyTheUnwrittenMessageIsRefusedAndHeldInMemory(t *testing.T) {
+func TestUnwrittenMessageIsRefusedAndHeldInMemoryUntilItIsWritten(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
-		d.publishOnFullDisk("", "a", "unwritten")
+		d.publishWhileFull("", "a", "unwritten")
+		if q := info(d.t, d.e, "a"); q.InMemory != 1 || q.Unwritten != 1 || q.Persistent != 0 || d.e.Stats().TransientBytes == 0 {
+			d.t.Errorf("got %+v, want one message that is only in memory", q)
+		}
+		d.full.Store(false)
+		d.awaitProbe()
 		d.publish("a", "later")
 		d.awaitProbe()
 		if diff := cmp.Diff(map[uint64]bool{1: true, 2: false, 3: true}, d.confirms); diff != "" {
 			d.t.Errorf("confirms (-want +got):\n%s", diff)
 		}
-		if got := info(d.t, d.e, "a").InMemory; got != 1 {
-			d.t.Errorf("got %d messages in memory, want 1", got)
+		if q := info(d.t, d.e, "a"); q.Unwritten != 0 || q.Persistent != 2 || d.e.Stats().MemoryBytes != 0 {
+			d.t.Errorf("got %+v, want two messages that are only on disk", q)
 		}
-		if got := info(d.t, d.e, "a").Persistent; got != 1 {
-			d.t.Errorf("got %d messages on disk, want 1", got)
-		}
-		if got := d.e.Stats().TransientBytes; got == 0 {
-			d.t.Error("got 0 bytes that are only in memory, want the size of the unwritten message")
-		}
-		d.drain("a")
-		if got := d.e.Stats().MemoryBytes; got != 0 {
-			d.t.Errorf("got %d bytes in memory after the queue was drained, want 0", got)
-		}
+		d.afterCrash().expectQueue("a", "unwritten", "later")
 	})
 }
 
 func TestUnwrittenMessageThatWasCachedCountsAsOnlyInMemory(t *testing.T) {
 	withDeadLetterDiskAndCache(t, "job", 1<<20, func(d *deadLetterDisk) {
 		d.drain("source")
-		d.publishOnFullDisk("x", "", "unwritten")
+		d.publishWhileFull("x", "", "unwritten")
 		if s := d.e.Stats(); s.TransientBytes == 0 || s.TransientBytes != s.MemoryBytes {
 			d.t.Errorf("got %d bytes that are only in memory, want all %d", s.TransientBytes, s.MemoryBytes)
 		}
@@ -111,7 +112,7 @@ func TestUnwrittenMessageThatIsAlsoInATransientQueueCountsOnce(t *testing.T) {
 		d.declareSpec(engine.QueueSpec{Name: "transient", Exclusive: true})
 		d.must(d.e.BindQueue(d.owner, "transient", "x", "", nil))
 		body := strings.Repeat("x", 2000)
-		d.publishOnFullDisk("x", "", body)
+		d.publishWhileFull("x", "", body)
 		if got := d.e.Stats().TransientBytes; got < 2000 || got >= 4000 {
 			d.t.Errorf("got %d bytes that are only in memory, want one body of 2000 bytes and its overhead", got)
 		}
@@ -155,6 +156,7 @@ func TestUnwrittenDeadLetterThatNobodyReadsDoesNotKeepItsSegment(t *testing.T) {
 		d.expectOldSegmentsToBeDeleted()
 		d.expectQueue("a", "job")
 		d.restart()
-		d.expectQueue("source", "job") // the queue b had not passed on its copy
+		d.expectQueue("source")
+		d.expectQueue("b", "job")
 	})
 }

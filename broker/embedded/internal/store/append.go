@@ -41,9 +41,8 @@ func (p *pending) lazy() bool { return len(p.runs) > 0 || len(p.counts) > 0 }
 // may be reused. If w is not nil, it is notified when the message is durable.
 //
 // The caller must later pass each ref to Ack or AckRange exactly once, even if w receives an error.
-// In that case, Release can replace the ack.
-// If Append itself returns an error (ErrFull, ErrMissing, ErrBacklog, ErrTooBig, ErrClosed, or the
-// error that made the store fail), nothing is stored and w is not called.
+// If Append itself returns an error (ErrFull, ErrMissing, ErrCannotOpen, ErrBacklog, ErrTooBig, ErrClosed, or
+// the error that made the store fail), nothing is stored and w is not called.
 func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 	return s.appendRecord(m, refs, w, nil)
 }
@@ -55,12 +54,17 @@ func (s *Store) appendRecord(m *Record, refs []Ref, w Waiter, t *transfer) (Loc,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.writeError(); err != nil {
-		return Loc{}, err
-	}
 	p := &s.next
-	if len(p.buf)+n > maxPending {
-		return Loc{}, ErrBacklog
+	err := s.writeError()
+	if err == nil && len(p.buf)+n > maxPending {
+		err = ErrBacklog
+	}
+	if err != nil {
+		if t == nil || s.err != nil || s.closing {
+			return Loc{}, err
+		}
+		s.refused = append(s.refused, t)
+		return Nowhere, nil
 	}
 	if cap(p.buf)-len(p.buf) < n {
 		p.buf = slices.Grow(p.buf, len(p.buf)+n) // double; append grows large slices by only a quarter
@@ -70,7 +74,7 @@ func (s *Store) appendRecord(m *Record, refs []Ref, w Waiter, t *transfer) (Loc,
 	if w != nil {
 		p.waiters = append(p.waiters, w)
 	}
-	if t != nil {
+	if t != nil && t.original != nil {
 		p.transfers = append(p.transfers, t)
 	}
 	s.segs.appended(loc.Segment, len(refs), n)
@@ -85,12 +89,8 @@ func (s *Store) writeError() error {
 		return s.err
 	case s.closing:
 		return ErrClosed
-	case s.missing:
-		return ErrMissing
-	case s.full:
-		return ErrFull
 	}
-	return nil
+	return s.pauseError()
 }
 
 // Ack records that a message has left its queue, because it was settled, expired or was dropped. The
@@ -167,7 +167,7 @@ func (s *Store) putMeta(key string, value []byte, w Waiter, useReserve bool) err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.writeError()
-	if useReserve && errors.Is(err, ErrFull) {
+	if useReserve && errors.Is(err, ErrFull) || errors.Is(err, ErrCannotOpen) {
 		err = nil
 	}
 	if err != nil {
@@ -179,12 +179,13 @@ func (s *Store) putMeta(key string, value []byte, w Waiter, useReserve bool) err
 }
 
 // DeleteMeta removes a key from the journal. Unlike PutMeta, it is accepted even when the disk is
-// full or the data directory is missing.
+// full or the data directory is missing. If it keeps failing for lack of space, w receives ErrFull, and the
+// store goes on trying.
 func (s *Store) DeleteMeta(key string, w Waiter) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.writeError(); err != nil && !errors.Is(err, ErrFull) && !errors.Is(err, ErrMissing) {
-		return err
+	if s.err != nil || s.closing {
+		return s.writeError()
 	}
 	s.next.journal = append(s.next.journal, metaOp{key: key, w: w})
 	s.wakeLocked(true)

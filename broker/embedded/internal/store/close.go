@@ -9,14 +9,19 @@ import (
 // marks, later damage cannot be mistaken for an interrupted write.
 func (c *committer) finish() error {
 	now := time.Now()
+	if c.full { // there may be space for the unwritten messages by now
+		if err := c.space.restoreReserve(now); err != nil {
+			return err
+		}
+	}
 	for {
-		if err := c.commit(now, nil); err != nil {
+		if err := c.commit(now, c.unwrittenMoves()); err != nil {
 			return err
 		}
 		if c.space.stalled {
 			return ErrFull
 		}
-		if !c.hasPending() {
+		if !c.hasPending() && !c.canWriteUnwritten() {
 			break
 		}
 	}
@@ -75,5 +80,6 @@ func (c *committer) closeFiles() {
 	if c.journal.f != nil {
 		c.journal.f.Close()
 	}
+	c.dir.Close()
 	c.lock.Close()
 }

@@ -21,13 +21,14 @@ type committer struct {
 
 	ackDue   time.Time // when pending acks must be written; zero if there are none
 	checkDue time.Time // when to check again that the files still exist
+	rollDue  time.Time // when to try again to open the next segment
 	more     bool      // cleanup or compaction has more work, so do not wait
 
 	// neededFrom is the oldest segment that had live messages when the last group was taken. A message that has been
 	// acked since may have moved to another queue, and its new record is then not written yet.
 	neededFrom uint32
 
-	unwritten map[Ref]*transfer // the abandoned transfers, by each unacked ref of their new records
+	unwritten unwrittenSet
 }
 
 // group is a batch of records that are written and synced together.
@@ -43,7 +44,7 @@ func (c *committer) run() {
 	defer close(c.done)
 	now := time.Now()
 	c.checkDue = now.Add(ProbeInterval)
-	c.space.restoreReserve(now)
+	c.space.probeDue = now
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for c.wait(timer) {
@@ -118,9 +119,15 @@ func (c *committer) due(now time.Time) (at time.Time, ok bool) {
 func (c *committer) step(now time.Time) error {
 	c.checkFiles(now)
 	if !c.space.probeDue.IsZero() && !now.Before(c.space.probeDue) {
-		c.space.restoreReserve(now)
+		if err := c.space.restoreReserve(now); err != nil {
+			return err
+		}
 	}
-	if err := c.commit(now, c.compactor.prepareMoves()); err != nil {
+	moves := c.unwrittenMoves()
+	if len(moves) == 0 && !c.cannotOpen {
+		moves = c.compactor.prepareMoves()
+	}
+	if err := c.commit(now, moves); err != nil {
 		return err
 	}
 	if !c.syncDue.IsZero() && !now.Before(c.syncDue) {
@@ -135,11 +142,12 @@ func (c *committer) step(now time.Time) error {
 func (c *committer) commit(now time.Time, moves []move) error {
 	g := c.take(moves)
 	c.ackDue = time.Time{}
-	c.ackUnwrittenRuns(g.runs) // even if these acks do not fit, because it may free a segment
+	c.resolveRuns(g.runs) // even if these acks do not fit, because it may free a segment
 	err := c.write(g, now)
-	if isFull(err) {
-		if err = c.rollBack(); err == nil {
-			c.abandon(g, ErrFull)
+	if err != nil {
+		var reason error
+		if reason, err = c.pauseAfter(err, now); err == nil {
+			c.abandon(g, reason)
 			return nil
 		}
 	}
@@ -164,6 +172,7 @@ func (c *committer) take(moves []move) *group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := &group{pending: c.next, moves: moves, force: len(moves) > 0 || len(c.next.syncs) > 0}
+	c.adoptRefused() // before their acks are handled
 	g.messages = len(g.buf) > markBytes
 	c.neededFrom = c.segs.oldestNeeded(c.active.number)
 	c.wokenUrgent = false
@@ -192,7 +201,7 @@ func (c *committer) take(moves []move) *group {
 // begin starts a new pending group at the given position, or at the start of the next segment if this
 // one is full. The caller must hold mu.
 func (c *committer) begin(number, salt, base uint32) {
-	if int64(base) >= c.opts.SegmentBytes && !c.missing {
+	if int64(base) >= c.opts.SegmentBytes && !c.missing && !c.cannotOpen {
 		number = number + 1
 		base = fileHeader
 		salt = c.segs.getOrAdd(number, newSalt()).salt
@@ -251,7 +260,7 @@ func (w *writer) dirty() bool {
 // complete notifies the waiters of a group that it was written, or that it failed with err.
 func (c *committer) complete(g *group, err error) {
 	if err != nil {
-		c.reportUnwritten(&g.pending)
+		c.keepUnwritten(&g.pending)
 	}
 	for _, w := range g.waiters {
 		w.Stored(err)
@@ -261,12 +270,14 @@ func (c *committer) complete(g *group, err error) {
 			op.w.Stored(err)
 		}
 	}
+	if err == nil {
+		for _, t := range g.transfers {
+			c.removeOriginal(t)
+		}
+		c.moved(g.moves)
+	}
 	for _, done := range g.syncs {
 		done <- err
-	}
-	if err == nil {
-		c.finishTransfers(g.transfers)
-		c.compactor.moved(g.moves)
 	}
 }
 
@@ -278,7 +289,7 @@ func (c *committer) fail(err error) {
 	g := &group{pending: c.next}
 	c.next = pending{segment: g.segment, salt: g.salt, base: g.base}
 	c.mu.Unlock()
-	c.opts.Logger.Error("the message store has failed and accepts no more writes", "err", err)
+	c.opts.Logger.Error("the message store has failed and accepts no more writes", "dir", c.opts.Dir, "err", err)
 	c.notify(err)
 	c.complete(g, err)
 }

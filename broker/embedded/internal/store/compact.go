@@ -24,12 +24,14 @@ type compactor struct {
 	fits bool   // the copies are known to fit into the reserved space
 }
 
-// move is a message that compaction copies to the end of the log.
+// move is a message that compaction copies to the end of the log, or an unwritten message that is written there.
 type move struct {
 	refs  []Ref
 	from  Loc
 	to    Loc // the new position; set when the group is taken
 	bytes []byte
+
+	unwritten *transfer // nil for compaction
 }
 
 // plan chooses a segment older than active to compact, unless one is already in progress. It reports
@@ -129,19 +131,24 @@ func (m *compactor) copyLive(kind byte, payload []byte, from Loc, salt uint32) (
 // moved reports the new positions to the index once the copies are on disk, and updates the segments'
 // live counts. A message that was acked in the meantime is subtracted from the old segment by its
 // Ack, so its copy never counts as live.
-func (m *compactor) moved(moves []move) {
+func (c *committer) moved(moves []move) {
 	for _, mv := range moves {
 		n := 0
 		for _, ref := range mv.refs {
-			if m.index.Moved(ref, mv.from, mv.to) {
+			if c.index.Moved(ref, mv.from, mv.to) {
 				n++
 			}
 		}
-		m.mu.Lock()
-		m.segs.get(mv.from.Segment).live -= int64(n)
-		m.segs.appended(mv.to.Segment, len(mv.refs), len(mv.bytes))
-		m.segs.get(mv.to.Segment).live -= int64(len(mv.refs) - n)
-		m.stats.Copied++
-		m.mu.Unlock()
+		c.mu.Lock()
+		if mv.unwritten == nil {
+			c.segs.get(mv.from.Segment).live -= int64(n)
+			c.stats.Copied++
+		}
+		c.segs.appended(mv.to.Segment, len(mv.refs), len(mv.bytes))
+		c.segs.get(mv.to.Segment).live -= int64(len(mv.refs) - n)
+		c.mu.Unlock()
+		for _, ref := range mv.refs {
+			c.resolve(ref)
+		}
 	}
 }

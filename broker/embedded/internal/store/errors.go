@@ -7,12 +7,13 @@ import (
 
 // Errors returned by the store. Compare them with errors.Is.
 var (
-	ErrFull    = errors.New("store: disk is full")
-	ErrMissing = errors.New("store: the data directory was deleted or replaced")
-	ErrClosed  = errors.New("store: closed")
-	ErrMoved   = errors.New("store: the message was moved by compaction") // from Read: get the message's new Loc from the index
-	ErrBacklog = errors.New("store: too much data is waiting to be written to disk")
-	ErrTooBig  = errors.New("store: record is too big")
+	ErrFull       = errors.New("store: disk is full")
+	ErrMissing    = errors.New("store: the data directory was deleted or replaced")
+	ErrCannotOpen = errors.New("store: the next file of the log cannot be opened")
+	ErrClosed     = errors.New("store: closed")
+	ErrMoved      = errors.New("store: the message was moved by compaction") // from Read: get the message's new Loc from the index
+	ErrBacklog    = errors.New("store: too much data is waiting to be written to disk")
+	ErrTooBig     = errors.New("store: record is too big")
 )
 
 // LockedError means that another process is using the directory.

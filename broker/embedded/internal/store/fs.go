@@ -2,7 +2,9 @@ package store
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -15,10 +17,57 @@ type (
 	file = filesys.File
 )
 
-// isFull reports whether an operation failed because there is no space.
+// permanentError is an error after which the store must not continue, even if the cause is a full disk.
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// isFull reports whether an operation failed because there is no space, and can be tried again.
 func isFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	_, permanent := errors.AsType[permanentError](err)
+	return !permanent && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
 }
+
+// openError is a failure to open a file. Unlike a failed write, it has not touched any data.
+type openError struct{ err error }
+
+func (e *openError) Error() string { return "store: create: " + e.err.Error() }
+func (e *openError) Unwrap() error { return e.err }
+
+func isOpenError(err error) bool {
+	_, ok := errors.AsType[*openError](err)
+	return ok
+}
+
+// removeFile removes a file, unless it is missing already.
+func removeFile(in fsys, dir, name string) error {
+	if err := in.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("store: %w", err)
+	}
+	return nil
+}
+
+// removePartial removes a file that could not be completed because of cause. It returns cause, unless the
+// removal fails for another reason than a full disk.
+func removePartial(in fsys, dir, name string, cause error) error {
+	if err := removeFile(in, dir, name); err != nil && !isFull(err) {
+		return err
+	}
+	return cause
+}
+
+// keptDirFS keeps the data directory open, so that syncing it needs no free file descriptor. A failed open
+// after a rename or a deletion could not be undone.
+type keptDirFS struct {
+	fsys
+	dir filesys.Dir
+}
+
+func (f keptDirFS) OpenDir(string) (filesys.Dir, error) { return keptDir{f.dir}, nil }
+
+type keptDir struct{ filesys.Dir }
+
+func (keptDir) Close() error { return nil }
 
 // noLock is the locker for a directory that needs no lock.
 func noLock(string) (io.Closer, error) { return io.NopCloser(nil), nil }

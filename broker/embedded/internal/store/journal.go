@@ -25,6 +25,8 @@ type metaOp struct {
 	key   string
 	value []byte
 	w     Waiter
+
+	attempts int // how often its group has been abandoned
 }
 
 func newSalt() uint32 { return rand.Uint32() }
@@ -76,7 +78,7 @@ func (j *journal) write(ops []metaOp) error {
 
 func (j *journal) rollBack() error {
 	if err := j.f.Truncate(j.size); err != nil {
-		return fmt.Errorf("store: truncate the journal: %v", err) //nolint:errorlint // must not look like a full disk; see syncFile
+		return permanentError{fmt.Errorf("store: truncate the journal: %w", err)}
 	}
 	if err := syncFile(j.f, journalName); err != nil {
 		return err
@@ -156,14 +158,11 @@ func createFile(fs fsys, dir, name string, h header) (file, error) {
 	path := filepath.Join(dir, name)
 	f, err := fs.Open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
-		return nil, fmt.Errorf("store: create: %w", err)
+		return nil, &openError{err}
 	}
 	if _, err := f.WriteAt(h.append(nil), 0); err != nil {
 		f.Close()
-		if rerr := fs.Remove(path); rerr != nil {
-			return nil, fmt.Errorf("store: remove %s after %w: %w", name, err, rerr)
-		}
-		return nil, fmt.Errorf("store: create %s: %w", name, err)
+		return nil, removePartial(fs, dir, name, fmt.Errorf("store: create %s: %w", name, err))
 	}
 	if err := syncFile(f, name); err != nil {
 		f.Close()
@@ -176,11 +175,10 @@ func createFile(fs fsys, dir, name string, h header) (file, error) {
 	return f, nil
 }
 
-// syncDir syncs a directory. Like syncFile it does not wrap the error, so that a failed sync is never
-// treated as a recoverable full disk.
+// syncDir syncs a directory. As with syncFile, the error is permanent.
 func syncDir(fs fsys, dir string) error {
 	if err := filesys.SyncDir(fs, dir); err != nil {
-		return fmt.Errorf("store: sync directory: %v", err) //nolint:errorlint // see syncFile
+		return permanentError{fmt.Errorf("store: sync directory: %w", err)}
 	}
 	return nil
 }

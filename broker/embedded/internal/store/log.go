@@ -90,12 +90,11 @@ func (w *writer) countSyncs(n uint64) {
 	w.stats.Syncs += n
 }
 
-// syncFile syncs a file. It deliberately does not wrap the error, so that callers cannot mistake it
-// for a full disk and continue. After a failed fsync the contents of the file are unknown, even if a
-// later fsync succeeds.
+// syncFile syncs a file. After a failed fsync the contents of the file are unknown, even if a later fsync
+// succeeds, so the error is always permanent.
 func syncFile(f file, name string) error {
 	if err := f.Sync(); err != nil {
-		return fmt.Errorf("store: sync %s: %v", name, err) //nolint:errorlint // see above
+		return permanentError{fmt.Errorf("store: sync %s: %w", name, err)}
 	}
 	return nil
 }

@@ -28,20 +28,11 @@ func (c *committer) checkFiles(now time.Time) {
 		c.opts.Logger.Error("the data directory was deleted or replaced: no messages are accepted. "+
 			"Queued messages are still delivered, but are lost when this process exits. "+
 			"Put the directory back, or let the queues drain and then restart", "dir", dir)
-		c.notify(ErrMissing)
+		c.notifyPause()
 		c.abandon(c.take(nil), ErrMissing)
-		c.space.stalled = false
 		return
 	}
 	c.opts.Logger.Info("the data directory is back", "dir", dir)
-	c.space.restoreReserve(now)
-	if !c.full {
-		c.notify(nil)
-	}
-}
-
-func (s *Store) notify(err error) {
-	if s.opts.OnChange != nil {
-		s.opts.OnChange(err)
-	}
+	c.space.probeDue = now
+	c.notifyPause()
 }

@@ -60,7 +60,7 @@ func (m *Record) read(seg *segment, loc Loc, size int64) error {
 	}
 	m.grow(recHeader)
 	if _, err := seg.file.ReadAt(m.buf, off); err != nil {
-		return fmt.Errorf("store: read %s: %w", loc, err)
+		return fmt.Errorf("store: read %s at offset %d: %w", segmentName(seg.number), off, err)
 	}
 	n := recHeader + int64(le.Uint32(m.buf[4:]))
 	if n > left {
@@ -68,7 +68,7 @@ func (m *Record) read(seg *segment, loc Loc, size int64) error {
 	}
 	m.grow(n)
 	if _, err := seg.file.ReadAt(m.buf, off); err != nil {
-		return fmt.Errorf("store: read %s: %w", loc, err)
+		return fmt.Errorf("store: read %s at offset %d: %w", segmentName(seg.number), off, err)
 	}
 	return m.decode(loc, seg.salt, m.buf)
 }

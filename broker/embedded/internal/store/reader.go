@@ -1,9 +1,6 @@
 package store
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // The least and the most that a Reader reads with one system call. Reading ahead takes 0.3 µs instead of
 // 1.4 µs for each of many consecutive records of 100 bytes.
@@ -32,13 +29,11 @@ func (r *Reader) Read(s *Store, loc Loc) (*Record, error) {
 func (r *Reader) ReadIf(s *Store, loc Loc, may func(raw []byte) bool) (*Record, error) {
 	b := r.within(loc)
 	if b == nil {
-		if err := r.fill(s, loc); err != nil {
-			return nil, err
-		}
+		r.fill(s, loc)
 		b = r.within(loc)
 	}
 	switch {
-	case b == nil: // the record is not yet on disk, or is larger than the read-ahead
+	case b == nil: // the record is not yet on disk, is larger than the read-ahead, or the read-ahead has failed
 		return &r.record, s.Read(loc, &r.record)
 	case !may(b):
 		return nil, nil //nolint:nilnil // nil means that may rejected the record
@@ -60,8 +55,8 @@ func (r *Reader) within(loc Loc) []byte {
 }
 
 // fill reads part of the segment into the buffer, starting at loc. It leaves the buffer empty if the
-// record is not on disk.
-func (r *Reader) fill(s *Store, loc Loc) error {
+// record is not on disk, or if the read fails, which may be because of another record.
+func (r *Reader) fill(s *Store, loc Loc) {
 	gap := int64(loc.Offset) - r.from - int64(len(r.buf))
 	goesOn := r.segment == loc.Segment && int64(loc.Offset) >= r.from && gap < maxReadAhead/4
 	r.buf = r.buf[:0]
@@ -69,7 +64,7 @@ func (r *Reader) fill(s *Store, loc Loc) error {
 	seg := s.segs.get(loc.Segment)
 	if s.buffered(loc) != nil || seg == nil || seg.file == nil {
 		s.mu.Unlock()
-		return nil
+		return
 	}
 	seg.readers++
 	written := seg.size - int64(loc.Offset) // data beyond seg.size may be a partly written record
@@ -83,10 +78,9 @@ func (r *Reader) fill(s *Store, loc Loc) error {
 	r.buf = slices.Grow(r.buf, int(n))[:n]
 	if _, err := seg.file.ReadAt(r.buf, int64(loc.Offset)); err != nil {
 		r.buf = r.buf[:0]
-		return fmt.Errorf("store: read %s: %w", loc, err)
+		return
 	}
 	r.segment = loc.Segment
 	r.salt = seg.salt
 	r.from = int64(loc.Offset)
-	return nil
 }

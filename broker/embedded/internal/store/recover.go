@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -26,8 +25,14 @@ func Open(o Options, index Index) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	dir, err := o.FS.OpenDir(o.Dir)
+	if err != nil {
+		lock.Close()
+		return nil, fmt.Errorf("store: %w", err)
+	}
+	o.FS = keptDirFS{o.FS, dir}
 	s := &Store{
-		opts: o, index: index, lock: lock,
+		opts: o, index: index, lock: lock, dir: dir,
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	j := &journal{fs: o.FS, dir: o.Dir, min: o.JournalBytes, live: map[string][]byte{}}
@@ -139,16 +144,18 @@ func (w *writer) truncateTail(c tornTail) error {
 // anything that depends on it, such as new acks or a newer segment.
 func (w *writer) prepareFiles() error {
 	if w.journal.f != nil {
-		if err := syncFile(w.journal.f, journalName); err != nil {
+		if err := w.syncAgain(w.journal.f, journalName, w.journal.synced, w.journal.size); err != nil {
 			return err
 		}
 	}
-	for _, seg := range w.segs.list {
-		if seg.file != nil && seg.number+1 >= w.segs.list[len(w.segs.list)-1].number {
-			if err := syncFile(seg.file, segmentName(seg.number)); err != nil {
-				return err
-			}
+	for _, seg := range slices.Backward(w.segs.list) {
+		if seg.file == nil {
+			continue
 		}
+		if err := w.syncAgain(seg.file, segmentName(seg.number), w.synced, seg.size); err != nil {
+			return err
+		}
+		break // a segment is synced before the next one is created
 	}
 	if err := syncDir(w.opts.FS, w.opts.Dir); err != nil {
 		return err
@@ -162,14 +169,40 @@ func (w *writer) prepareFiles() error {
 	return nil
 }
 
+// syncAgain writes the part of a file that no mark confirms once more, and syncs it. After a failed fsync, Linux
+// keeps the data readable in the page cache, but no later fsync writes it.
+//
+// On a copy-on-write file system that needs space. A full disk must not prevent the start, or it would never drain.
+func (w *writer) syncAgain(f file, name string, from, to int64) error {
+	err := writeAgain(f, from, to)
+	if isFull(err) {
+		if err = removeFile(w.opts.FS, w.opts.Dir, reserveName); err == nil {
+			err = writeAgain(f, from, to)
+		}
+	}
+	if isFull(err) {
+		w.opts.Logger.Warn("the disk is too full to write the end of a file again; if an fsync of it has failed, that part may not be on disk",
+			"file", name, "offset", from, "bytes", to-from)
+	} else if err != nil {
+		return fmt.Errorf("store: write the end of %s again: %w", name, err)
+	}
+	return syncFile(f, name)
+}
+
+// writeAgain overwrites a part of a file with what it reads there.
+func writeAgain(f file, from, to int64) error {
+	_, err := io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(f, from, max(0, to-from)))
+	return err
+}
+
 func (w *writer) makeFiles() error {
 	if w.journal.f == nil {
 		if err := w.journal.rewrite(); err != nil {
 			return err
 		}
 	}
-	if err := w.opts.FS.Remove(filepath.Join(w.opts.Dir, journalNew)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("store: remove %s: %w", journalNew, err)
+	if err := removePartial(w.opts.FS, w.opts.Dir, journalNew, nil); err != nil {
+		return err
 	}
 	if w.active == nil {
 		w.active = w.segs.getOrAdd(1, newSalt())
@@ -240,6 +273,7 @@ func (w *writer) replayJournal(exists bool) ([]tornTail, error) {
 		return nil, err
 	}
 	j.groups = r.mark.group
+	j.synced = r.mark.synced
 	j.clean = r.mark.clean(j.size)
 	for _, key := range slices.Sorted(maps.Keys(j.live)) {
 		if err := w.index.Meta(key, slices.Clone(j.live[key])); err != nil {
@@ -298,6 +332,7 @@ func (w *writer) replaySegment(r *replay, n uint32, newest bool) error {
 	r.seg = seg
 	r.f = f
 	r.mark.end = -1
+	r.mark.synced = 0
 	wk := walker{
 		scanner: scanner{f: f, size: size, salt: h.salt, off: fileHeader, buf: r.buf}, kind: kindSegment, newest: newest,
 		record: r.segment, damage: r.damage,
@@ -307,6 +342,7 @@ func (w *writer) replaySegment(r *replay, n uint32, newest bool) error {
 	}
 	r.buf = wk.buf[:0]
 	w.active = seg
+	w.synced = r.mark.synced
 	w.clean = r.mark.clean(seg.size)
 	if wk.ended && newest {
 		w.active = w.segs.getOrAdd(n+1, newSalt())

@@ -2,14 +2,16 @@ package store
 
 // markState tracks the mark records seen while a file is replayed.
 type markState struct {
-	group uint64
-	end   int64 // end offset of the last mark if it says all before it is synced; else -1
+	group  uint64
+	synced int64 // how much of the file the last mark says was synced
+	end    int64 // end offset of the last mark if it says all before it is synced; else -1
 }
 
 func (m *markState) see(p []byte, off int64) {
 	m.group = max(m.group, le.Uint64(p))
+	m.synced = int64(le.Uint32(p[8:]))
 	m.end = -1
-	if int64(le.Uint32(p[8:])) == off {
+	if m.synced == off {
 		m.end = off + markBytes
 	}
 }

@@ -238,8 +238,10 @@ func (w *walker) resync() (int64, error) {
 		return 0, err
 	} else if len(b) >= recHeader {
 		w.off += recHeader + int64(le.Uint32(b[4:]))
-		if _, _, err := w.next(); err == nil {
-			return bad + recHeader + int64(le.Uint32(b[4:])), nil
+		next := w.off
+		_, _, err := w.next()
+		if _, isBad := errors.AsType[*badRecordError](err); !isBad && !errors.Is(err, io.EOF) {
+			return next, err // after a failed read, intact records would count as damage
 		}
 		w.off = bad
 	}

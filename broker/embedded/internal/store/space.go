@@ -2,8 +2,6 @@ package store
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -35,10 +33,10 @@ func (sp *space) withReserve(f func() error, now time.Time) error {
 	if !sp.reserve {
 		return err
 	}
-	sp.reserve = false
-	if rerr := sp.opts.FS.Remove(filepath.Join(sp.opts.Dir, reserveName)); rerr != nil {
-		return errors.Join(err, rerr)
+	if err := removeFile(sp.opts.FS, sp.opts.Dir, reserveName); err != nil {
+		return err
 	}
+	sp.reserve = false
 	return f()
 }
 
@@ -54,26 +52,22 @@ func (sp *space) becomeFull(now time.Time) {
 		return
 	}
 	sp.opts.Logger.Warn("disk is full: no messages are accepted until space is freed", "dir", sp.opts.Dir)
-	sp.notify(ErrFull)
+	sp.notifyPause()
 }
 
 // restoreReserve tries to allocate the reserve file. If it succeeds, the disk no longer counts as
 // full. The store thus accepts messages again only once it could handle another full disk.
-func (sp *space) restoreReserve(now time.Time) {
-	sp.probeDue = (time.Time{})
+//
+// A failed allocation is tried again. Only a failed unlink is an error.
+func (sp *space) restoreReserve(now time.Time) error {
+	sp.probeDue = now.Add(ProbeInterval)
 	if sp.missing {
-		sp.probeDue = now.Add(ProbeInterval)
-		return
+		return nil
 	}
 	if err := sp.allocateReserve(); err != nil {
-		if isFull(err) {
-			sp.becomeFull(now)
-		} else {
-			sp.opts.Logger.Warn("cannot allocate the disk space that is reserved for acks when the disk is full", "err", err)
-		}
-		sp.probeDue = now.Add(ProbeInterval)
-		return
+		return sp.reserveFailed(err, now)
 	}
+	sp.probeDue = time.Time{}
 	sp.reserve = true
 	sp.stalled = false
 	sp.mu.Lock()
@@ -81,73 +75,33 @@ func (sp *space) restoreReserve(now time.Time) {
 	sp.full = false
 	sp.segs.list[0].stuck = false // compaction may have stopped for lack of space
 	sp.mu.Unlock()
-	if !was {
-		return
+	if was {
+		sp.opts.Logger.Info("disk space is available again; accepting messages", "dir", sp.opts.Dir)
+		sp.notifyPause()
 	}
-	sp.opts.Logger.Info("disk space is available again; accepting messages", "dir", sp.opts.Dir)
-	sp.notify(nil)
+	return nil
 }
 
 func (sp *space) allocateReserve() error {
-	path := filepath.Join(sp.opts.Dir, reserveName)
-	f, err := sp.opts.FS.Open(path, os.O_RDWR|os.O_CREATE)
+	f, err := sp.opts.FS.Open(filepath.Join(sp.opts.Dir, reserveName), os.O_RDWR|os.O_CREATE)
 	if err != nil {
-		return err
+		return &openError{err}
 	}
-	if err = f.Allocate(sp.opts.ReserveBytes); err != nil {
-		f.Close()
-		return errors.Join(err, sp.opts.FS.Remove(path))
-	}
-	return f.Close()
+	return errors.Join(f.Allocate(sp.opts.ReserveBytes), f.Close())
 }
 
-// abandon rejects the messages and journal puts in a group that cannot be written, and those pending
-// behind it. Acks, delivery counts and journal deletions are kept, and retried as a group of their
-// own. The originals of rejected transfers stay live.
-func (c *committer) abandon(g *group, why error) {
-	// The store accepts no messages by now, so the pending ones do not change. Read can return them
-	// until they have been reported.
-	c.mu.Lock()
-	behind := c.next
-	c.mu.Unlock()
-	c.reportUnwritten(&g.pending)
-	c.reportUnwritten(&behind)
-
-	refused := &group{}
-	c.mu.Lock()
-	c.writing = nil
-	next := c.next
-	c.begin(c.active.number, c.active.salt, uint32(c.active.size))
-	c.next.runs = append(g.runs, next.runs...)
-	c.next.counts = append(g.counts, next.counts...)
-	refused.waiters = append(g.waiters, next.waiters...)
-	refused.syncs = append(g.syncs, next.syncs...)
-	for _, op := range append(g.journal, next.journal...) {
-		if op.value == nil {
-			c.next.journal = append(c.next.journal, op)
-		} else {
-			refused.journal = append(refused.journal, op)
-		}
+// reserveFailed handles an error of allocateReserve, and gives back any space that was allocated.
+func (sp *space) reserveFailed(err error, now time.Time) error {
+	if isFull(err) {
+		sp.becomeFull(now)
+	} else {
+		sp.opts.Logger.Warn("cannot allocate the disk space that is reserved for acks when the disk is full", "err", err)
 	}
-	if len(g.moves) > 0 { // do not retry compaction until there is space
-		c.segs.list[0].stuck = true
-		c.compactor.seg = nil
+	if isOpenError(err) {
+		return nil
 	}
-	c.space.stalled = g.onlyRemovals()
-	c.mu.Unlock()
-	c.keepOriginals(append(g.transfers, next.transfers...))
-	c.complete(refused, why)
-}
-
-// onlyRemovals reports whether the group holds nothing but acks, delivery counts and journal
-// deletions. If such a group does not fit, there is nothing left to drop from it.
-func (g *group) onlyRemovals() bool {
-	for _, op := range g.journal {
-		if op.value != nil {
-			return false
-		}
-	}
-	return !g.messages && len(g.moves) == 0
+	sp.reserve = false
+	return removePartial(sp.opts.FS, sp.opts.Dir, reserveName, nil)
 }
 
 // reclaim frees disk space: it deletes segments without live messages, rewrites the journal if
@@ -160,36 +114,49 @@ func (c *committer) reclaim(now time.Time) error {
 	if err := c.rollEarly(now); err != nil {
 		return err
 	}
-	for i := range maxDeletesPerStep + 1 {
-		c.mu.Lock()
-		seg := c.segs.deletable(c.active.number)
-		c.mu.Unlock()
-		if seg == nil {
-			break
-		}
-		if i == maxDeletesPerStep || seg.number >= c.neededFrom {
-			c.more = true
-			break
-		}
-		if err := c.deleteSegment(seg); err != nil {
-			return err
-		}
-		if c.Full() {
-			c.space.restoreReserve(now)
-		}
+	if err := c.deleteSegments(now); err != nil {
+		return err
 	}
 	if c.journal.needsRewrite() {
 		if err := c.rewriteJournal(); err != nil {
 			return err
 		}
 	}
-	c.more = c.more || c.compactor.plan(c.active, now) // a segment that is about to be deleted needs no scan
+	// A segment that is about to be deleted needs no scan.
+	c.more = c.more || c.canWriteUnwritten() || !c.cannotOpen && c.compactor.plan(c.active, now)
 	return nil
+}
+
+// deleteSegments deletes the oldest segments that have no live messages.
+func (c *committer) deleteSegments(now time.Time) error {
+	for i := 0; ; i++ {
+		c.mu.Lock()
+		seg := c.segs.deletable(c.active.number)
+		c.mu.Unlock()
+		if seg == nil {
+			return nil
+		}
+		if i == maxDeletesPerStep || seg.number >= c.neededFrom {
+			c.more = true
+			return nil
+		}
+		// On a copy-on-write file system, even a deletion needs space.
+		err := c.space.withReserve(func() error { return c.deleteSegment(seg) }, now)
+		if isFull(err) {
+			return nil
+		}
+		if err == nil && c.Full() {
+			err = c.space.restoreReserve(now)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // rollEarly closes the active segment before it reaches its size limit, if the disk is full and much
 // of the segment may be unused. Only closed segments can be deleted or compacted, and on a small
-// disk this may be the only space to reclaim.
+// disk this may be the only space to reclaim. It also repeats a roll whose file could not be opened.
 func (c *committer) rollEarly(now time.Time) error {
 	c.mu.Lock()
 	old := c.active
@@ -199,6 +166,9 @@ func (c *committer) rollEarly(now time.Time) error {
 	// full disk is less than half, so closing and compacting cannot repeat for ever.
 	largeAndPartlyAcked := old.live < old.refs && old.size > c.opts.ReserveBytes/2
 	wanted := c.full && (mostlyAcked || largeAndPartlyAcked)
+	if c.cannotOpen {
+		wanted = !now.Before(c.rollDue)
+	}
 	// A full disk accepts no messages, but next may hold some from before. In that case, try again in
 	// a later step.
 	if !wanted || next.segment != old.number || len(next.buf) > markBytes {
@@ -209,16 +179,15 @@ func (c *committer) rollEarly(now time.Time) error {
 	c.segs.getOrAdd(number, newSalt())
 	c.mu.Unlock()
 	if err := c.space.withReserve(func() error { return c.roll(number) }, now); err != nil {
-		if isFull(err) {
-			return c.rollBack()
-		}
+		_, err = c.pauseAfter(err, now)
 		return err
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.next.segment = number
 	c.next.salt = c.active.salt
 	c.next.base = fileHeader
+	c.mu.Unlock()
+	c.setCannotOpen(nil)
 	return nil
 }
 
@@ -229,9 +198,8 @@ func (c *committer) deleteSegment(seg *segment) error {
 	if err := c.sync(); err != nil { // the new records of messages that have moved to another queue
 		return err
 	}
-	path := filepath.Join(c.opts.Dir, segmentName(seg.number))
-	if err := c.opts.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("store: delete: %w", err)
+	if err := removeFile(c.opts.FS, c.opts.Dir, segmentName(seg.number)); err != nil {
+		return err
 	}
 	if err := syncDir(c.opts.FS, c.opts.Dir); err != nil {
 		return err
@@ -246,16 +214,16 @@ func (c *committer) deleteSegment(seg *segment) error {
 	return nil
 }
 
-// rewriteJournal compacts the journal. If the disk is full, it postpones that until the journal has
-// doubled in size.
+// rewriteJournal compacts the journal. If the disk is full or the new file cannot be opened, it postpones that
+// until the journal has doubled in size.
 func (c *committer) rewriteJournal() error {
 	err := c.journal.rewrite()
-	if isFull(err) {
-		c.journal.limit = 2 * c.journal.size
-		err = nil
-		if rerr := c.opts.FS.Remove(filepath.Join(c.opts.Dir, journalNew)); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
-			err = fmt.Errorf("store: rewrite the journal: %w", rerr)
-		}
+	if !isFull(err) && !isOpenError(err) {
+		return err
 	}
-	return err
+	c.journal.limit = 2 * c.journal.size
+	if isOpenError(err) {
+		return nil
+	}
+	return removePartial(c.opts.FS, c.opts.Dir, journalNew, nil)
 }

@@ -36,12 +36,19 @@ type Options struct {
 	ReserveBytes int64 // disk space reserved for acks on a full disk; 0 means DefaultReserveBytes
 
 	// OnChange is called when the store stops or resumes accepting messages. The argument is ErrFull
-	// if the disk is full, ErrMissing if the directory was deleted or replaced, nil when messages are
-	// accepted again, or else the error that made the store fail permanently. It must not block.
+	// if the disk is full, ErrMissing if the directory was deleted or replaced, ErrCannotOpen if the next
+	// segment cannot be opened, nil when messages are accepted again, or else the error that made the store
+	// fail permanently. It must not block.
 	OnChange func(err error)
 
-	// OnUnwritten is called for each message whose write has failed, before its waiter. It must not block.
+	// OnUnwritten is called for each message whose write has failed, before its waiter. The caller must keep the
+	// message in memory, and call Release for each ref that it has not acked. It must not block.
 	OnUnwritten func(u *Unwritten)
+
+	// ReadUnwritten sets m, except for its Time, to a message that is at Nowhere, and returns its delivery count.
+	// The store then writes it and calls Index.Moved. If the ref has left its queue or is about to, ReadUnwritten
+	// returns false and leaves m alone. It must not block.
+	ReadUnwritten func(ref Ref, m *Record) (count uint32, ok bool)
 
 	// Fault lets tests inject errors. It is called before each operation that changes the disk, with
 	// the file's name within Dir. If it returns an error, the operation fails with that error;
@@ -114,16 +121,21 @@ type Store struct {
 	opts  Options
 	index Index
 	lock  io.Closer
+	dir   io.Closer
+
+	notified error // the last pauseError that the committer has passed to Options.OnChange
 
 	mu          sync.Mutex
 	next        pending // the group currently being filled
 	writing     *group  // the group being written, so that Read can find its messages; may be nil
 	segs        segments
-	wokenUrgent bool // the committer has been woken for records that a caller is waiting for
-	wokenLazy   bool // the committer has been woken at least for acks and counts
+	refused     []*transfer // transfers that were not buffered, and that the committer has not seen yet
+	wokenUrgent bool        // the committer has been woken for records that a caller is waiting for
+	wokenLazy   bool        // the committer has been woken at least for acks and counts
 	closing     bool
 	full        bool
 	missing     bool  // the data directory was deleted or replaced
+	cannotOpen  bool  // the next segment could not be opened
 	err         error // set once the store has failed or is closed
 	stats       Stats
 
@@ -199,6 +211,17 @@ func (s *Store) Sync(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// SyncRemovals is like Sync, but only for acks and journal deletions, which the store keeps when it rejects
+// messages. If even they do not fit on the disk, it returns ErrFull within a few ProbeIntervals.
+func (s *Store) SyncRemovals() (err error) {
+	for range removalAttempts {
+		if err = s.Sync(context.Background()); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // Close writes all pending records, notifies their waiters and unlocks the directory. It returns any

@@ -1,36 +1,64 @@
 package store
 
+import "slices"
+
+// This file handles the messages that could not be written. The caller keeps them in memory, and the committer
+// writes them once the store accepts messages again. Their originals stay in the log until then.
+
+// Nowhere is the position of an unwritten message. Segment numbers start at 1.
+var Nowhere = Loc{Offset: fileHeader}
+
 // Unwritten is a message that Append or Transfer has accepted, but that could not be written. Read will
 // not find it, and its position is reused for other records. Its slices are valid only during the call
 // of Options.OnUnwritten.
 type Unwritten struct {
 	Record
 	Refs []Ref
-
-	// Transferred is true for the new record of a Transfer. Acking its refs also removes the original.
-	Transferred bool
 }
 
-// Release stops counting one ref of an unwritten message as live. Compaction cannot move a record that
-// does not exist, so the ref would keep its segment and all later ones from being deleted.
-//
-// Release returns a position in no segment, which replaces loc. The ref needs no ack afterwards, unless it
-// belongs to a Transfer.
-func (s *Store) Release(loc Loc) Loc {
+// Release stops counting one ref of an unwritten message as live at loc. Compaction cannot move a record that
+// does not exist, so the ref would keep its segment and all later ones from being deleted. The ref's position
+// is Nowhere afterwards, and it still needs its ack.
+func (s *Store) Release(loc Loc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.segs.acked(loc.Segment)
-	return Loc{Offset: fileHeader} // segment numbers start at 1
 }
 
-// reportUnwritten passes the messages in p to Options.OnUnwritten.
-func (c *committer) reportUnwritten(p *pending) {
+// unwrittenSet holds the unwritten messages. A ref is resolved when it has been written or acked.
+type unwrittenSet struct {
+	byRef   map[Ref]*transfer // by each unresolved ref
+	toWrite []*transfer
+}
+
+func (u *unwrittenSet) add(t *transfer) {
+	if u.byRef == nil {
+		u.byRef = make(map[Ref]*transfer)
+	}
+	t.unresolved = len(t.to)
+	for _, ref := range t.to {
+		u.byRef[ref] = t
+	}
+	u.toWrite = append(u.toWrite, t)
+}
+
+// adoptRefused adds the transfers that Transfer could not buffer to the unwritten messages. The caller must
+// hold mu.
+func (c *committer) adoptRefused() {
+	for _, t := range c.refused {
+		c.unwritten.add(t)
+	}
+	c.refused = nil
+}
+
+// keepUnwritten adds the messages in p to the unwritten ones, and passes them to Options.OnUnwritten.
+func (c *committer) keepUnwritten(p *pending) {
 	if c.opts.OnUnwritten == nil || len(p.buf) <= markBytes {
 		return
 	}
-	transferred := make(map[Ref]bool, len(p.transfers))
+	transfers := make(map[Ref]*transfer, len(p.transfers))
 	for _, t := range p.transfers {
-		transferred[t.to[0]] = true
+		transfers[t.to[0]] = t
 	}
 	for rest := p.buf[markBytes:]; len(rest) > 0; {
 		n := recHeader + int(le.Uint32(rest[4:]))
@@ -38,7 +66,11 @@ func (c *committer) reportUnwritten(p *pending) {
 		if !ok {
 			return // the new messages come before all other records
 		}
-		u.Transferred = transferred[u.Refs[0]]
+		t := transfers[u.Refs[0]]
+		if t == nil {
+			t = &transfer{time: u.Time, to: slices.Clone(u.Refs)}
+		}
+		c.unwritten.add(t)
 		c.opts.OnUnwritten(u)
 		rest = rest[n:]
 	}
@@ -59,4 +91,89 @@ func parseUnwritten(record []byte, salt uint32) (*Unwritten, bool) {
 		u.Refs = append(u.Refs, parseRef(b))
 	}
 	return u, true
+}
+
+// canWriteUnwritten reports whether there are unwritten messages, and the store accepts messages.
+func (c *committer) canWriteUnwritten() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.adoptRefused()
+	return len(c.unwritten.toWrite) > 0 && c.opts.ReadUnwritten != nil && c.pauseError() == nil
+}
+
+// unwrittenMoves returns the next unwritten messages as moves from Nowhere, encoded for the segment that the
+// next group goes to. It returns nil unless the store accepts messages.
+func (c *committer) unwrittenMoves() (moves []move) {
+	if !c.canWriteUnwritten() {
+		return nil
+	}
+	c.mu.Lock()
+	salt := c.next.salt
+	c.mu.Unlock()
+	u := &c.unwritten
+	for size := 0; size < moveBytes && len(u.toWrite) > 0; u.toWrite = u.toWrite[1:] {
+		if mv, ok := c.encodeUnwritten(u.toWrite[0], salt); ok {
+			moves = append(moves, mv)
+			size += len(mv.bytes)
+		}
+	}
+	return moves
+}
+
+// encodeUnwritten encodes a message for the queues that still hold it. It reports false if none does.
+func (c *committer) encodeUnwritten(t *transfer, salt uint32) (move, bool) {
+	mv := move{from: Nowhere, unwritten: t}
+	var rec Record
+	var counts []uint32
+	for _, ref := range t.to {
+		if n, ok := c.opts.ReadUnwritten(ref, &rec); ok {
+			mv.refs = append(mv.refs, ref)
+			counts = append(counts, n)
+		}
+	}
+	if len(mv.refs) == 0 {
+		return move{}, false
+	}
+	rec.Time = t.time
+	mv.bytes = appendMessage(nil, salt, &rec, mv.refs, counts)
+	return mv, true
+}
+
+// resolveRuns resolves the unwritten refs that runs ack. The run of a deleted queue can be far longer than the
+// number of unwritten refs, so a long run is compared with those instead.
+func (c *committer) resolveRuns(runs []ackRun) {
+	for _, r := range runs {
+		if r.last-r.first < uint64(len(c.unwritten.byRef)) {
+			for i := range r.last - r.first + 1 {
+				c.resolve(Ref{Queue: r.queue, Seq: r.first + i})
+			}
+			continue
+		}
+		for ref := range c.unwritten.byRef {
+			if ref.Queue == r.queue && r.first <= ref.Seq && ref.Seq <= r.last {
+				c.resolve(ref)
+			}
+		}
+	}
+}
+
+// resolve notes that ref has been written or acked. If that was the last unresolved ref of an unwritten message,
+// it acks the message's original. Otherwise originals could keep the disk full after all queues have been drained.
+func (c *committer) resolve(ref Ref) {
+	t := c.unwritten.byRef[ref]
+	if t == nil {
+		return
+	}
+	delete(c.unwritten.byRef, ref)
+	if len(c.unwritten.byRef) == 0 {
+		c.unwritten = unwrittenSet{}
+	}
+	t.unresolved--
+	if t.unresolved > 0 || t.original == nil {
+		return
+	}
+	c.removeOriginal(t)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.next.ack(t.from.Queue, t.from.Seq, t.from.Seq)
 }

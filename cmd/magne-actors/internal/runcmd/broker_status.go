@@ -3,6 +3,7 @@ package runcmd
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/brokerfault"
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -24,7 +26,7 @@ func newBrokerStatusCmd(e *term.Env) *cobra.Command {
 		Long: "status shows the connections, queues, messages and files of the embedded broker in a running\n" +
 			"`magne-actors run` or `magne-actors broker`. It finds the broker by --socket, by --dir, or from the\n" +
 			"configuration.\n\n" +
-			"Exit status: 0 healthy, 1 it blocks publishers, 3 unreachable.",
+			"Exit status: 0 healthy, 1 it blocks publishers or cannot read messages, 3 unreachable.",
 		Example: "  magne-actors broker status\n  magne-actors broker status --dir ./magne-data -o json",
 		Args:    term.NoArgs,
 	}
@@ -53,7 +55,7 @@ func newBrokerStatusCmd(e *term.Env) *cobra.Command {
 		if err := e.Print(s, statusText(&s)); err != nil {
 			return err
 		}
-		if s.Blocked != "" {
+		if s.Blocked != "" || unreadableText(&s) != "" {
 			return exit.Silent(exit.CodeDegraded)
 		}
 		return nil
@@ -91,6 +93,9 @@ func statusText(s *embedded.Status) string {
 	if len(s.OldestSegmentQueues) > 0 {
 		t.Row("oldest segment", "has messages of "+display.Printable(clip.List(s.OldestSegmentQueues, 10)))
 	}
+	if text := unreadableText(s); text != "" {
+		t.Row("unreadable", text+"; `magne-actors status` says what to do")
+	}
 	t.Row("clients", fmt.Sprintf("%s, %s, %s", display.Count(len(s.Connections), "connection"), display.Count(s.Channels, "channel"), display.Count(s.Consumers, "consumer")))
 	text := t.String()
 	if len(s.Connections) > 0 {
@@ -110,10 +115,27 @@ func statusText(s *embedded.Status) string {
 	return text
 }
 
+// unreadableText lists the messages that the broker cannot read, or returns "" if there are none.
+func unreadableText(s *embedded.Status) string {
+	var all []string
+	for _, q := range s.Queues {
+		if q.Unreadable > 0 {
+			all = append(all, display.Count(q.Unreadable, "message")+" of "+display.Printable(q.Name))
+		}
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return clip.List(all, 10)
+}
+
 // inUse adds advice to an error from opening a data directory for fsck.
 func inUse(err error) error {
 	if locked, ok := errors.AsType[*embedded.LockedError](err); ok {
 		return exit.Failed(exit.CodeError, err, "a broker (process %d) is using the directory: stop it first, or run magne-actors broker status", locked.PID)
+	}
+	if errors.Is(err, syscall.EIO) {
+		return exit.Failed(exit.CodeError, err, "%s", brokerfault.DiskAdvice)
 	}
 	return exit.Failed(exit.CodeError, err, "name the directory of an embedded broker: broker.embedded.dir, ./magne-data by default")
 }

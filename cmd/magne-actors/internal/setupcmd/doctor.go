@@ -324,6 +324,7 @@ func controlOf(ctx context.Context, f *config.File) doctor.Control {
 	case err == nil:
 		c.Answers = true
 		c.Version = s.Version
+		c.Warnings = s.Warnings
 		return c
 	case errors.Is(err, control.ErrOtherInstance):
 		c.Socket = control.FreeSocket(c.Socket)

@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Facts is the input of [Judge]: everything known about a configuration, its broker and this machine.
@@ -123,4 +124,6 @@ type Control struct {
 	Answers bool        // whether an instance is already listening on it
 	Version string      // the version of the listening instance
 	Mode    fs.FileMode // the socket file's mode; 0 if it does not exist
+
+	Warnings []supervisor.Warning // those of the listening instance
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/warning"
 )
 
 // Judge runs all checks on the facts and returns the findings, the most severe first.
@@ -104,6 +105,11 @@ func (o *findings) control(f *Facts) {
 	switch c := &f.Control; {
 	case c.Answers:
 		o.add(Info, "control", "control.socket", "", "an instance (%s) answers at %s", c.Version, c.Socket)
+		for _, w := range c.Warnings {
+			if w.Kind == warning.MessagesUnreadable { // no other check can see that
+				o.add(Error, "disk", w.Name, w.Remedy, "%s", w.Cause)
+			}
+		}
 	case c.Err != "":
 		o.add(Error, "control", "control.socket", "`run` would not start: choose another path, or change the owner or mode of its directory", "%s", c.Err)
 	case c.Mode&0o077 != 0:
