@@ -1,6 +1,9 @@
 package store
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The largest capacities at which a group's message buffer and waiter list are reused for the next
 // group. A larger message buffer is also reused while groups fill at least a quarter of it.
@@ -239,6 +242,12 @@ func (c *committer) write(g *group, now time.Time) error {
 // writeJournal writes the group's journal records, notifies their waiters and removes the records
 // from g. If the disk then fills up, only the log records of the group fail.
 func (c *committer) writeJournal(g *group, now time.Time) error {
+	// A deleted queue may hold the originals of records that have not been synced yet.
+	if slices.ContainsFunc(g.journal, func(op metaOp) bool { return op.value == nil }) {
+		if err := c.sync(); err != nil {
+			return err
+		}
+	}
 	if err := c.space.withReserve(func() error { return c.journal.write(g.journal) }, now); err != nil {
 		return err
 	}

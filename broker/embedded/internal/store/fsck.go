@@ -104,20 +104,42 @@ func check(c *checker, lock locker) (Report, error) {
 	c.live = map[Ref]unique.Handle[string]{}
 	c.keys = map[string][]byte{}
 	c.deleted = map[uint32]string{}
+	newest, err := c.newest(layout.segments)
+	if err != nil {
+		return Report{}, err
+	}
 	for i, n := range layout.segments {
 		if err := c.gap(layout.segments, i); err != nil {
 			return Report{}, err
 		}
-		if err := c.segment(n, i == len(layout.segments)-1); err != nil {
+		if err := c.segment(n, i >= newest); err != nil {
 			return Report{}, err
 		}
 	}
 	if err := c.journal(layout); err != nil {
 		return Report{}, err
 	}
+	if c.fix { // an earlier repair may have failed before that
+		if err := syncDir(c.fs, c.dir); err != nil {
+			return Report{}, err
+		}
+	}
 	c.countMessages()
 	c.report.Keys = len(c.keys)
 	return c.report, nil
+}
+
+// newest returns the index of the first segment that may end in an interrupted write. As in Open, that is the one
+// before a headerless segment. A repair gives that one its end record instead.
+func (c *checker) newest(numbers []uint32) (int, error) {
+	headerless, err := headerlessSegment(c.fs, c.dir, numbers)
+	if headerless != nil && !c.fix {
+		return len(numbers) - 2, nil
+	}
+	if _, isDamage := errors.AsType[*CorruptError](err); isDamage {
+		err = nil // the check of that segment reports it
+	}
+	return len(numbers) - 1, err
 }
 
 // countMessages sets Live and Orphaned. The messages of a deleted queue count as neither. They remain if the
@@ -190,8 +212,7 @@ func (c *checker) journal(l layout) error {
 		}
 		return nil
 	}
-	_, err = w.walk()
-	return err
+	return c.walk(w, f, journalName)
 }
 
 func (c *checker) segment(n uint32, newest bool) error {
@@ -209,7 +230,7 @@ func (c *checker) segment(n uint32, newest bool) error {
 	defer f.Close()
 	c.report.Segments++
 	w.record = func(kind byte, p []byte, _ int64) error { return c.record(kind, p) }
-	if _, err := w.walk(); err != nil {
+	if err := c.walk(w, f, name); err != nil {
 		return err
 	}
 	if c.fix && !newest && !w.ended {

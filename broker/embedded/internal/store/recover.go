@@ -285,7 +285,7 @@ func (w *writer) replayJournal(exists bool) ([]tornTail, error) {
 
 func (w *writer) replaySegments(numbers []uint32) ([]tornTail, error) {
 	r := replay{index: w.index}
-	headerless, err := w.headerlessSegment(numbers)
+	headerless, err := headerlessSegment(w.opts.FS, w.opts.Dir, numbers)
 	if err != nil {
 		return nil, err
 	}
@@ -305,15 +305,17 @@ func (w *writer) replaySegments(numbers []uint32) ([]tornTail, error) {
 // headerlessSegment returns the newest segment as a tornTail if a crash interrupted the writing of
 // its header, and otherwise nil. Records are written only after the header is synced, so such a file
 // holds no data, and the segment before it must be treated as the newest.
-func (w *writer) headerlessSegment(numbers []uint32) (*tornTail, error) {
+func headerlessSegment(fs fsys, dir string, numbers []uint32) (*tornTail, error) {
 	if len(numbers) == 0 {
 		return nil, nil
 	}
 	n := numbers[len(numbers)-1]
-	f, _, size, err := openLog(w.opts.FS, w.opts.Dir, segmentName(n), kindSegment, n)
-	if err == nil {
-		return nil, f.Close()
+	f, err := fs.Open(filepath.Join(dir, segmentName(n)), os.O_RDONLY)
+	if err != nil {
+		return nil, fmt.Errorf("store: open: %w", err)
 	}
+	defer f.Close()
+	_, size, err := readHeader(f, segmentName(n), kindSegment, n)
 	if bad, ok := errors.AsType[*CorruptError](err); ok && size <= fileHeader {
 		return &tornTail{name: bad.File, damage: damage{to: size, reason: bad.Reason}}, nil
 	}

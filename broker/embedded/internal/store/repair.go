@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -25,6 +26,32 @@ func Repair(dir string, queues QueueNames) (Report, error) {
 // Check is Fsck, or Repair if repair is true, on a test's file system. It takes no lock.
 func Check(fs filesys.FS, dir string, queues QueueNames, repair bool) (Report, error) {
 	return check(&checker{fs: fs, dir: dir, fix: repair, queues: queues}, noLock)
+}
+
+// walk reads all records of a file. A repair also writes again whatever an earlier repair can have written. If
+// the fsync of that one has failed, its changes are only in the page cache; see syncAgain.
+func (c *checker) walk(w *walker, f file, name string) error {
+	if !c.fix {
+		_, err := w.walk()
+		return err
+	}
+	record := w.record
+	w.record = func(kind byte, payload []byte, off int64) (err error) {
+		switch kind {
+		case recLost:
+			err = writeAgain(f, off, off+recHeader)
+		case recEnd:
+			err = writeAgain(f, off, off+recHeader+int64(len(payload)))
+		}
+		return errors.Join(err, record(kind, payload, off))
+	}
+	if _, err := w.walk(); err != nil {
+		return err
+	}
+	if err := writeAgain(f, 0, fileHeader); err != nil {
+		return fmt.Errorf("store: repair: %w", err)
+	}
+	return syncFile(f, name)
 }
 
 // markLost turns a damaged part of a file into a single recLost record, which readers skip. It
