@@ -1,0 +1,250 @@
+package requestfaults
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+type scenario struct {
+	name   string
+	run    func(*trial)
+	spool  bool // the instance has a spool
+	cutOff bool // there are also cases with two instances, one of which is cut off
+
+	// These leave out the requests that resemble those of other cases.
+	only  string // a pattern for the names of the requests to fail
+	until int    // if not 0, no request fails after that checkpoint
+}
+
+const signalRequests = `magne\.signal|INSERT INTO magne_step|reply`
+
+var scenarios = []scenario{
+	{name: "restart", run: restart((*trial).signal), cutOff: true, until: 3},
+	{name: "signal-with-key", run: restart((*trial).signalWithKey), only: signalRequests, until: 2},
+	{name: "job-signal", run: restart((*trial).signalByCommand), only: signalRequests, until: 3},
+	{name: "replace", run: replace, cutOff: true, until: 3},
+	{name: "cancel-replace", run: cancelAndReplace, cutOff: true, until: 3},
+	{name: "cancel-replay", run: cancelAndReplay, cutOff: true, until: 3},
+	{name: "replace-queued", run: replaceQueued},
+	{name: "gather", run: gather, cutOff: true},
+	{name: "quota", run: quota},
+	{name: "purge", run: purge},
+	{name: "retry", run: retryAndReplay, cutOff: true},
+	{name: "spool", run: retryAndReplay, spool: true},
+	{name: "celery", run: celery},
+}
+
+// restart sends one signal to each of three rounds.
+func restart(signal func(*trial, string)) func(*trial) {
+	return func(c *trial) {
+		c.send(billing, "", "v1", 3)
+		for round := 1; round <= 3; round++ {
+			c.checkpoint(c.waits("v1", round)...)
+			signal(c, signalOf("v1", round))
+		}
+		c.finish(c.returned("", "v1.1;v1.2;v1.3;"))
+	}
+}
+
+// replace replaces a job that has started, so that the new one runs after it.
+func replace(c *trial) {
+	c.send(billing, "", "v1", 1, magne.Replace())
+	c.checkpoint(c.waits("v1", 1)...)
+	c.send(billing, "", "v2", 1, magne.Replace())
+	c.checkpoint(c.waits("v1", 1)...)
+	c.signal(signalOf("v1", 1))
+	c.checkpoint(append(c.waits("v2", 1), c.happened("recorded charge of v1, round 1"))...)
+	c.signal(signalOf("v2", 1))
+	c.finish(c.returned("", "v2.1;"))
+}
+
+func cancelAndReplace(c *trial) {
+	c.forbid("ran charge of v1, round 1")
+	c.send(billing, "", "v1", 1)
+	c.checkpoint(c.waits("v1", 1)...)
+	c.cancel("")
+	c.checkpoint(c.is("", store.Cancelled))
+	c.send(billing, "", "v2", 1, magne.Replace())
+	c.checkpoint(c.waits("v2", 1)...)
+	c.signal(signalOf("v2", 1))
+	c.finish(c.returned("", "v2.1;"))
+}
+
+func cancelAndReplay(c *trial) {
+	must(c.admin.Purge(c.ctx, instance.Dead(workQueue)))
+	c.send(billing, "", "v1", 1)
+	c.checkpoint(c.waits("v1", 1)...)
+	c.cancel("")
+	c.checkpoint(c.is("", store.Cancelled), c.hasDeadLetter)
+	c.replay()
+	c.checkpoint(c.waits("v1", 1)...)
+	c.signal(signalOf("v1", 1))
+	c.finish(c.returned("", "v1.1;"))
+}
+
+// replaceQueued cancels and replaces jobs that have not started.
+func replaceQueued(c *trial) {
+	c.forbid("ran v1", "ran v2")
+	resume := c.pause()
+	c.send(queued, "", "v1", 0, magne.Replace())
+	c.cancel("")
+	c.checkpoint(c.is("", store.Cancelled))
+	c.send(queued, "", "v2", 0, magne.Replace())
+	c.send(queued, "", "v3", 0, magne.Replace())
+	c.checkpoint(c.is("", store.Waiting))
+	resume()
+	c.finish(c.returned("", "v3"))
+}
+
+func gather(c *trial) {
+	c.send(gathering, "", "v1", 2)
+	c.finish(c.returned("", "a1b1a2b2"), c.happened("ran child1"), c.happened("ran child2"))
+}
+
+// quota sends three jobs, of which two may start. If the count of a start has reached the database but its answer has
+// not reached the instance, only one may be left.
+func quota(c *trial) {
+	c.forbid("ran c")
+	mayLoseStart := c.plan.target.name == "INSERT INTO magne_start" && (c.plan.fault.arrives || c.plan.fault.late())
+	c.send(limited, "a", "a", 0)
+	c.checkpoint(c.returned("a", "a"))
+	c.send(limited, "b", "b", 0)
+	c.checkpoint(func() string {
+		if (mayLoseStart || c.mayHaveLostLease()) && c.waitsFor("b", "limit")() == "" {
+			return ""
+		}
+		return c.returned("b", "b")()
+	})
+	c.send(limited, "c", "c", 0)
+	c.checkpoint(c.waitsFor("c", "limit"))
+	c.cancel("b")
+	c.cancel("c")
+	c.finish(c.is("c", store.Cancelled))
+}
+
+// purge deletes a queued job, and sends its id again.
+func purge(c *trial) {
+	c.forbid("ran v1")
+	resume := c.pause()
+	c.send(queued, "", "v1", 0, magne.UnlessPending())
+	c.command(func(ctx context.Context, m *messages.Client) error {
+		_, err := m.Purge(ctx, []string{pausedQueue}, func(string) bool { return false })
+		return err
+	})
+	c.checkpoint(c.is("", store.Cancelled))
+	c.send(queued, "", "v2", 0, magne.UnlessPending())
+	c.checkpoint(c.is("", store.Waiting))
+	resume()
+	c.finish(c.returned("", "v2"))
+}
+
+// retryAndReplay lets a job use up its attempts, and succeed after a replay.
+func retryAndReplay(c *trial) {
+	c.forbid("failed attempt 3")
+	must(c.admin.Purge(c.ctx, instance.Dead(workQueue)))
+	c.send(flaky, "", "v1", 0)
+	c.checkpoint(c.is("", store.Failed), c.hasDeadLetter, c.happened("failed attempt 1"), c.happened("failed attempt 2"))
+	c.note("repaired")
+	c.replay()
+	c.finish(c.returned("", "v1"))
+}
+
+// celery lets one job succeed, and cancels another while it runs.
+func celery(c *trial) {
+	p := must(publisher.New(publisher.Options{Dialer: c.dialer, Codec: codec.Celery{}}))
+	defer p.Close(c.ctx)
+	for _, name := range []string{"a", "b"} {
+		kwargs := must(json.Marshal(arguments{Case: c.id, Name: name}))
+		check(p.Send(c.ctx, celeryJob.Queue, &task.Message{ID: c.id + name, Name: celeryJob.Name, Kwargs: kwargs}))
+	}
+	c.checkpoint(c.is("a", store.Running), c.is("b", store.Running))
+	c.note("release a")
+	c.checkpoint(c.is("a", store.Done), c.is("b", store.Running))
+	c.cancel("b")
+	c.finish(c.is("a", store.Done), c.is("b", store.Cancelled))
+}
+
+// The actions of the scenarios.
+
+func (c *trial) send(d definition, suffix, name string, rounds int, opts ...magne.Option) {
+	a := arguments{Case: c.id, Name: name, Round: 1, Rounds: rounds}
+	c.repeat(func(ctx context.Context) error {
+		_, err := d.Send(ctx, c, a, append(opts, magne.ID(c.id+suffix))...)
+		return err
+	})
+}
+
+func (c *trial) cancel(suffix string) { must(magne.Cancel(c.ctx, c, c.id+suffix)) }
+
+func signalOf(name string, round int) string { return fmt.Sprintf("%s.%d;", name, round) }
+
+func (c *trial) signal(value string) { must(magne.Signal(c.ctx, c, c.id, "paid", value)) }
+
+func (c *trial) signalWithKey(value string) {
+	must(magne.SignalWith(c.ctx, c, c.id, "paid", value, magne.SignalOptions{Key: value}))
+}
+
+// signalByCommand calls the instance's store as the control API does for `job signal`. Only the signal of round 2
+// has a key.
+func (c *trial) signalByCommand(value string) {
+	var o durable.SignalOptions
+	if value == signalOf("v1", 2) {
+		o.Key = value
+	}
+	c.repeat(func(ctx context.Context) error {
+		if o.Key == "" {
+			c.note("sent without an id: " + value)
+		}
+		_, err := c.instances[0].System().Store().Signal(durable.WithSignalOptions(ctx, o), c.id, "paid", must(json.Marshal(value)))
+		return err
+	})
+}
+
+// command runs the code behind a command until it succeeds.
+func (c *trial) command(do func(context.Context, *messages.Client) error) {
+	c.repeat(func(ctx context.Context) error {
+		o := messages.Options{Dialer: c.dialer, KeepsRecords: map[string]bool{workQueue: true, pausedQueue: true}}
+		return messages.Open(ctx, o, func(m *messages.Client) error { return do(ctx, m) })
+	})
+}
+
+func (c *trial) replay() {
+	c.command(func(ctx context.Context, m *messages.Client) error {
+		from := messages.DeadQueue{Name: instance.Dead(workQueue), Work: workQueue}
+		out, err := m.Replay(ctx, from, &dlq.Filter{IDs: []string{c.id}}, messages.ReplayOptions{})
+		if out != nil && out.Replayed+out.Restored > 0 {
+			return nil
+		}
+		return errors.Join(errors.New("nothing was replayed"), err)
+	})
+}
+
+func (c *trial) pause() (resume func()) {
+	system := c.instances[0].System()
+	c.repeat(func(ctx context.Context) error { return system.Pause(ctx, pausedQueue) })
+	return func() { c.repeat(func(ctx context.Context) error { return system.Resume(ctx, pausedQueue) }) }
+}
+
+// waits returns the conditions that a billing job waits for the signal of a round.
+func (c *trial) waits(name string, round int) []condition {
+	return []condition{c.happened(waitEvent(name, round)), c.waitsFor("", store.StepSignal)}
+}
+
+func (c *trial) hasDeadLetter() string {
+	if counts, err := c.admin.Queue(c.ctx, instance.Dead(workQueue)); counts.Ready == 0 {
+		return fmt.Sprintf("there is no dead letter (%v)", err)
+	}
+	return ""
+}
