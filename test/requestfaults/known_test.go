@@ -11,39 +11,57 @@ var knownCases = []struct {
 }{
 	{
 		"an instance that was cut off records no step in a later round",
-		restart((*trial).signal), target{"INSERT INTO magne_step", "charge of v1", 1}, fault{cutOff: true, checkpoint: 1},
+		restart((*trial).signal),
+		target{"INSERT INTO magne_step", "charge of v1", 1},
+		fault{cutOff: true, checkpoint: 1},
 	},
 	{
 		"an instance that was cut off records no step in a replacement",
-		replace, target{"INSERT INTO magne_step", "charge of v1", 1}, fault{cutOff: true, checkpoint: 1},
+		replace,
+		target{"INSERT INTO magne_step", "charge of v1", 1},
+		fault{cutOff: true, checkpoint: 1},
 	},
 	{
 		"a signal without a key that is redelivered two rounds later is not taken again",
-		restart((*trial).signal), target{"ack magne.signal", "", 1}, fault{checkpoint: 2},
+		restart((*trial).signal),
+		target{"ack magne.signal", "", 1},
+		fault{checkpoint: 2},
 	},
 	{
 		"a redelivered cancellation spares the replacement",
-		cancelAndReplace, target{"ack magne.cancel", "", 1}, fault{checkpoint: 2},
+		cancelAndReplace,
+		target{"ack magne.cancel", "", 1},
+		fault{checkpoint: 2},
 	},
 	{
 		"a late statement of a cancellation spares the replacement",
-		cancelAndReplace, target{"INSERT INTO magne_job", "", 3}, fault{checkpoint: 2},
+		cancelAndReplace,
+		target{"INSERT INTO magne_job", "", 3},
+		fault{checkpoint: 2},
 	},
 	{
 		"a late deletion spares the steps of the new round",
-		restart((*trial).signal), target{"DELETE FROM magne_step", "", 1}, fault{checkpoint: 1},
+		restart((*trial).signal),
+		target{"DELETE FROM magne_step", "", 1},
+		fault{checkpoint: 1},
 	},
 	{
 		"a late suspension does not undo a signal",
-		restart((*trial).signal), target{"INSERT INTO magne_suspended", "", 1}, fault{repeated: true},
+		restart((*trial).signal),
+		target{"INSERT INTO magne_suspended", "", 1},
+		fault{repeated: true},
 	},
 	{
 		"a late claim does not show a suspended job as running",
-		restart((*trial).signal), target{"INSERT INTO magne_job", "running", 2}, fault{checkpoint: 1},
+		restart((*trial).signal),
+		target{"INSERT INTO magne_job", "running", 2},
+		fault{checkpoint: 1},
 	},
 	{
 		"an outage at the claim uses up no start of a quota",
-		quota, target{"INSERT INTO magne_job", "", 1}, fault{outage: true},
+		quota,
+		target{"INSERT INTO magne_job", "", 1},
+		fault{outage: true},
 	},
 }
 

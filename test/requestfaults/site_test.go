@@ -46,9 +46,9 @@ type site struct {
 	admin     *amqp.Admin
 	records   *store.Store
 
-	t      *testing.T // outlasts the cases
+	t      *testing.T           // outlasts the cases
 	plan   atomic.Pointer[plan] // of the current case
-	trials sync.Map // by id, without those that have failed
+	trials sync.Map             // by id, without those that have failed
 }
 
 // node is an instance behind its proxies.

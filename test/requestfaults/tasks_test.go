@@ -93,7 +93,9 @@ func (c *trial) step(ctx context.Context, a arguments, name string) error {
 	return nil
 }
 
-func waitEvent(name string, round int) string { return fmt.Sprintf("%s waits in round %d", name, round) }
+func waitEvent(name string, round int) string {
+	return fmt.Sprintf("%s waits in round %d", name, round)
+}
 
 // billing takes one signal in each round, between two steps, and returns its name and all signals.
 func (c *trial) billing(ctx context.Context, a arguments) (string, error) {

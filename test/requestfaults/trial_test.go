@@ -35,7 +35,7 @@ type trial struct {
 }
 
 var (
-	trials atomic.Int64
+	trials   atomic.Int64
 	errEnded = errors.New("the case has ended")
 )
 
