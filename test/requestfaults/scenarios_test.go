@@ -139,10 +139,7 @@ func purge(c *trial) {
 	c.forbid("ran v1")
 	resume := c.pause()
 	c.send(queued, "", "v1", 0, magne.UnlessPending())
-	c.command(func(ctx context.Context, m *messages.Client) error {
-		_, err := m.Purge(ctx, []string{pausedQueue}, func(string) bool { return false })
-		return err
-	})
+	c.purge()
 	c.checkpoint(c.is("", store.Cancelled))
 	c.send(queued, "", "v2", 0, magne.UnlessPending())
 	c.checkpoint(c.is("", store.Waiting))
@@ -212,22 +209,30 @@ func (c *trial) signalByCommand(value string) {
 	})
 }
 
-// command runs the code behind a command until it succeeds.
-func (c *trial) command(do func(context.Context, *messages.Client) error) {
+// purge runs `queue purge` until it has no warning. Without a connected instance, it warns that records may be left.
+func (c *trial) purge() {
 	c.repeat(func(ctx context.Context) error {
-		o := messages.Options{Dialer: c.dialer, KeepsRecords: map[string]bool{workQueue: true, pausedQueue: true}}
-		return messages.Open(ctx, o, func(m *messages.Client) error { return do(ctx, m) })
+		var warnings error
+		o := messages.Options{Dialer: c.dialer, Warn: func(text string) { warnings = errors.Join(warnings, errors.New(text)) }}
+		err := messages.Open(ctx, o, func(m *messages.Client) error {
+			_, err := m.Purge(ctx, []string{pausedQueue}, func(string) bool { return true })
+			return err
+		})
+		return errors.Join(err, warnings)
 	})
 }
 
+// replay runs `dlq replay --id`.
 func (c *trial) replay() {
-	c.command(func(ctx context.Context, m *messages.Client) error {
-		from := messages.DeadQueue{Name: instance.Dead(workQueue), Work: workQueue}
-		out, err := m.Replay(ctx, from, &dlq.Filter{IDs: []string{c.id}}, messages.ReplayOptions{})
-		if out != nil && out.Replayed+out.Restored > 0 {
-			return nil
-		}
-		return errors.Join(errors.New("nothing was replayed"), err)
+	from := messages.DeadQueue{Name: instance.Dead(workQueue), Work: workQueue}
+	c.repeat(func(ctx context.Context) error {
+		return messages.Open(ctx, messages.Options{Dialer: c.dialer}, func(m *messages.Client) error {
+			out, err := m.Replay(ctx, from, &dlq.Filter{IDs: []string{c.id}}, messages.ReplayOptions{})
+			if out != nil && out.Replayed+out.Restored > 0 {
+				return nil
+			}
+			return errors.Join(errors.New("nothing was replayed"), err)
+		})
 	})
 }
 

@@ -151,9 +151,12 @@ func (c *trial) finish(conditions ...condition) {
 func (c *trial) reach(last bool, conditions []condition) {
 	c.t.Helper()
 	c.await(conditions...)
-	if !c.plan.hasCutOff() {
-		c.await(c.poolsIdle)
-	}
+	c.await(func() string {
+		if c.plan.hasCutOff() {
+			return ""
+		}
+		return c.poolsIdle()
+	})
 	c.logf("CHECKPOINT")
 	released := c.plan.checkpoint(last)
 	if !released && !last {
