@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -194,6 +195,30 @@ func TestJobsAreNotReturnedEarlyIfThatCouldDropOrReorderThem(t *testing.T) {
 		p.watermarks.Store(&watermarks{high: p.Slots})
 		if got := p.mayReturnEarly(); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestTheLowestDeliveryLimitIsAssumedIfTheBrokerCouldDeleteJobs(t *testing.T) {
+	passive := broker.Queue{Name: "work", Declare: broker.DeclarePassive}
+	for name, c := range map[string]struct {
+		pool Pool
+		want int
+	}{
+		"our quorum queue":        {Pool{Slots: 2, Queue: amqp.QuorumQueue("work")}, 100},
+		"our classic queue":       {Pool{Slots: 2, Queue: amqp.PriorityQueue("work", 5)}, 20},
+		"Celery's queue":          {Pool{Slots: 2, Queue: amqp.CeleryQueue("work")}, 1},
+		"Dramatiq's queue":        {Pool{Slots: 2, Queue: amqp.DramatiqQueue("work")}, 1},
+		"a passive queue":         {Pool{Slots: 2, Queue: passive}, 1},
+		"the limit is configured": {Pool{Slots: 2, Queue: amqp.CeleryQueue("work"), DeliveryLimit: 7}, 7},
+		"the order is promised":   {Pool{Slots: 1, Queue: amqp.CeleryQueue("work")}, 20},
+	} {
+		p := &pool{poolConfig: poolConfig{Pool: c.pool.withDefaults()}}
+		p.size.Store(1)
+		p.limits.pool = p
+		p.policies.current.Store(new(policySet))
+		if got := p.requeueLimit(); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 }

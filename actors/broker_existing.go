@@ -36,14 +36,29 @@ func (p *pool) consume(ctx context.Context, s broker.Session, source broker.Sour
 	return s.Consume(ctx, source)
 }
 
-// requeueLimit returns the delivery limit that requeued messages must stay within. A fixed prefetch holds messages that
-// every stop requeues, so such a pool assumes the lowest limit for another application's queue, unless that would
-// change an order that it promises.
+// requeueLimit returns the delivery limit that requeued messages must stay within. If the broker may delete them, the
+// pool assumes the lowest limit, unless that would change an order that it promises.
 func (p *pool) requeueLimit() int {
-	if p.DeliveryLimit == 0 && queuemode.AsItIs(&p.Queue) && p.keepsSubscription() && !p.keepsOrder() {
+	if p.mayDropAtLimit() && !p.keepsOrder() {
 		return 1
 	}
 	return p.deliveryLimit()
+}
+
+// mayDropAtLimit reports whether the broker may delete a message at a delivery limit that the pool does not know.
+// A policy can set one for any quorum queue. Celery's has no dead letters, and those of Dramatiq's expire.
+func (p *pool) mayDropAtLimit() bool {
+	q := &p.Queue
+	isSafe := q.Args["x-queue-type"] == "classic" || q.Args["x-dead-letter-strategy"] == "at-least-once"
+	return p.DeliveryLimit == 0 && (queuemode.AsItIs(q) || !isSafe)
+}
+
+// protectReturns is called before a consumer is isolated. Its waiting jobs may return many times while long jobs run,
+// so even a pool that keeps the order moves them to the end of the queue before the broker could delete them.
+func (p *pool) protectReturns(c broker.Consumer) {
+	if typed, ok := c.(interface{ AssumeLowestLimit() }); ok && p.mayDropAtLimit() {
+		typed.AssumeLowestLimit()
+	}
 }
 
 // noteStream records whether the queue of a new consumer is a stream, and logs that once.

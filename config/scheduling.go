@@ -23,7 +23,7 @@ func schedulingKeys() []key {
 		{
 			path: "pools.<pool>.delivery_limit", kind: whole, def: "0", lo: "0", hi: "1000000",
 			doc: "The delivery limit of a quorum queue, if a policy or another program has set it. A job is republished shortly before it would reach the limit. " +
-				"With 0, the limit is the one that the pool declares, or else 20. See docs/retries.md.",
+				"With 0, the limit is the one that the pool declares for its own quorum queue. For other queues the pool assumes 1, or 20 if it keeps the order. See docs/retries.md.",
 		},
 		{path: "pools.<pool>.fair", kind: section, shorthand: "by", doc: "Fair queuing: tenants are served round-robin, so that one tenant's backlog does not hold up the others."},
 		messageKey("pools.<pool>.fair.by", "per of the pool's throttle, or none", "The field of a job that identifies its tenant."),

@@ -15,7 +15,7 @@ type republisher struct {
 	onFailure func(n int, err error)
 	limit     int
 
-	unsettled map[uint64]*broker.Delivery // deliveries that must not be requeued in place, by Tag
+	unsettled map[uint64]*broker.Delivery // deliveries that may need a copy, by Tag
 	requeued  []*broker.Delivery          // deliveries waiting to be republished
 
 	wake    chan struct{}      // capacity 1; Settle sends; never closed
@@ -36,11 +36,30 @@ func newRepublisher(r *broker.Republish) *republisher {
 	}
 }
 
-// track restores the route of a new delivery, and remembers the delivery if requeueing it would need
+// lowestLimit is the lowest delivery limit that allows a return.
+const lowestLimit = 1
+
+// AssumeLowestLimit makes the consumer requeue a message in place only once, whatever [broker.Republish] says.
+// It also applies to the deliveries that are already unsettled.
+func (c *consumer) AssumeLowestLimit() {
+	if r := c.settler.republisher; r != nil {
+		c.settler.mu.Lock()
+		defer c.settler.mu.Unlock()
+		r.limit = lowestLimit
+	}
+}
+
+// needsCopy reports whether d must not be requeued in place in a queue with that delivery limit.
+func needsCopy(d *broker.Delivery, limit int) bool {
+	_, suspect := d.Headers[broker.HeaderSuspect]
+	return suspect || d.NearLimit(limit)
+}
+
+// track restores the route of a new delivery, and remembers the delivery if requeueing it may need
 // a copy.
 func (s *settler) track(d *broker.Delivery) {
 	d.RestoreRoute()
-	if _, suspect := d.Headers[broker.HeaderSuspect]; suspect || d.NearLimit(s.republisher.limit) {
+	if needsCopy(d, lowestLimit) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.republisher.unsettled[d.Tag] = d
@@ -55,7 +74,7 @@ func (r *republisher) intercept(x settlement) bool {
 	tag := uint64(x.channel)<<channelShift | x.tag
 	d := r.unsettled[tag]
 	delete(r.unsettled, tag)
-	if d == nil || x.verdict != broker.Requeue {
+	if d == nil || x.verdict != broker.Requeue || !needsCopy(d, r.limit) {
 		return false
 	}
 	r.requeued = append(r.requeued, d)
@@ -144,6 +163,8 @@ func (s *settler) takeTracked() []*broker.Delivery {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer clear(s.republisher.unsettled)
-	return slices.SortedFunc(maps.Values(s.republisher.unsettled), func(a, b *broker.Delivery) int { return cmp.Compare(a.Tag, b.Tag) })
+	r := s.republisher
+	defer clear(r.unsettled)
+	maps.DeleteFunc(r.unsettled, func(_ uint64, d *broker.Delivery) bool { return !needsCopy(d, r.limit) })
+	return slices.SortedFunc(maps.Values(r.unsettled), func(a, b *broker.Delivery) int { return cmp.Compare(a.Tag, b.Tag) })
 }

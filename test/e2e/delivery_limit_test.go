@@ -15,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 var limitRounds = flag.Int("limit.rounds", 25, "how often the tests of delivery limits repeat each action; RabbitMQ 4 has a default limit of 20")
@@ -212,6 +213,70 @@ func TestRequeueingLosesNothing(t *testing.T) {
 		a.Stop()
 		r.Holds(p.dead, 0)
 	})
+}
+
+// policyJobs is the number of jobs in TestALimitInAPolicyDeletesNoJob.
+const policyJobs = 6
+
+// TestALimitInAPolicyDeletesNoJob returns waiting jobs more often than a policy allows that the pool does not know.
+// A pool with one worker is not paused, because it keeps the order through pauses instead.
+func TestALimitInAPolicyDeletesNoJob(t *testing.T) {
+	for _, way := range []struct {
+		name       string
+		workers    int
+		ackTimeout string
+		returnJobs func(t *testing.T, a *instance.App, r *instance.Queues, times int)
+	}{
+		{"ack timeout, one worker", 1, "2s", awaitIsolations},
+		{"ack timeout", 2, "2s", awaitIsolations},
+		{"pause and peek", 2, "30m", pauseAndPeek},
+	} {
+		for _, codec := range []string{"celery", "dramatiq"} {
+			for _, limit := range []int{1, 2, 3, 5} {
+				t.Run(fmt.Sprintf("%s/%s/%d", way.name, codec, limit), func(t *testing.T) {
+					if codec != "celery" || limit != 2 {
+						testenv.Extended(t)
+					}
+					t.Parallel()
+					node := testenv.SharedNode(t)
+					vhost, url := node.VirtualHost(t)
+					eval(t, node, fmt.Sprintf(`ok = rabbit_policy:set(<<%q>>, <<"limit">>, <<"^work$">>, [{<<"delivery-limit">>, %d}], 0, <<"queues">>, <<"test">>).`, vhost, limit))
+					e := instance.NewEndpoint(t)
+					e.Hold()
+					pool := fmt.Sprintf("codec: %s\nqueue_arguments: {x-queue-type: quorum}\nworkers: %d\nwatermarks: {high: 20, low: 10}\ntimeout: 20m", codec, way.workers)
+					a := instance.Start(t, instance.Setup{URL: url, Pools: instance.Hook("work", e.URL, pool), Env: []string{"MAGNE_BROKER_ACK_TIMEOUT=" + way.ackTimeout}})
+					instance.PublishNumbers(t, a, "hook", 0, policyJobs)
+					e.HasBegun(t, way.workers)
+					way.returnJobs(t, a, instance.Dial(t, url), limit+2)
+					e.Release()
+					e.HasDone(t, policyJobs)
+				})
+			}
+		}
+	}
+}
+
+func awaitIsolations(t *testing.T, a *instance.App, _ *instance.Queues, times int) {
+	testenv.Eventually(t, "the waiting jobs have returned because of the ack timeout", func() (bool, any) {
+		returns := strings.Count(a.Stderr.String(), "starting a new consumer")
+		return returns >= times, returns
+	})
+}
+
+func pauseAndPeek(_ *testing.T, a *instance.App, r *instance.Queues, times int) {
+	const waiting = policyJobs - 2
+	for round := range times {
+		a.UntilNode("router:p", "the pool holds all jobs", func(router *supervisor.Node) bool { return instance.Number(router.InFlight) == policyJobs })
+		a.Look(0, "pause", "p")
+		r.Holds("work", waiting)
+		if round == times-1 {
+			for range times {
+				a.Look(0, "queue", "peek", "work")
+				r.Holds("work", waiting)
+			}
+		}
+		a.Look(0, "resume", "p")
+	}
 }
 
 // TestReadingDelayedTasks: a copy would start its delay again, so delayed tasks return in place.

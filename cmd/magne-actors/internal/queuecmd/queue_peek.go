@@ -42,7 +42,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 	}
 	f := connect.AddBrokerFlags(cmd, queueTimeout)
 	n := cmd.Flags().IntP("number", "n", 10, "maximum number of messages to show")
-	limit := cmd.Flags().Int("delivery-limit", 0, "the queue's delivery limit (default: that of its pool, or 20)")
+	limit := cmd.Flags().Int("delivery-limit", 0, "the queue's delivery limit (default: that of its pool, or else 1 for Celery and Dramatiq, or 20)")
 	var inPlace bool
 	addInPlaceFlag(cmd, &inPlace)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -74,12 +74,17 @@ func deliveryLimit(f *config.File, queue string) int {
 	if strings.HasPrefix(queue, amqp.DeadQueue("")) || strings.HasSuffix(queue, ".XQ") {
 		return 0
 	}
+	isOfFramework := false
 	if f != nil {
 		for _, p := range f.Pools {
 			if p.Queue == queue && p.DeliveryLimit > 0 {
 				return p.DeliveryLimit
 			}
+			isOfFramework = isOfFramework || p.Queue == queue && (p.Codec == "celery" || p.Codec == "dramatiq")
 		}
+	}
+	if isOfFramework { // a policy may have set a low limit, at which the broker would delete the jobs
+		return 1
 	}
 	return broker.DefaultDeliveryLimit
 }
