@@ -51,5 +51,8 @@ func (t *Taking) pick(ids []string) error {
 	for d := range in {
 		t.take(&d)
 	}
+	if t.ch.IsClosed() { // amqp091-go has discarded the deliveries that were not read yet
+		return amqp091.ErrClosed
+	}
 	return nil
 }

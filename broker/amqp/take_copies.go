@@ -161,6 +161,9 @@ func (t *Taking) republish() error {
 	if err := t.ackAll(confirmed); err != nil {
 		return err
 	}
+	if first != nil && (c.session.usable() != nil || errors.Is(first, errPublishConnLost) || errors.Is(first, errChannelEnded)) {
+		first = fmt.Errorf("%w%.0w", first, ErrLost) // %.0w wraps an error without printing it
+	}
 	if first != nil {
 		return fmt.Errorf("amqp: %d messages of queue %q could not be republished, so this read counts towards their delivery limit: %w", len(left), t.queue, first)
 	}

@@ -30,6 +30,10 @@ var (
 	ErrNoReply = errors.New("an instance is connected, but has not answered")
 	// ErrNoLeader is returned by Leader in place of ErrNoReply.
 	ErrNoLeader = errors.New("the leader of the fleet has not answered")
+	// ErrLost is wrapped by the error of a command that has lost its connection.
+	ErrLost = errors.New("the connection was lost")
+	// ErrBlocked means that the broker has not confirmed a command because of an alarm.
+	ErrBlocked = errors.New("the broker blocks publishers (memory or disk alarm)")
 	// ErrUncertain is added to the error of a command with a target that may have reached an instance.
 	ErrUncertain = errors.New("the command was sent, and may still take effect")
 )
@@ -132,7 +136,7 @@ func (c *Client) collect(ctx context.Context, p *poll) error {
 		select {
 		case d, ok := <-c.link.inbox.Deliveries():
 			if !ok {
-				return c.link.ended(c.link.inbox)
+				return fmt.Errorf("%w%.0w", c.link.ended(c.link.inbox), ErrLost)
 			}
 			if d.CorrelationID == p.request.CorrelationID && !misrouted(d) {
 				p.add(d.Body)
@@ -187,9 +191,11 @@ func (c *Client) send(ctx context.Context, p *broker.Publication) error {
 	case errors.Is(err, broker.ErrUnroutable):
 		return ErrNobody
 	case c.link.blocked():
-		return errors.New("the broker blocks publishers (memory or disk alarm)")
+		return ErrBlocked
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case broker.FaultOf(err) == broker.FaultLost && !errors.Is(err, broker.ErrRefused):
+		return fmt.Errorf("send the command: %w%.0w", err, ErrLost) // %.0w wraps an error without printing it
 	}
 	return fmt.Errorf("send the command: %w", err)
 }

@@ -55,7 +55,7 @@ func explainFleet(err error) error {
 		return err
 	case err != nil && strings.Contains(err.Error(), "user_id property set to"): // AMQP has no code for it
 		return exit.Failed(exit.CodeError, err, "set broker.auth.user, or the user in the URL, to the user as which the broker has logged you in")
-	case errors.Is(err, fleet.ErrUncertain):
+	case errors.Is(err, fleet.ErrUncertain), errors.Is(err, fleet.ErrLost):
 		return exit.Failed(exit.CodeTemporary, err, "it is safe to run the command again")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, broker.ErrUnknown):
 		return exit.Failed(exit.CodeTemporary, err, "nothing was changed: try again")

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/units"
@@ -140,6 +141,8 @@ func declareDelay(ctx context.Context, session broker.Session, queue string, del
 		return exit.Failed(exit.CodeError, err, "the queue %q does not exist: check the name, or start `magne-actors run` to declare the pools' queues", queue)
 	case errors.Is(err, broker.ErrTopology):
 		return exit.Failed(exit.CodeError, err, "nothing was published: this delay needs %d delay queues and room for 8 other queues; a shorter delay needs fewer", len(delayqueue.TopologyFor(delay).Queues))
+	case errors.Is(messages.MarkLost(err), amqp.ErrLost):
+		return exit.Failed(exit.CodeTemporary, err, "nothing was published: try again")
 	}
 	return err
 }

@@ -43,7 +43,10 @@ func explainMove(err error) error {
 		return explainRepublish(err)
 	case errors.Is(err, broker.ErrUnroutable):
 		return exit.Failed(exit.CodeError, err, "the destination queue does not exist: check its name, or start `magne-actors run` to declare the pools' queues. Unconfirmed messages were not removed")
-	case errors.Is(err, broker.ErrRefused), errors.Is(err, broker.ErrUnknown), errors.Is(err, amqp.ErrLost):
+	case errors.Is(err, amqp.ErrLost):
+		return exit.Failed(exit.CodeTemporary, err, "the connection was lost: run the command again to finish. Messages that are counted as done\n"+
+			"  may still be in their old place, and those that were being moved may now exist twice")
+	case errors.Is(err, broker.ErrRefused), errors.Is(err, broker.ErrUnknown):
 		return exit.Failed(exit.CodeTemporary, err, "the queue may be full or have no leader, or the connection was lost: try again. Unconfirmed messages were not removed, and may now exist twice")
 	case errors.Is(err, context.DeadlineExceeded):
 		return exit.Failed(exit.CodeTemporary, errors.New("timed out before all messages were processed"), "run the same command again to continue, or use a longer --timeout")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
@@ -27,6 +28,8 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 	results, err := in.askScheduled(ctx)
 	switch {
 	case errors.Is(err, fleet.ErrNobody), errors.Is(err, broker.ErrForbidden): // usual where no instance has joined a fleet
+	case errors.Is(err, amqp.ErrLost):
+		return storeError{err}.explained("the jobs that wait in the instances were not scanned")
 	case err != nil:
 		s.missInstances(err.Error())
 	case in.unanswered() != nil:

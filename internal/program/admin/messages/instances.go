@@ -23,6 +23,7 @@ type instances struct {
 	sending chan struct{} // capacity 1; see lock
 	client  *fleet.Client
 	silent  error // set if a connected member has not answered the last askAll
+	lost    error // set once the connection has been lost
 
 	changed bool     // jobs have been deleted from the store
 	resumes []func() // each ends one pause
@@ -58,7 +59,7 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 		if in.client, err = fleet.Dial(ctx, in.dialer); errors.Is(err, broker.ErrForbidden) {
 			return nil, fmt.Errorf("this user needs an operator's permissions on %s, see `magne-actors topology permissions`: %w", fleet.Exchange, err)
 		} else if err != nil {
-			return nil, err
+			return nil, in.noteLoss(err)
 		}
 	}
 	sent := time.Now()
@@ -74,9 +75,24 @@ func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map
 		in.client.Patience = fleet.ShortPatience
 	}
 	if err != nil {
-		return nil, err
+		return nil, in.noteLoss(err)
 	}
 	return resultsOf(replies.Answers), nil
+}
+
+// noteLoss applies MarkLost to an error of the client, and remembers a loss. The caller holds the lock.
+func (in *instances) noteLoss(err error) error {
+	if err = MarkLost(err); errors.Is(err, amqp.ErrLost) {
+		in.lost = err
+	}
+	return err
+}
+
+// lostConnection returns an error if any request has failed because the connection was lost.
+func (in *instances) lostConnection() error {
+	in.lock()
+	defer in.unlock()
+	return in.lost
 }
 
 // findStore returns the id of a member with the job store.
@@ -112,7 +128,7 @@ func (in *instances) askScheduled(ctx context.Context) (map[string]fleet.Deferre
 	listeners, err := in.client.Listeners(ctx)
 	results := resultsOf(listeners)
 	maps.Copy(results, members)
-	return results, err
+	return results, in.noteLoss(err)
 }
 
 func resultsOf(answers []fleet.Answer) map[string]fleet.DeferredResult {
@@ -132,7 +148,7 @@ func (in *instances) ask(ctx context.Context, member string, r fleet.DeferredReq
 	defer in.unlock()
 	a, err := in.client.One(ctx, member, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
 	if err != nil {
-		return result, err
+		return result, in.noteLoss(err)
 	}
 	if a.Error != "" {
 		return result, fmt.Errorf("the instance %s: %s", a.Name, a.Error)
@@ -181,6 +197,7 @@ func (in *instances) renewPause(ctx context.Context, queue string) {
 	defer in.unlock()
 	usual := in.client.Patience
 	in.client.Patience = fleet.ShortPatience
-	_, _ = in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &fleet.DeferredRequest{Pause: queue}})
+	_, err := in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &fleet.DeferredRequest{Pause: queue}})
+	_ = in.noteLoss(err) // the purge asks for it at its end
 	in.client.Patience = usual
 }

@@ -99,7 +99,7 @@ func (m *mover) await(ctx context.Context) error {
 
 func (m *mover) handle(r publishResult) {
 	m.pending--
-	err := r.err
+	err := MarkLost(r.err)
 	if err == nil {
 		if err = m.onConfirm(r.tag); err == nil {
 			m.confirmed++

@@ -149,7 +149,7 @@ func (p *purge) pause(ctx context.Context) error {
 	}
 	result := p.instances.pause(ctx, p.Name)
 	p.consumed = p.consumed || result.WasActive // a pool has no consumer while it changes its prefetch count
-	if err := p.instances.unanswered(); err != nil && p.consumed {
+	if err := cmp.Or(p.instances.lostConnection(), p.instances.unanswered()); err != nil && p.consumed {
 		return storeError{err}.explained("jobs may be left, because the pools of " + display.Printable(p.Name) + " could not be paused")
 	}
 	if !result.Paused && p.consumed && p.left > readWhileConsumed {
@@ -195,6 +195,9 @@ func finishPurges(ctx context.Context, all []*purge) (err error) {
 func (p *purge) conclude(ctx context.Context) error {
 	consumed := p.isConsumed(ctx)
 	p.consumed = p.consumed || consumed
+	if err := p.instances.lostConnection(); err != nil && p.consumed && p.paused {
+		return storeError{err}.explained("jobs may be left, because the pools of " + display.Printable(p.Name) + " could not be kept paused")
+	}
 	if consumed && !p.paused { // the pools of Celery and Dramatiq do not pause
 		p.warnOfScheduled(ctx)
 	}

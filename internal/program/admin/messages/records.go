@@ -34,12 +34,16 @@ const (
 var (
 	errNoInstance = errors.New("no instance with the job store is running")
 	errNoReply    = errors.New("an instance is running, but the job store has not answered")
+	errUnsent     = errors.New("the broker has not accepted a request to the job store")
 )
 
-// isStalled reports whether an instance has received a request, but cannot carry it out at present.
+// isStalled reports whether a request to an instance has failed only for the present: the instance cannot carry it
+// out, or the connection was lost.
 func isStalled(err error) bool {
 	failure, replied := errors.AsType[*publisher.TaskError](err)
-	return errors.Is(err, errNoReply) || errors.Is(err, fleet.ErrNoReply) || replied && failure.Kind == store.KindUnavailable
+	unanswered := errors.Is(err, errNoReply) || errors.Is(err, fleet.ErrNoReply)
+	lost := errors.Is(err, errUnsent) || errors.Is(err, amqp.ErrLost)
+	return unanswered || lost || replied && failure.Kind == store.KindUnavailable
 }
 
 // HasStore reports whether an instance with a job store has ever run on the broker.
@@ -120,10 +124,7 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 	}
 	raw, err := r.caller.Call(ctx, store.Queue, m)
 	if err != nil && errors.Is(context.Cause(ctx), errNoReply) {
-		if _, unsent := errors.AsType[*publisher.Error](err); unsent {
-			return fmt.Errorf("the broker has not accepted a request to the job store within %v, for example because of an alarm", timeout)
-		}
-		return fmt.Errorf("%w within %v", errNoReply, timeout)
+		return r.timeoutError(err, timeout)
 	}
 	if failure, replied := errors.AsType[*publisher.TaskError](err); replied { // the id "-" names no job
 		failure.Message = strings.Replace(failure.Message, `read job "-": `, "", 1)
@@ -132,6 +133,17 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 		return job.WithoutRequestID(err, m.ID)
 	}
 	return json.Unmarshal(raw, result)
+}
+
+// timeoutError returns the error of a request that has timed out with err.
+func (r *records) timeoutError(err error, timeout time.Duration) error {
+	if _, unsent := errors.AsType[*publisher.Error](err); !unsent {
+		return fmt.Errorf("%w within %v", errNoReply, timeout)
+	}
+	if _, since := r.caller.Blocked(); !since.IsZero() { // this is not a stall, because deleting messages may end the alarm
+		return fmt.Errorf("the broker has not accepted a request to the job store within %v, for example because of an alarm", timeout)
+	}
+	return fmt.Errorf("%w within %v", errUnsent, timeout)
 }
 
 // ask sends a request with a job.Report, unless an earlier one has failed.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
@@ -72,7 +73,7 @@ func (c *Client) restore(ctx context.Context, records *records, jobs []jobrecord
 		ids := records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
 		restored = append(restored, ids...)
 		const stillMarked = "a job that was cancelled with `cancel --all` may still become a dead letter"
-		if err := c.unmark(ctx, ids); errors.Is(err, fleet.ErrNoLeader) {
+		if err := c.unmark(ctx, ids); errors.Is(err, fleet.ErrNoLeader) || errors.Is(err, amqp.ErrLost) {
 			return restored, exit.Failed(exit.CodeError, fmt.Errorf(stillMarked+": %w", err), "if it does, run the command again")
 		} else if err != nil { // usual without a fleet, or without permissions on it
 			c.warn(fmt.Sprintf(stillMarked+", and needs another replay then: %v", err))
@@ -88,12 +89,12 @@ func (c *Client) unmark(ctx context.Context, ids []string) error {
 	}
 	client, err := fleet.Dial(ctx, c.opts.Dialer)
 	if err != nil {
-		return err
+		return MarkLost(err)
 	}
 	defer client.Close(ctx)
 	for _, id := range ids {
 		if answer, err := client.Leader(ctx, fleet.Command{Op: fleet.OpUnmark, On: id}); err != nil || answer.Error != "" {
-			return cmp.Or(err, errors.New(answer.Error))
+			return cmp.Or(MarkLost(err), errors.New(answer.Error))
 		}
 	}
 	return nil

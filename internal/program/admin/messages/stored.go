@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
@@ -35,6 +36,8 @@ func (e storeError) explained(consequence string) error {
 	switch {
 	case errors.Is(err, errNoInstance):
 		return exit.Failed(exit.CodeError, err, "start an instance, and run the command again. If you no longer use a job store, delete the queue "+store.Queue)
+	case errors.Is(err, amqp.ErrLost):
+		return exit.Failed(exit.CodeTemporary, err, "the connection was lost: run the command again to finish")
 	case isStalled(err):
 		return exit.Failed(exit.CodeTemporary, err, "check `magne-actors status`, and run the command again to finish")
 	}
@@ -82,7 +85,7 @@ func (c *Client) openBacklog(ctx context.Context, r *records, in *instances, que
 	if err == nil {
 		return &backlog{instances: in, member: member}, nil
 	}
-	if !known { // older releases keep no backlogs, and return those that they find to the queue
+	if !known && !errors.Is(err, amqp.ErrLost) { // older releases keep no backlogs, and return those that they find to the queue
 		return nil, nil
 	}
 	return nil, storeError{err}
