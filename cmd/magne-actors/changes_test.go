@@ -87,15 +87,18 @@ func queuedJobs(s *scene) {
 
 func delayedJob(s *scene) { s.sendRecorded(0, magne.In(time.Hour)) }
 
-// sendRecorded repeats the send if the job has no record, for which a send waits only 2 s.
 func (s *scene) sendRecorded(i int, options ...magne.Option) {
 	p, err := publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: s.queues.URL}})
 	s.check(err)
 	defer p.Close(s.Context())
-	id := fmt.Sprint("j", i)
+	s.sendRecordedThrough(p, fmt.Sprint("j", i), fmt.Sprint("before", i), options...)
+}
+
+// sendRecordedThrough repeats the send if the job has no record, for which a send waits only 2 s.
+func (s *scene) sendRecordedThrough(p *publisher.Publisher, id, argument string, options ...magne.Option) {
 	job := magne.Job[string]{Name: "hook", Queue: "work", RecordQueued: true}
 	s.await("the job has a record", func(*scene) bool {
-		_, err := job.Send(s.Context(), p, fmt.Sprint("before", i), append(options, magne.ID(id))...)
+		_, err := job.Send(s.Context(), p, argument, append(options, magne.ID(id))...)
 		s.check(err)
 		record, err := magne.Status(s.Context(), p, id)
 		return err == nil && record.State == "waiting"

@@ -35,8 +35,7 @@ func newScene(t *testing.T, rabbitMQ bool) *scene {
 		s.queues = instance.Dial(t, url)
 	} else {
 		s.queues = instance.Dial(t, instance.StartBroker(t).URL)
-		_, address, _ := strings.Cut(strings.TrimSuffix(s.queues.URL, "/"), "@")
-		url = strings.Replace(s.queues.URL, address, s.proxy(address), 1)
+		url = s.proxiedURL(s.relayUnlessStalled)
 	}
 	s.app = instance.Start(t, instance.Setup{
 		URL:   url,
@@ -55,10 +54,12 @@ func (s *scene) check(err error) {
 }
 
 // start starts a command in the instance's directory.
-func (s *scene) start(line string) *instance.Process {
+func (s *scene) start(line string) *instance.Process { return s.startWith(nil, nil, line) }
+
+func (s *scene) startWith(env []string, stdin io.Reader, line string) *instance.Process {
 	const editor = "sed -i s/before/after/"
-	env := []string{"HOME=" + s.app.Dir, "XDG_CACHE_HOME=" + s.app.Dir, "VISUAL=" + editor}
-	return instance.Spawn(s, s.app.Dir, env, nil, strings.Fields(line)...)
+	env = append([]string{"HOME=" + s.app.Dir, "XDG_CACHE_HOME=" + s.app.Dir, "VISUAL=" + editor}, env...)
+	return instance.Spawn(s, s.app.Dir, env, stdin, strings.Fields(line)...)
 }
 
 func outputOf(p *instance.Process) string { return p.Stdout.String() + p.Stderr.String() }
@@ -79,11 +80,28 @@ func (s *scene) prints(line, text string) bool {
 	return strings.Contains(outputOf(p), text)
 }
 
-// proxy returns the address of a proxy to the scene's broker.
-func (s *scene) proxy(upstream string) string {
-	l, err := new(net.ListenConfig).Listen(s.Context(), "tcp", "127.0.0.1:0")
+// proxiedURL returns the URL of a new proxy to the scene's broker.
+func (s *scene) proxiedURL(relay func(client, server net.Conn)) string {
+	_, rest, _ := strings.Cut(s.queues.URL, "@")
+	upstream, _, _ := strings.Cut(rest, "/")
+	return strings.Replace(s.queues.URL, upstream, s.proxy("tcp", "127.0.0.1:0", upstream, relay), 1)
+}
+
+// proxy starts a proxy and returns its address. It closes both connections when relay returns.
+func (s *scene) proxy(network, address, upstream string, relay func(client, server net.Conn)) string {
+	ctx := s.Context()
+	l, err := new(net.ListenConfig).Listen(ctx, network, address)
 	s.check(err)
 	s.Cleanup(func() { _ = l.Close() })
+	serve := func(client net.Conn) {
+		defer client.Close()
+		server, err := new(net.Dialer).DialContext(ctx, network, upstream)
+		if err != nil {
+			return
+		}
+		defer server.Close()
+		relay(client, server)
+	}
 	// Goroutines: one ends with the listener, and two with each connection.
 	go func() {
 		for {
@@ -91,19 +109,13 @@ func (s *scene) proxy(upstream string) string {
 			if err != nil {
 				return
 			}
-			go s.forward(client, upstream)
+			go serve(client)
 		}
 	}()
 	return l.Addr().String()
 }
 
-func (s *scene) forward(client net.Conn, upstream string) {
-	defer client.Close()
-	server, err := new(net.Dialer).DialContext(s.Context(), "tcp", upstream)
-	if err != nil {
-		return
-	}
-	defer server.Close()
+func (s *scene) relayUnlessStalled(client, server net.Conn) {
 	go func() {
 		_, _ = io.Copy(client, server)
 		_ = client.Close()
