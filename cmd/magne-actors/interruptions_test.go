@@ -44,6 +44,9 @@ var interruptions = []interruption{
 	{line: "publish hook ID --in 200ms", jobs: 1, done: arrived, inCI: `(bind|close) \d+ answered`},
 	{line: "publish hook --from - --spool --spool-dir spool", jobs: jobCount, done: arrivedAfterFlush},
 	{line: "spool flush --spool-dir spool", jobs: jobCount, prepare: spooledJobs, done: arrived},
+	{line: "queue peek work", jobs: jobCount, prepare: recordedJobs, done: printed},
+	{line: "topology apply", jobs: 1, prepare: undeclaredPool, done: declared},
+	{line: "resume work --all", jobs: 1, prepare: keptPause, done: resumed},
 	{line: "schedule trigger tick", jobs: 1, done: triggered},
 	{line: "cancel ID --all", jobs: 1, prepare: recordedJobs, done: withState(store.Cancelled)},
 	{line: "job cancel ID", jobs: 1, prepare: recordedJobs, done: withState(store.Cancelled), inCI: "POST"},
@@ -112,6 +115,18 @@ func spooledJobs(s *cutScene) {
 	}
 }
 
+// undeclaredPool gives a pool that is only in the file a new queue.
+func undeclaredPool(s *cutScene) {
+	if s.noted == "" {
+		s.addPool("queue: " + s.id(0) + ", tasks: {hello: {builtin: echo}}")
+	} else {
+		s.app.Rewrite(s.noted, s.id(0))
+	}
+	s.noted = s.id(0)
+}
+
+func keptPause(s *cutScene) { s.do("pause work --all --keep") }
+
 // jobsIn counts the jobs of the current run that a text names.
 func (s *cutScene) jobsIn(text string) (n int) {
 	for i := range jobCount {
@@ -171,10 +186,7 @@ func notDelayed(s *cutScene) int {
 func postponed(s *cutScene) int {
 	record, err := magne.Status(s.Context(), s.client, s.id(0))
 	s.check(err)
-	if time.Until(record.Due) > 2*time.Hour {
-		return 1
-	}
-	return 0
+	return oneIf(time.Until(record.Due) > 2*time.Hour)
 }
 
 func droppedLetters(s *cutScene) int { return jobCount - s.queues.Ready(instance.Dead("work")) }
@@ -198,8 +210,14 @@ func exported(s *cutScene) int {
 
 func edited(s *cutScene) int { return min(1, strings.Count(s.keptLetters(), "after-")) }
 
-func signalled(s *cutScene) int {
-	if s.prints("job status "+s.id(0), "approved") {
+func signalled(s *cutScene) int { return oneIf(s.prints("job status "+s.id(0), "approved")) }
+
+func declared(s *cutScene) int { return oneIf(s.prints("topology plan", "\n0 to create")) }
+
+func resumed(s *cutScene) int { return oneIf(!paused(s.scene)) }
+
+func oneIf(done bool) int {
+	if done {
 		return 1
 	}
 	return 0

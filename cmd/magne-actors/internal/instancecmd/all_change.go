@@ -64,7 +64,7 @@ func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep
 	case verb == fleet.OpResume:
 		released, err = askLeader[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
 		// The leader may belong to a service with other operators. Its refusal must not keep the instances from resuming.
-		if !errors.Is(err, fleet.ErrNoLeader) {
+		if !errors.Is(err, fleet.ErrNoLeader) && !errors.Is(err, fleet.ErrLost) {
 			err = nil
 		}
 	case keep == nil:

@@ -82,6 +82,9 @@ func (br *browser) listAll(ctx context.Context) error {
 	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
 	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: delayqueue.UndeliveredQueue}) {
 		row, err := br.rowOf(ctx, q)
+		if errors.Is(err, amqp.ErrLost) {
+			return err
+		}
 		if q.Pool == "" && (err != nil || row.Ready == 0 && row.incomplete == nil) {
 			continue // the queue is empty or missing, or the user may not read it
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
@@ -176,6 +177,9 @@ func withComparison(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []s
 			Listed: listed, Progress: func(n int) { p.Show(n, len(want), "nothing is changed") },
 		})
 		p.End()
+		if errors.Is(err, amqp.ErrLost) {
+			return exit.Failed(exit.CodeTemporary, err, "nothing was changed: try again")
+		}
 		if err != nil {
 			return err
 		}
