@@ -32,6 +32,9 @@ func (ch *channel) method(m wire.Method) error {
 	case *wire.ChannelOpen:
 		return failf(wire.CodeChannelError, "second 'channel.open' seen")
 	case *wire.ChannelClose:
+		if err := ch.engine.AwaitRemovals(); err != nil {
+			return err
+		}
 		ch.close()
 		return nil
 	case *wire.ChannelCloseOk: // both sides sent channel.close at the same time

@@ -27,6 +27,9 @@ type Channel struct {
 	waiting     []*consumer // consumers paused by the channel's prefetch limit or a full Out
 	delivery    Delivery    // reused for every delivery
 
+	gotStored bool // Get or Pick has delivered a stored message
+	removed   bool // a delivery has been acked since
+
 	scratch []unackedDelivery // buffer reused by settle, on the client's goroutine
 }
 
@@ -73,6 +76,18 @@ func (ch *Channel) Close() {
 		}
 		items = items[n:]
 	}
+}
+
+// AwaitRemovals waits until the channel's acks are stored, if it has fetched stored messages with Get or Pick.
+// Commands delete messages that way, and take the reply to channel.close as proof.
+func (ch *Channel) AwaitRemovals() error {
+	ch.mu.Lock()
+	needed := ch.removed
+	ch.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	return storeError("cannot store the removal of messages, so a restart can undo it", ch.e.store.AwaitRemovals())
 }
 
 // Qos sets the prefetch count, the maximum number of unacked deliveries; 0 is unlimited. If global is

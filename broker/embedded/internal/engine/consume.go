@@ -168,6 +168,7 @@ func (ch *Channel) get(q *Queue, h queuedMessage, noAck bool, now int64, got fun
 	if !q.fill(&d, h) {
 		return false, errorf(wire.CodeInternalError, "Cannot get a message from %s", routing.QueueText(q.name))
 	}
+	ch.gotStored = ch.gotStored || h.ent.onDisk()
 	d.Tag = ch.nextTag
 	d.Remaining = uint32(q.ready)
 	ch.nextTag++

@@ -16,7 +16,7 @@ func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (
 	if !ok { // an earlier deletion may not be on disk yet
 		err := tp.awaitDeletion(name)
 		if err == nil && tp.e.pressure.has(diskCauses) {
-			err = tp.e.store.SyncRemovals()
+			err = tp.e.store.AwaitRemovals()
 		}
 		return 0, storeError(what, err)
 	}
@@ -46,7 +46,7 @@ func (e *Engine) Purge(o *Owner, name string) (int, error) {
 		return n, err
 	}
 	// Even if n is 0, because an earlier purge may not be on disk yet.
-	return n, storeError("cannot store the purge of "+routing.QueueText(q.name)+", so a restart can undo it", e.store.SyncRemovals())
+	return n, storeError("cannot store the purge of "+routing.QueueText(q.name)+", so a restart can undo it", e.store.AwaitRemovals())
 }
 
 func (q *Queue) purgeAll() (int, error) {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -15,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 var persistent = wire.Properties{DeliveryMode: wire.Persistent}
@@ -313,4 +315,33 @@ func TestPace(t *testing.T) {
 	if got := info(t, e, "q").Ready; got != n {
 		t.Errorf("got %d messages, want %d", got, n)
 	}
+}
+
+// The jobs fill the disk while they wait, so none of them can be written to its next queue.
+func TestDueJobsFreeAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simdisk.New()
+		disk.SetCapacity(200 << 10)
+		o := engine.Options{Dir: "d", FS: disk, SegmentBytes: 16 << 10, ReserveBytes: 16 << 10}
+		c := connect(t, open(t, o))
+		c.declare("first", wire.Table{"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "second"})
+		c.declare("second", wire.Table{"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "due"})
+		c.declare("due", nil)
+		c.consume("due", "c", func(s *engine.ConsumeSpec) { s.NoAck = true })
+		for c.e.Stats().Blocked == "" {
+			c.publish("first", string(make([]byte, 2000)))
+			c.confirmed()
+		}
+		pass(10 * time.Second)
+		if got := len(c.take()); got != int(c.seq) {
+			t.Errorf("got %d jobs, want %d", got, c.seq)
+		}
+		if got := c.e.Stats().Blocked; got != "" {
+			t.Errorf("got %q with empty queues, want publishers to be unblocked", got)
+		}
+		o.FS = disk.AfterReboot()
+		if got := open(t, o).Stats().Ready; got != 0 {
+			t.Errorf("got %d jobs after a restart, want none", got)
+		}
+	})
 }

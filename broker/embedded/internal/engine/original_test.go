@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -184,7 +185,12 @@ func TestAutoDeleteQueueKeepsItsOriginalsUntilTheyAreWritten(t *testing.T) {
 
 func TestRemovalsThatCannotBeStoredAreNotReportedAsDone(t *testing.T) {
 	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.publish("last", "fetched")
+		d.confirmed()
 		d.full.Store(true)
+		_, err := d.ch.Get("last", false, d.Deliver)
+		d.must(errors.Join(err, d.ch.AwaitRemovals(), d.ch.Ack(0, true)))
+		refused(d.t, d.ch.AwaitRemovals(), "506 cannot store the removal of messages, so a restart can undo it: no space left on disk")
 		for range 2 {
 			_, err := d.e.Purge(d.owner, "source")
 			refused(d.t, err, "506 cannot store the purge of queue 'source' in vhost '/', so a restart can undo it: no space left on disk")

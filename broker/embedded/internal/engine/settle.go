@@ -51,6 +51,7 @@ func (ch *Channel) settle(tag uint64, multiple bool, how outcome) error {
 			ch.outstanding--
 		}
 	}
+	ch.removed = ch.removed || ch.gotStored && how == accept
 	var others, own []*consumer
 	if ok && ch.limit > 0 {
 		others, own = ch.takeWaiting(items)

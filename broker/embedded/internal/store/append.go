@@ -26,6 +26,7 @@ type pending struct {
 
 	journal []metaOp
 	syncs   []chan error
+	force   bool // sync the group immediately, regardless of Options.Interval
 }
 
 // urgent reports whether a caller is waiting for something in p, so that it must be written without

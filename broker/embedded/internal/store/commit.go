@@ -39,7 +39,6 @@ type group struct {
 	pending
 	moves    []move
 	messages bool // the group contains newly appended messages
-	force    bool // sync the group immediately, regardless of Options.Interval
 }
 
 // run is the committer's loop. It runs from Open until Close.
@@ -174,7 +173,8 @@ func (c *committer) commit(now time.Time, moves []move) error {
 func (c *committer) take(moves []move) *group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g := &group{pending: c.next, moves: moves, force: len(moves) > 0 || len(c.next.syncs) > 0}
+	g := &group{pending: c.next, moves: moves}
+	g.force = g.force || len(moves) > 0
 	c.adoptRefused() // before their acks are handled
 	g.messages = len(g.buf) > markBytes
 	c.neededFrom = c.segs.oldestNeeded(c.active.number)

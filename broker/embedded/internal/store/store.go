@@ -194,7 +194,10 @@ func (s *Store) Err() error {
 
 // Sync waits until everything passed to the store so far has been synced to disk, regardless of
 // Options.Interval. It returns ErrFull if some of it did not fit on the disk.
-func (s *Store) Sync(ctx context.Context) error {
+func (s *Store) Sync(ctx context.Context) error { return s.await(ctx, true) }
+
+// await waits until the pending group has been written, and synced if force or Options.Interval requires it.
+func (s *Store) await(ctx context.Context, force bool) error {
 	done := make(chan error, 1)
 	s.mu.Lock()
 	if s.err != nil || s.closing {
@@ -203,6 +206,7 @@ func (s *Store) Sync(ctx context.Context) error {
 		return err
 	}
 	s.next.syncs = append(s.next.syncs, done)
+	s.next.force = s.next.force || force
 	s.wakeLocked(true)
 	s.mu.Unlock()
 	select {
@@ -213,11 +217,11 @@ func (s *Store) Sync(ctx context.Context) error {
 	}
 }
 
-// SyncRemovals is like Sync, but only for acks and journal deletions, which the store keeps when it rejects
-// messages. If even they do not fit on the disk, it returns ErrFull within a few ProbeIntervals.
-func (s *Store) SyncRemovals() (err error) {
+// AwaitRemovals waits until the acks and journal deletions so far are as durable as a confirmed message. If they do
+// not fit on the disk, it returns ErrFull within a few ProbeIntervals.
+func (s *Store) AwaitRemovals() (err error) {
 	for range removalAttempts {
-		if err = s.Sync(context.Background()); err == nil {
+		if err = s.await(context.Background(), false); err == nil {
 			break
 		}
 	}
