@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -219,6 +220,11 @@ func (r *Runtime) Stop(ctx context.Context) error {
 	if r.system != nil {
 		defer context.AfterFunc(ctx, r.system.Abort)()
 		<-r.done
+	}
+	if r.broker != nil { // a broker that has failed confirms nothing more
+		var cancel func()
+		ctx, cancel = brokerfault.UntilFailure(ctx, r.broker, slog.New(slog.DiscardHandler))
+		defer cancel()
 	}
 	err := r.err
 	if r.sender != nil {

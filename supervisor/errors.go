@@ -35,7 +35,7 @@ type ExhaustedError struct {
 	Intensity  int
 	Period     time.Duration
 	Last       Exit // the exit that exceeded the limit, or whose error wraps a *FatalError
-	Toppled    bool // Last is the exit of a child supervisor with EscalateAtOnce
+	Toppled    bool // Last is the exit of a child supervisor with EscalateAtOnce, or of the embedded broker
 }
 
 // Error returns a single line.

@@ -27,6 +27,8 @@
 //     reading gets no more deliveries once its connection's send buffer is full. The broker stops
 //     reading from a client that does not read its replies. Partly received messages are limited too.
 //     Publishers are blocked when memory or disk space runs out, as with RabbitMQ's alarms.
+//   - After any other failed write, the broker stores nothing more and closes the channel of
+//     Broker.Failed. Close it then; the next Open recovers all confirmed messages.
 //
 // # Goroutines
 //

@@ -42,7 +42,7 @@ func GaveUp(b *embedded.Broker) error {
 		return nil
 	}
 	return &supervisor.ExhaustedError{
-		Supervisor: "root", Last: supervisor.Exit{ID: NodeID, Reason: supervisor.Abnormal, Err: supervisor.Fatal(err)},
+		Supervisor: "root", Toppled: true, Last: supervisor.Exit{ID: NodeID, Reason: supervisor.Abnormal, Err: err},
 	}
 }
 

@@ -35,21 +35,20 @@
 // Messages of the same priority that one goroutine publishes to a queue are delivered in publishing
 // order. A requeued message is delivered before the messages behind it. Dead letters keep the order
 // in which they left the queue. The highest-priority consumers that can take a message are served
-// round-robin.
+// round-robin. A message that cannot be read from disk for more than a second is overtaken.
 //
 // # Concurrency and memory
 //
 // Queues, channels and consumers have no goroutines. Messages are delivered during whichever call
-// makes that possible: Publish, Ack, Consume or Resume. There are three exceptions. A queue with expiry
-// has a timer. A queue with more than one batch of dead letters has a goroutine until they are sent;
-// Publish waits if too many are pending, and Close waits for all such goroutines. After a failed write,
-// the store's goroutine can deliver the messages that it could not write.
+// makes that possible: Publish, Ack, Consume or Resume. There are two exceptions. A queue with expiry
+// or unreadable messages has a timer. A queue with more than one batch of dead letters has a goroutine
+// until they are sent; Publish waits if too many are pending, and Close waits for all such goroutines.
 //
 // Out and Confirmer are called with locks held, first the queue's and then the channel's. They must
 // not block or call the engine.
 //
-// Methods that change the durable topology wait for the disk. Publish waits only if the disk is far
-// behind. Delivering a message whose body is not in memory takes one disk read.
+// Purge and the methods that change the durable topology wait for the disk. Publish waits only if
+// the disk is far behind. Delivering a message whose body is not in memory takes one disk read.
 //
 // A message on disk needs 32 bytes of memory. Its contents are also cached, up to Options.BodyMemory
 // for all messages together. When the cache is full, new messages are not cached, because they are

@@ -24,17 +24,17 @@
 //     else is written. A crash loses those not yet written, so the message is delivered again. Those
 //     on disk are never undone.
 //   - Transfer writes a new record and the ack of its original in one group. If that group cannot be
-//     written, the original stays in the log until the new record has been acked in all its queues.
-//   - Stored(err) means that the record is not guaranteed to be stored. After ErrFull it is not in
-//     the log. After any other error it may be there at the next Open.
+//     written, the original stays in the log until the new record has been written later or acked.
+//   - Stored(err) means that the record is not guaranteed to be stored. It may still be there at
+//     the next Open.
 //
 // # Ordering and concurrency
 //
 // All methods of Store are safe for concurrent use, and may be called while holding a lock of the
-// index. None of them waits for the disk or for a callback, except Read (one disk read), Sync and
-// Close.
+// index. None of them waits for the disk or for a callback, except Read (one disk read), Sync,
+// AwaitRemovals and Close.
 //
-// The committer calls waiters, Index.Live, Index.Moved, Options.OnChange and Options.OnUnwritten one at
+// The committer calls waiters, Index.Live, Index.Moved and the functions in Options one at
 // a time, without holding the store's lock. They must not wait for another Waiter, or call Sync or
 // Close. Waiters are called in the order of Append.
 //
@@ -52,6 +52,9 @@
 // the record was once complete. Open then changes nothing and returns a *CorruptError with the file
 // and offset. Fsck lists all such damage, and Repair discards it.
 //
+// After a failed fsync, the page cache can hold data that is not on disk. Open therefore writes everything
+// again that no mark covers.
+//
 // # Disk space
 //
 // The oldest segment is deleted when it has no live messages. If less than half of the bytes in
@@ -67,7 +70,10 @@
 // reserve.
 //
 // If the directory is deleted or replaced, the store rejects messages in the same way, with
-// ErrMissing, until the directory is back.
+// ErrMissing, until the directory is back. So it does with ErrCannotOpen, until it can open the next segment.
+// Messages that it had accepted, and those of Transfer, are then written later; see Options.OnUnwritten.
+//
+// Any other failed write, fsync, rename or unlink makes the store fail permanently.
 //
 // broker/embedded/README.md describes the file format.
 package store

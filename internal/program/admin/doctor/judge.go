@@ -107,7 +107,7 @@ func (o *findings) control(f *Facts) {
 		o.add(Info, "control", "control.socket", "", "an instance (%s) answers at %s", c.Version, c.Socket)
 		for _, w := range c.Warnings {
 			if w.Kind == warning.MessagesUnreadable { // no other check can see that
-				o.add(Error, "disk", w.Name, w.Remedy, "%s", w.Cause)
+				o.add(Error, "disk", "", w.Remedy, "%s", w.Cause)
 			}
 		}
 	case c.Err != "":
