@@ -27,8 +27,7 @@ func expectExitAtAFailedWrite(t *testing.T, p *instance.Process, url string) {
 	if out, err := limit.CombinedOutput(); err != nil {
 		t.Fatalf("prlimit: %v: %s", err, out)
 	}
-	sender := instance.Spawn(t, t.TempDir(), nil, nil, "publish", "--url", url, "--queue", "kept", "hello")
-	defer sender.Kill()
+	instance.Spawn(t, t.TempDir(), nil, nil, "publish", "--url", url, "--queue", "kept", "hello")
 	if code := p.Wait(); code != 70 {
 		t.Errorf("got exit status %d, want 70", code)
 	}
@@ -61,16 +60,18 @@ func TestAFailedWriteEndsTheStandaloneBroker(t *testing.T) {
 
 func TestAnUnreadableJobRaisesAWarningAndHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
-	s := instance.Setup{Pools: echoPool}
+	const later = "later: {tasks: {hello: {builtin: echo}}}"
+	s := instance.Setup{Pools: echoPool + "\n" + later}
 	a := instance.Start(t, s)
-	a.Look(0, "queue", "declare", "later")
+	a.Rewrite(later, "# no pool")
+	a.Look(0, "reload")
 	instance.Command(t, nil, "publish", "--url", urlOfEmbedded(a), "--queue", "later", "hello", `"marker"`).Want(t, 0)
 	instance.Command(t, nil, "publish", "--url", urlOfEmbedded(a), "--queue", "later", "-n", "3", "hello").Want(t, 0)
 	a.Stop() // after the start, the bodies are only on disk
 	a.Again(t, s)
 	a.Healthy()
 	overwrite(t, filepath.Join(a.Data(), firstSegment), "marker", "MARKER")
-	a.Rewrite("work:", "later: {declare: passive, tasks: {hello: {builtin: echo}}}\n  work:")
+	a.Rewrite("# no pool", later)
 	a.Look(0, "reload")
 	a.Settled("later", 3)
 	a.Until("a warning names the queue", func(root *supervisor.Node, _ int) bool {
