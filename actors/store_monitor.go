@@ -123,7 +123,7 @@ func (m *storeMonitor) warnings(h *storeHold) (all []supervisor.Warning) {
 	return all
 }
 
-// damageWarnings returns a warning if SQLite has ever reported damage to this instance.
+// damageWarnings returns a warning if SQLite has reported damage, and the file has not passed a check since.
 func (m *storeMonitor) damageWarnings() []supervisor.Warning {
 	err := m.store.Runtime(private.Access{}).Damage()
 	if err == nil {

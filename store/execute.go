@@ -97,6 +97,7 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 		}
 		return nil
 	})
+	err = s.session.log.note(err, true)
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}
@@ -119,6 +120,7 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 		return s.query(ctx, send, st)
 	}
 	err = s.noteDamage(s.session.write(ctx, s.db, d, durable, st))
+	err = s.session.log.note(err, durable)
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}

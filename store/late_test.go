@@ -1,11 +1,9 @@
 package store_test
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -311,12 +309,7 @@ func lateRefund(l *lateRig) {
 		return start
 	}
 	start := count()
-	l.failWith(func(text string) error {
-		if strings.Contains(text, "DELETE FROM magne_start WHERE scope = ") {
-			return context.DeadlineExceeded
-		}
-		return nil
-	})
+	l.failStatements("DELETE FROM magne_start WHERE scope = ", "connection refused")
 	records.RefundStart(l.t.Context(), quota, start)
 	storetest.Want(l.t, "there is an outage", l.Outage() != nil, true)
 	l.failWith(nil)

@@ -31,6 +31,7 @@ type ownFile interface {
 // session is the connection for writes. The zero value has none.
 type session struct {
 	keep bool // it may stay open after a statement, because Run will close it
+	log  sessionLog
 
 	conn     *sql.Conn
 	ends     time.Time
@@ -53,11 +54,16 @@ func (c *session) open(ctx context.Context, db *pooler.DB, usual int, durable bo
 		if err != nil {
 			return err
 		}
-		*c = session{keep: c.keep, conn: conn, prepared: map[statementKey]*sql.Stmt{}, usual: usual}
+		*c = session{keep: c.keep, log: c.log, conn: conn, prepared: map[statementKey]*sql.Stmt{}, usual: usual}
 		size := db.Stats().MaxOpenConnections
 		hasSpareConnections := size == 0 || size > smallPool
 		if c.keep && hasSpareConnections {
 			c.ends = time.Now().Add(sessionLife)
+		}
+	}
+	if usual > normal {
+		if err := c.log.prepare(ctx, c.conn); err != nil {
+			return err
 		}
 	}
 	if file, ok := db.Driver().(ownFile); ok {
@@ -132,6 +138,9 @@ func (c *session) isDue() bool { return !time.Now().Before(c.ends) }
 
 // close returns the connection to its pool as it was, or else discards it.
 func (c *session) close(ctx context.Context) {
+	if !c.keep {
+		c.log.watcher.Close()
+	}
 	if c.conn == nil {
 		return
 	}
@@ -142,7 +151,7 @@ func (c *session) close(ctx context.Context) {
 		_ = c.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = c.conn.Close() // it fails if the connection was discarded
-	*c = session{keep: c.keep}
+	*c = session{keep: c.keep, log: c.log}
 }
 
 // keepSession says whether the session may stay open between writes, and closes it if its time is up.

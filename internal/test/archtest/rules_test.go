@@ -51,7 +51,7 @@ func Project() Rules {
 			"internal/chans":      nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/durable", "internal/jobrecord", "internal/mwp", "internal/stop", "internal/version", "task"},
-			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/durable", "internal/jobrecord", "internal/jobschema", "internal/private", "internal/rawjson"},
+			"store":               {"internal/align", "internal/database/dbfault", "internal/database/failover", "internal/database/pooler", "internal/database/sqlstate", "internal/database/walfile", "internal/durable", "internal/jobrecord", "internal/jobschema", "internal/private", "internal/rawjson"},
 			"internal/durable":    nil,
 			"internal/jobrecord":  nil,
 			"internal/jobschema":  nil,
