@@ -81,23 +81,27 @@ func (s *Spool) shutdown() {
 		if g.open == 0 {
 			s.retire(g)
 		} else {
-			_ = g.file.Close() // every accepted message was already fsynced
+			_ = g.writeMarks() // a failure was logged at the first attempt
+			s.close(g)
 		}
 	}
 }
 
-// room returns how many more bytes may be written before MaxBytes is reached.
-func (s *Spool) room() int64 {
-	segments, damaged, err := segmentsOf(s.o.Dir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // activate recreates a missing directory
-		return 0
+// size returns the total size of the directory's files.
+func (s *Spool) size() (int64, error) {
+	segments, damaged, err := segmentsOf(s.disk, s.o.Dir)
+	if errors.Is(err, os.ErrNotExist) { // activate recreates a missing directory
+		return 0, nil
 	}
-	return s.o.MaxBytes - sizeOf(segments, damaged)
+	return sizeOf(s.disk, segments, damaged), err
 }
 
 // updateSize stores the current size of the directory in the statistics.
 func (s *Spool) updateSize() {
-	used := s.o.MaxBytes - s.room()
+	used, err := s.size()
+	if err != nil {
+		return
+	}
 	s.mu.Lock()
 	s.stats.Bytes = used
 	s.mu.Unlock()
@@ -108,7 +112,14 @@ func (s *Spool) writePuts(puts []*put) {
 	if len(puts) == 0 {
 		return
 	}
-	room := s.room() - int64(segmentHead)
+	used, err := s.size()
+	if err != nil {
+		for _, p := range puts {
+			s.refuse(p, explain(err))
+		}
+		return
+	}
+	room := s.o.MaxBytes - used - int64(segmentHead)
 	fit := 0
 	for ; fit < len(puts); fit++ {
 		if room -= int64(recordHead + len(puts[fit].payload)); room < 0 {
@@ -145,13 +156,13 @@ func (s *Spool) write(puts []*put) ([]*entry, error) {
 		text = g.seed.appendRecord(text, kindPut, func(b []byte) []byte { return append(b, p.payload...) })
 		entries[i] = &entry{in: g, at: start + int64(from), size: int64(len(text) - from), put: p.at}
 	}
-	err := g.append(text, s.disk)
+	err := g.append(text)
 	if err == nil {
-		if err = s.disk.sync(g.file); err != nil {
+		if err = g.file.Sync(); err != nil {
 			// After a failed fsync the kernel may discard the data, so stop using this file and
 			// accept none of these messages.
-			err = errors.Join(err, g.file.Truncate(start))
 			g.end = start
+			err = errors.Join(err, g.dropLeftover())
 		}
 	}
 	if err != nil {
@@ -167,11 +178,8 @@ func (s *Spool) write(puts []*put) ([]*entry, error) {
 // exits.
 func (s *Spool) activate() error {
 	if g := s.active; g != nil {
-		there, err := leadsTo(g.path, g.file)
 		switch {
-		case err != nil:
-			return err
-		case !there:
+		case !g.file.HasPath(g.path):
 			s.o.Logger.Error("the spool's files were deleted: their messages are lost if this process exits before it has published them; "+
 				"new messages are written to new files", "dir", s.o.Dir, "file", g.path, "waiting", g.open)
 		case g.end < maxSegment:
@@ -179,10 +187,10 @@ func (s *Spool) activate() error {
 		}
 		s.seal()
 	}
-	if err := os.MkdirAll(s.o.Dir, 0o700); err != nil {
+	if err := s.disk.MakeDir(s.o.Dir); err != nil {
 		return err
 	}
-	g, err := create(s.o.Dir, time.Now(), s.disk)
+	g, err := create(s.disk, s.o.Dir, time.Now())
 	if err != nil {
 		return err
 	}
@@ -234,31 +242,46 @@ func (s *Spool) refuse(p *put, err error) {
 // writeMarks appends a "done" record for each finished message, and removes segments whose messages
 // are all done. It does not fsync, because a lost record only causes a duplicate.
 func (s *Spool) writeMarks(marks []*entry) {
-	texts := map[*segment][]byte{}
+	changed := map[*segment]bool{}
 	for _, e := range marks {
 		e.in.damaged = e.in.damaged || e.lost
 		e.in.open--
-		texts[e.in] = e.in.mark(texts[e.in], e.at)
+		e.in.unmarked = append(e.in.unmarked, e.at)
+		changed[e.in] = true
 	}
-	for g, text := range texts {
+	for g := range changed {
 		switch {
 		case g.open == 0 && g == s.active:
 			s.seal()
 		case g.open == 0:
 			s.retire(g)
-		case !g.damaged:
-			if err := g.append(text, s.disk); err != nil {
-				s.o.Logger.Warn("cannot mark published messages in the spool: they would be published again after a crash", "file", g.path, "err", err)
-			}
+		default:
+			s.mark(g)
 		}
 	}
 }
 
-func (s *Spool) retire(g *segment) {
-	delete(s.segments, g)
-	if err := g.retire(); err != nil {
-		s.o.Logger.Warn("cannot remove a spool file: its messages will be published again at the next start", "file", g.path, "err", err)
+func (s *Spool) mark(g *segment) {
+	if err := g.writeMarks(); err != nil {
+		s.o.Logger.Warn("cannot mark published messages in the spool: they may be published again after a restart", "file", g.path, "err", err)
 	}
+}
+
+// retire removes and closes a segment whose messages are all done.
+func (s *Spool) retire(g *segment) {
+	if err := g.remove(s.disk); err != nil {
+		s.o.Logger.Warn("cannot remove a spool file that is no longer needed: check the disk and the directory's permissions", "file", g.path, "err", err)
+		s.mark(g)
+	} else {
+		g.unmarked = nil
+	}
+	s.close(g)
+}
+
+func (s *Spool) close(g *segment) {
+	delete(s.segments, g)
+	s.unmarked += len(g.unmarked)
+	_ = g.file.Close() // every accepted message was already fsynced
 }
 
 // adoptOrLog calls adopt and logs any error, for use while the spool is running.
@@ -270,12 +293,12 @@ func (s *Spool) adoptOrLog() {
 
 // adopt takes over the segments that no running process has locked.
 func (s *Spool) adopt() error {
-	paths, _, err := segmentsOf(s.o.Dir)
+	paths, _, err := segmentsOf(s.disk, s.o.Dir)
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
 	for _, path := range paths {
-		g, found, err := adopt(path)
+		g, found, err := adopt(s.disk, path)
 		if errors.Is(err, filelock.ErrLocked) || errors.Is(err, os.ErrNotExist) {
 			continue
 		}

@@ -14,6 +14,7 @@
 //
 // Options.MaxBytes limits the total size for all processes that share the directory. If a message
 // exceeds the limit or the disk is full, the message is refused and no earlier message is lost.
+// The same holds for a failed write or fsync. After a failed read, the message is tried again.
 //
 // # Put and release
 //

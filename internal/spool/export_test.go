@@ -1,21 +1,27 @@
 package spool
 
 import (
+	"io/fs"
 	"os"
+	"testing/fstest"
 
 	"github.com/magne-actors/magne-actors/internal/filelock"
+	"github.com/magne-actors/magne-actors/internal/filesys"
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
-// Break replaces how the bytes get to the disk; nil stays as it is. Nothing may
-// have been put yet.
-func (s *Spool) Break(writeAt func(*os.File, []byte, int64) (int, error), sync func(*os.File) error) {
-	if writeAt != nil {
-		s.disk.writeAt = writeAt
-	}
-	if sync != nil {
-		s.disk.sync = sync
-	}
+// OpenOn is like Open, on a simulated disk that only one process uses at a time.
+func OpenOn(d *simdisk.Disk, o Options) (*Spool, error) { return open(o, simulated{d}) }
+
+type simulated struct{ *simdisk.Disk }
+
+func (d simulated) Names(dir string) ([]string, error) { return d.List(dir) }
+
+func (d simulated) Lstat(path string) (fs.FileInfo, error) {
+	return fstest.MapFS{"file": {Data: d.ReadFile(path)}}.Stat("file")
 }
+
+func (simulated) Lock(filesys.File) error { return nil }
 
 // Lock takes a file as a process that owns it does.
 func Lock(f *os.File) error { return filelock.Exclusive(f) }

@@ -149,6 +149,12 @@ func (s *Spool) publish(ctx context.Context, session broker.Session, e *entry) e
 	p, err := e.in.read(e.at, e.size)
 	switch {
 	case errors.Is(err, os.ErrClosed): // the spool has been closed
+	case errors.As(err, new(*os.PathError)): // the disk has failed, and may work again later
+		if e.tries == 0 {
+			s.o.Logger.Error("cannot read a spooled message: it stays in the spool, and is tried again", "file", e.in.path, "at", e.at, "err", err)
+		}
+		s.onResult(e, err)
+		return nil
 	case err != nil:
 		s.dropUnreadable(e, err)
 		return nil
@@ -215,9 +221,9 @@ func (s *Spool) onResult(e *entry, err error) {
 	s.changedLocked()
 }
 
-// dropUnreadable gives up on a message that can no longer be read from its segment.
+// dropUnreadable gives up on a message whose record is damaged.
 func (s *Spool) dropUnreadable(e *entry, err error) {
-	s.o.Logger.Error("cannot read a spooled message: it is skipped, and its file is kept", "file", e.in.path, "at", e.at, "err", err)
+	s.o.Logger.Error("a spooled message is damaged: it is skipped, and its file is kept", "file", e.in.path, "at", e.at, "err", err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unconfirmed--

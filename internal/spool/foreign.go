@@ -21,21 +21,21 @@ func isOurs(path string, text []byte) bool {
 }
 
 // wasSegment reports whether a file with damagedSuffix is a segment. The embedded broker uses that suffix too.
-func wasSegment(path string) bool {
-	if readable(path) != nil {
+func wasSegment(d disk, path string) bool {
+	if readable(d, path) != nil {
 		return false
 	}
 	head := make([]byte, segmentHead)
-	if f, err := os.Open(path); err == nil {
-		_, _ = f.Read(head) // if this fails, the name decides
+	if f, err := d.Open(path, os.O_RDONLY); err == nil {
+		_, _ = f.ReadAt(head, 0) // if this fails, the name decides
 		_ = f.Close()
 	}
 	return isOurs(strings.TrimSuffix(path, damagedSuffix)+segmentSuffix, head)
 }
 
 // readable returns errForeign unless path is a regular file. Opening a named pipe would block.
-func readable(path string) error {
-	info, err := os.Lstat(path)
+func readable(d disk, path string) error {
+	info, err := d.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		return errForeign
 	}
@@ -50,16 +50,19 @@ const staleAfter = time.Minute
 // contain no messages.
 func (s *Spool) removeStale() {
 	ours := regexp.MustCompile(`^\d{19}-\d+\` + segmentSuffix + `\` + newSuffix + `$`)
-	entries, _ := os.ReadDir(s.o.Dir) // adopt has just read the directory without an error
-	for _, e := range entries {
-		path := filepath.Join(s.o.Dir, e.Name())
-		info, err := e.Info()
-		if err != nil || !ours.MatchString(e.Name()) || !info.Mode().IsRegular() || time.Since(info.ModTime()) < staleAfter {
+	names, _ := s.disk.Names(s.o.Dir) // adopt has just read the directory without an error
+	for _, name := range names {
+		if !ours.MatchString(name) {
 			continue
 		}
-		taken, err := owned(path)
+		path := filepath.Join(s.o.Dir, name)
+		info, err := s.disk.Lstat(path)
+		if err != nil || !info.Mode().IsRegular() || time.Since(info.ModTime()) < staleAfter {
+			continue
+		}
+		taken, err := owned(s.disk, path)
 		if err == nil && !taken {
-			err = os.Remove(path)
+			err = s.disk.Remove(path)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.o.Logger.Warn("cannot remove a temporary file that a crash left in the spool: it holds no messages, so you can delete it", "file", path, "err", err)

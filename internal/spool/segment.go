@@ -15,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/filelock"
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 const (
@@ -27,12 +28,15 @@ const (
 // open counts its messages that are not done.
 type segment struct {
 	path string
-	file *os.File
+	file filesys.File
 	seed seed
 	end  int64 // offset at which the next record is written
 	open int
 
-	damaged bool // nothing more is appended, and the file is kept when all its messages are done
+	unmarked []int64 // the offsets of the messages that are done, and have no record that says so
+
+	hasLeftover bool // see dropLeftover
+	damaged     bool // nothing more is appended, and the file is kept when all its messages are done
 }
 
 // segmentName returns a file name that sorts by age. It is unique as long as the process's clock does
@@ -50,17 +54,17 @@ func ownerOf(path string) int {
 
 // segmentsOf lists the segments in a directory, oldest first, and the damaged segments that were
 // kept.
-func segmentsOf(dir string) (segments, damaged []string, err error) {
-	entries, err := os.ReadDir(dir)
+func segmentsOf(d disk, dir string) (segments, damaged []string, err error) {
+	names, err := d.Names(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, e := range entries {
-		switch filepath.Ext(e.Name()) {
+	for _, name := range names {
+		switch path := filepath.Join(dir, name); filepath.Ext(name) {
 		case segmentSuffix:
-			segments = append(segments, filepath.Join(dir, e.Name()))
+			segments = append(segments, path)
 		case damagedSuffix:
-			if path := filepath.Join(dir, e.Name()); wasSegment(path) {
+			if wasSegment(d, path) {
 				damaged = append(damaged, path)
 			}
 		}
@@ -70,9 +74,9 @@ func segmentsOf(dir string) (segments, damaged []string, err error) {
 }
 
 // sizeOf returns the total size of the files in bytes. It skips files that no longer exist.
-func sizeOf(files ...[]string) (n int64) {
+func sizeOf(d disk, files ...[]string) (n int64) {
 	for _, file := range slices.Concat(files...) {
-		if info, err := os.Stat(file); err == nil {
+		if info, err := d.Lstat(file); err == nil {
 			n += info.Size()
 		}
 	}
@@ -80,53 +84,45 @@ func sizeOf(files ...[]string) (n int64) {
 }
 
 // create creates and locks an empty segment, and fsyncs the directory.
-func create(dir string, now time.Time, d disk) (*segment, error) {
+func create(d disk, dir string, now time.Time) (*segment, error) {
 	path := filepath.Join(dir, segmentName(now, os.Getpid()))
 	fresh := path + newSuffix // a temporary name, so that no other process adopts the file before it is locked
-	f, err := os.OpenFile(fresh, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := d.Open(fresh, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return nil, err
 	}
 	head := append(make([]byte, 0, segmentHead), magic...)
 	head = binary.BigEndian.AppendUint64(head, rand.Uint64())
-	if err = filelock.Exclusive(f); err == nil {
-		_, err = d.writeAt(f, head, 0)
+	if err = d.Lock(f); err == nil {
+		_, err = f.WriteAt(head, 0)
 	}
 	if err == nil {
-		err = os.Rename(fresh, path)
+		err = d.Rename(fresh, path)
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = filesys.SyncDir(d, dir)
 	}
 	if err != nil {
-		_, _ = os.Remove(fresh), os.Remove(path) // the file has one of the two names
+		_, _ = d.Remove(fresh), d.Remove(path) // the file has one of the two names
 		return nil, errors.Join(err, f.Close())
 	}
 	return &segment{path: path, file: f, seed: seedOf(head), end: int64(segmentHead)}, nil
 }
 
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
-
 // adopt takes over a segment whose owner has exited, and returns it with its contents. The error is
 // filelock.ErrLocked if another process still owns it, and errForeign if it is not a spool file.
-func adopt(path string) (*segment, scanResult, error) {
-	if err := readable(path); err != nil {
+func adopt(d disk, path string) (*segment, scanResult, error) {
+	if err := readable(d, path); err != nil {
 		return nil, scanResult{}, err
 	}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := d.Open(path, os.O_RDWR)
 	if err != nil {
 		return nil, scanResult{}, err
 	}
-	if err := lockSame(f, path); err != nil {
+	if err := lockSame(d, f, path); err != nil {
 		return nil, scanResult{}, errors.Join(err, f.Close())
 	}
-	text, err := os.ReadFile(path)
+	text, err := readAll(f)
 	if err == nil && !isOurs(path, text) {
 		err = errForeign
 	}
@@ -140,7 +136,7 @@ func adopt(path string) (*segment, scanResult, error) {
 	}
 	if err == nil {
 		mine := filepath.Join(filepath.Dir(path), renamed(path))
-		if err = os.Rename(path, mine); err == nil {
+		if err = d.Rename(path, mine); err == nil {
 			g.path = mine
 		}
 	}
@@ -158,44 +154,53 @@ func renamed(path string) string {
 
 // lockSame locks f and checks that path still refers to it. Between opening and locking, the owner
 // may have removed the file or another process may have adopted it.
-func lockSame(f *os.File, path string) error {
-	if err := filelock.Exclusive(f); err != nil {
+func lockSame(d disk, f filesys.File, path string) error {
+	if err := d.Lock(f); err != nil {
 		return err
 	}
-	there, err := leadsTo(path, f)
-	if err == nil && !there {
+	if !f.HasPath(path) {
 		return filelock.ErrLocked
 	}
-	return err
-}
-
-// leadsTo reports whether path still refers to the open file f.
-func leadsTo(path string, f *os.File) (bool, error) {
-	mine, err := f.Stat()
-	if err != nil {
-		return false, err
-	}
-	there, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil && os.SameFile(mine, there), err
+	return nil
 }
 
 // append writes records to the end of the segment. After an error, the segment's valid contents are
 // unchanged.
-func (g *segment) append(b []byte, d disk) error {
-	if _, err := d.writeAt(g.file, b, g.end); err != nil {
-		_ = g.file.Truncate(g.end) // if this fails, the leftover is a truncated record or is overwritten later
+func (g *segment) append(b []byte) error {
+	if g.hasLeftover { // a shorter record in its place would be followed by what looks like damage
+		if err := g.dropLeftover(); err != nil {
+			return err
+		}
+	}
+	if _, err := g.file.WriteAt(b, g.end); err != nil {
+		_ = g.dropLeftover() // if this fails, the leftover is a truncated record
 		return err
 	}
 	g.end += int64(len(b))
 	return nil
 }
 
-// mark appends to b a record that marks the message at the given offset as done.
-func (g *segment) mark(b []byte, at int64) []byte {
-	return g.seed.appendRecord(b, kindDone, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)) })
+// dropLeftover removes what a failed write or fsync has left after the end.
+func (g *segment) dropLeftover() error {
+	err := g.file.Truncate(g.end)
+	g.hasLeftover = err != nil
+	return err
+}
+
+// writeMarks appends a "done" record for each message that lacks one.
+func (g *segment) writeMarks() error {
+	if g.damaged || len(g.unmarked) == 0 {
+		return nil
+	}
+	var text []byte
+	for _, at := range g.unmarked {
+		text = g.seed.appendRecord(text, kindDone, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)) })
+	}
+	err := g.append(text)
+	if err == nil {
+		g.unmarked = nil
+	}
+	return err
 }
 
 // read returns the message whose record is at the given offset.
@@ -215,25 +220,15 @@ func (g *segment) read(at, size int64) (*broker.Publication, error) {
 	return p, err
 }
 
-// retire closes a segment whose messages are all done. It removes the file, or renames it if it is
-// damaged.
-func (g *segment) retire() error {
-	var err error
+// remove removes a segment whose messages are all done, or renames it if it is damaged.
+func (g *segment) remove(d disk) (err error) {
 	if g.damaged {
-		err = os.Rename(g.path, strings.TrimSuffix(g.path, segmentSuffix)+damagedSuffix)
+		err = d.Rename(g.path, strings.TrimSuffix(g.path, segmentSuffix)+damagedSuffix)
 	} else {
-		err = os.Remove(g.path)
+		err = d.Remove(g.path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = nil // already deleted, which is fine because no message is left
+		return nil // already deleted, which is fine because no message is left
 	}
-	return errors.Join(err, g.file.Close())
+	return err
 }
-
-// disk holds the file operations that tests replace to inject faults.
-type disk struct {
-	writeAt func(f *os.File, b []byte, at int64) (int, error)
-	sync    func(*os.File) error
-}
-
-func realDisk() disk { return disk{(*os.File).WriteAt, (*os.File).Sync} }

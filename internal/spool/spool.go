@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -61,6 +60,7 @@ type Spool struct {
 
 	active   *segment              // receives the next message; used only by the committer
 	foreign  map[string]bool       // foreign files that were already logged; used only by the committer
+	unmarked int                   // see Unmarked; used only by the committer
 	segments map[*segment]struct{} // all segments that this process owns; used only by the committer
 }
 
@@ -85,21 +85,26 @@ type entry struct {
 
 // Open opens a spool directory and takes over the messages left by processes that have exited. The
 // caller must close the Spool.
-func Open(o Options) (*Spool, error) {
+func Open(o Options) (*Spool, error) { return open(o, osDisk{}) }
+
+func open(o Options, d disk) (*Spool, error) {
 	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Dir == "" || o.MaxBytes < minBytes {
 		return nil, fmt.Errorf("spool: a directory and a size limit of at least %d bytes are required", minBytes)
 	}
-	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+	if err := d.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
 	}
 	s := &Spool{
-		o: o, disk: realDisk(), wake: make(chan struct{}, 1), done: make(chan struct{}),
+		o: o, disk: d, wake: make(chan struct{}, 1), done: make(chan struct{}),
 		changed: make(chan struct{}), entries: map[*entry]struct{}{}, segments: map[*segment]struct{}{},
 		foreign: map[string]bool{},
 	}
 	if err := s.adopt(); err != nil {
+		for g := range s.segments {
+			s.close(g)
+		}
 		return nil, err
 	}
 	// Goroutines: the committer, which alone modifies the files. It exits at Close, and fails all
@@ -197,6 +202,10 @@ func (s *Spool) Close() error {
 	<-s.done
 	return nil
 }
+
+// Unmarked returns how many published or dropped messages are still in their files as if they were waiting, because of
+// errors of the disk. The next process publishes them. Call it after Close.
+func (s *Spool) Unmarked() int { return s.unmarked }
 
 // fail makes all later Put calls fail with err.
 func (s *Spool) fail(err error) {

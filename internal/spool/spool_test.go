@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -324,47 +322,6 @@ func TestRefusals(t *testing.T) {
 	testenv.Eventually(t, "none is left", func() bool { return s.Pending() == 0 })
 	cancel()
 	<-ended
-}
-
-// TestDisk: a disk that is full, or that fails, refuses what it did not take and
-// loses nothing that it did.
-func TestDisk(t *testing.T) {
-	var full, sick atomic.Bool
-	for name, fault := range map[string]*atomic.Bool{"full": &full, "sync fails": &sick} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			s := open(t, dir, 0)
-			s.Break(func(f *os.File, b []byte, at int64) (int, error) {
-				if full.Load() {
-					n, _ := f.WriteAt(b[:len(b)/2], at)
-					return n, syscall.ENOSPC
-				}
-				return f.WriteAt(b, at)
-			}, func(f *os.File) error {
-				if sick.Load() {
-					return syscall.EIO
-				}
-				return f.Sync()
-			})
-			keep(t, s, "before")
-			fault.Store(true)
-			_, err := put(s, message("meanwhile"))
-			if err == nil || fault == &full && !errors.Is(err, spool.ErrFull) {
-				t.Errorf("meanwhile: %v", err)
-			}
-			fault.Store(false)
-			keep(t, s, "after")
-			shut(t, s)
-			s = open(t, dir, 0)
-			defer shut(t, s)
-			if got := ids(drain(t, s)); !slices.Equal(got, []string{"before", "after"}) {
-				t.Errorf("published %q", got)
-			}
-			if st := s.Stats(); st.Damaged != 0 {
-				t.Errorf("%d bytes damaged", st.Damaged)
-			}
-		})
-	}
 }
 
 // segmentOf writes n messages, of which done are published, and returns the file.

@@ -31,21 +31,22 @@ type Owner struct {
 // Look summarizes a spool directory without modifying it. A missing directory counts as empty.
 func Look(dir string) (Summary, error) {
 	var sum Summary
-	segments, damaged, err := segmentsOf(dir)
+	var d osDisk
+	segments, damaged, err := segmentsOf(d, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return sum, nil
 	}
 	if err != nil {
 		return sum, fmt.Errorf("spool: %w", err)
 	}
-	sum.Bytes = sizeOf(segments, damaged)
+	sum.Bytes = sizeOf(d, segments, damaged)
 	sum.Kept = damaged
 	owners := map[Owner]int{}
 	for _, path := range segments {
 		var alive bool
-		err := readable(path)
+		err := readable(d, path)
 		if err == nil {
-			alive, err = owned(path)
+			alive, err = owned(d, path)
 		}
 		if err == nil {
 			err = sum.count(path, Owner{PID: ownerOf(path), Alive: alive}, owners)
@@ -92,13 +93,13 @@ func (sum *Summary) count(path string, who Owner, owners map[Owner]int) error {
 }
 
 // owned reports whether a process has locked the segment.
-func owned(path string) (bool, error) {
-	f, err := os.Open(path)
+func owned(d disk, path string) (bool, error) {
+	f, err := d.Open(path, os.O_RDONLY)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close() // also releases the lock
-	err = filelock.Exclusive(f)
+	err = d.Lock(f)
 	if errors.Is(err, filelock.ErrLocked) {
 		return true, nil
 	}
@@ -121,9 +122,9 @@ func (s *Spool) Drop() (int, error) {
 	s.stats.Withdrawn += int64(n)
 	s.mu.Unlock()
 	s.wakeCommitter()
-	_, damaged, err := segmentsOf(s.o.Dir)
+	_, damaged, err := segmentsOf(s.disk, s.o.Dir)
 	for _, path := range damaged {
-		err = errors.Join(err, os.Remove(path))
+		err = errors.Join(err, s.disk.Remove(path))
 	}
 	return n, err
 }

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -68,4 +69,23 @@ func TestSpoolDropKeepsMessagesThatArriveDuringItsQuestion(t *testing.T) {
 	if got := spoolOf(t, dir).Messages; got != 1 {
 		t.Errorf("got %d spooled messages, want 1", got)
 	}
+}
+
+func TestSpoolFlushFailsIfItSkipsADamagedRecord(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	url := "amqp://" + proxyWithoutBroker(t, readGreeting)
+	publishWithSpool(t, url, dir, 0)
+	files, _ := filepath.Glob(filepath.Join(dir, "*.seg"))
+	text, err := os.ReadFile(files[0])
+	if err == nil {
+		text[len(text)-1]++
+		err = os.WriteFile(files[0], text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	flush := []string{"spool", "flush", "--spool-dir", dir, "--url", url}
+	instance.Contains(t, instance.Command(t, nil, flush...).Want(t, 1).Stderr, "are damaged", "spool status")
+	instance.Command(t, nil, flush...).Want(t, 0)
 }

@@ -80,7 +80,7 @@ func spoolDir(flag string, f *config.File) (spool.Options, error) {
 func openSpool(o spool.Options) (*spool.Spool, error) {
 	s, err := spool.Open(o)
 	if err != nil {
-		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir or --spool-dir names the directory; check its owner and permissions")
+		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir or --spool-dir names the directory; check its owner and permissions, and its disk")
 	}
 	return s, nil
 }
