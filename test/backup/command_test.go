@@ -50,6 +50,11 @@ func refused(t *testing.T, dir string, env []string, code int, text string, flag
 	}
 }
 
+func TestBackupToStandardOutputIsRefused(t *testing.T) {
+	t.Parallel()
+	instance.Contains(t, instance.CommandIn(t, t.TempDir(), nil, nil, "backup", "-").Want(t, 2).Stderr, "standard output", "tar -czf")
+}
+
 func TestBackupOfARunningStoppedOrKilledInstance(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

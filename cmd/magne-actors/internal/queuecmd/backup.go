@@ -49,6 +49,10 @@ func NewBackupCmd(e *term.Env) *cobra.Command {
 	term.Exclusive(cmd, "dir", "socket")
 	term.Exclusive(cmd, "dir", "config")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[0] == "-" {
+			return exit.UsageError(errors.New("backup writes a directory, and cannot write to standard output"),
+				"name a new directory, and archive it afterwards: `magne-actors backup DIR && tar -czf backup.tar.gz -C DIR .`")
+		}
 		ctx, stop := connect.Interruptible(cmd.Context())
 		defer stop()
 		from, err := f.source(ctx, e)

@@ -43,11 +43,11 @@ func Make(ctx context.Context, from Source, dir string, progress func(copied, to
 	}
 	m, err := findMoment(ctx, from)
 	if err != nil {
-		return Result{}, explain(ctx, err)
+		return Result{}, explain(ctx, from, err)
 	}
 	defer m.close()
 	if err := checkSource(ctx, from, m); err != nil {
-		return Result{}, explain(ctx, err)
+		return Result{}, explain(ctx, from, err)
 	}
 	r := Result{Dir: dir, Time: m.time, Bytes: m.bytes(), BrokerDir: from.Broker, StoreFile: from.Store}
 	if free, known := database.FreeSpace(filepath.Dir(dir)); known && free < r.Bytes+spareBytes {
@@ -60,7 +60,7 @@ func Make(ctx context.Context, from Source, dir string, progress func(copied, to
 		return c.copyAll(ctx, m, from)
 	})
 	if err != nil {
-		return Result{}, explain(ctx, err)
+		return Result{}, explain(ctx, from, err)
 	}
 	return r, nil
 }
@@ -114,10 +114,24 @@ func checkStoreID(ctx context.Context, path string, s *database.Snapshot) error 
 	return nil
 }
 
-const adviceSpace = "free some space, or name a directory on another disk"
+const (
+	adviceSpace = "free some space, or name a directory on another disk"
+	adviceDisk  = "check the disks of the instance's data and of the backup, and the kernel's log; then run the command again"
+)
+
+// isIntact reports whether a job store passes a check.
+func isIntact(ctx context.Context, path string) bool {
+	s, err := database.OpenSnapshot(ctx, path)
+	if err != nil {
+		return false
+	}
+	defer s.Close()
+	var result string
+	return s.QueryRow(ctx, "PRAGMA quick_check(1)").Scan(&result) == nil && result == "ok"
+}
 
 // explain adds an exit status and advice to an error that has none.
-func explain(ctx context.Context, err error) error {
+func explain(ctx context.Context, from Source, err error) error {
 	if _, explained := errors.AsType[*exit.StatusError](err); explained {
 		return err
 	}
@@ -130,6 +144,10 @@ func explain(ctx context.Context, err error) error {
 		return exit.Failed(exit.CodeTemporary, failed, "try again; this happens when the instance's disk fills up or it crashes during a backup")
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), strings.Contains(err.Error(), "disk is full"):
 		return exit.Failed(exit.CodeError, errors.New("no backup was made, because the disk is full"), adviceSpace)
+	case errors.Is(err, syscall.EIO), dbfault.IsDiskFailure(err):
+		return exit.Failed(exit.CodeError, failed, adviceDisk)
+	case dbfault.IsDamaged(err) && isIntact(ctx, from.Store): // SQLite reports a failed read as damage
+		return exit.Failed(exit.CodeError, errors.New("no backup was made, because the job store or its copy could not be read; the job store is intact"), adviceDisk)
 	case brokerIsDamaged:
 		return exit.Failed(exit.CodeError, failed, "keep your earlier backups; `magne-actors broker fsck` checks the broker's files once the instance has stopped")
 	case dbfault.IsDamaged(err):

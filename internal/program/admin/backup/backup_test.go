@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -164,6 +165,26 @@ func TestADamagedJobStoreIsNotBackedUp(t *testing.T) {
 	check(t, errors.Join(err, f.Close()))
 	_, err = Make(t.Context(), d.Source, d.target, ignore)
 	d.wantFailure(t, err, exit.CodeError, "damaged")
+}
+
+func TestErrorsOfADiskAreNotBlamedOnPermissionsOrTheJobStore(t *testing.T) {
+	d := newData(t)
+	d.Store = filepath.Join(d.Broker, "jobs.db")
+	for _, cause := range []error{
+		&fs.PathError{Op: "sync", Path: "copy", Err: syscall.EIO}, errors.New("disk I/O error (778)"), errors.New("database disk image is malformed (11)"),
+	} {
+		if got, _ := errors.AsType[*exit.StatusError](explain(t.Context(), d.Source, cause)); got.Hint != adviceDisk {
+			t.Errorf("%v: got the advice %q, want that to check the disks", cause, got.Hint)
+		}
+	}
+}
+
+func TestADirectoryThatCannotBeSyncedIsAccepted(t *testing.T) {
+	for errno, accepted := range map[syscall.Errno]bool{syscall.EINVAL: true, syscall.ENOTSUP: true, syscall.EIO: false, syscall.ENOSPC: false} {
+		if got := unlessUnsupported(&fs.PathError{Op: "sync", Path: "backups", Err: errno}); (got == nil) != accepted {
+			t.Errorf("%v: got %v, want accepted = %v", errno, got, accepted)
+		}
+	}
 }
 
 func TestAJobStoreThatHasReplacedALostOneIsNotBackedUp(t *testing.T) {

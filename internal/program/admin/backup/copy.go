@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/filesys"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
 )
 
@@ -138,10 +140,12 @@ func createAtomically(ctx context.Context, dir string, fill func(partial string)
 	return syncDir(filepath.Dir(dir))
 }
 
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
+func syncDir(dir string) error { return unlessUnsupported(filesys.SyncDir(filesys.OS{}, dir)) }
+
+// unlessUnsupported ignores the errors with which some network and FUSE file systems refuse to sync a directory.
+func unlessUnsupported(err error) error {
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOTSUP) || errors.Is(err, syscall.EOPNOTSUPP) {
+		return nil
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return err
 }
