@@ -69,7 +69,7 @@ func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq
 		return err
 	}
 	out, err := br.write(ctx, q, filter, file)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err = cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
 	return errors.Join(br.Env.Print(out, exportText(&out, display.Printable(name))), out.RefusedError())

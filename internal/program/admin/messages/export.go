@@ -2,6 +2,7 @@ package messages
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,7 @@ func (c *Client) Export(ctx context.Context, queue string, filter *dlq.Filter, t
 	out.Ready = s.Ready
 	out.LookedAt = s.Seen
 	out.Limited = s.Limited
-	if err = errors.Join(err, w.Flush()); err != nil {
+	if err = cmp.Or(err, w.Flush()); err != nil { // Flush repeats the error of a write
 		return out, err
 	}
 	return out, s.CheckIDs()
