@@ -28,6 +28,10 @@ var knownCases = []struct {
 		fault{checkpoint: 2},
 	},
 	{
+		"a late statement of a signal without a key is not taken two rounds later",
+		restart((*trial).signal), target{"INSERT INTO magne_step", "inbox:", 1}, fault{checkpoint: 2},
+	},
+	{
 		"a redelivered cancellation spares the replacement",
 		cancelAndReplace,
 		target{"ack magne.cancel", "", 1},

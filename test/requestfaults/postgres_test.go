@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"regexp"
@@ -24,7 +25,11 @@ func readSized(r *bufio.Reader, offset, extra int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := make([]byte, extra+int(binary.BigEndian.Uint32(head[offset:])))
+	size := extra + int(binary.BigEndian.Uint32(head[offset:]))
+	if size > 1<<20 { // a broker answers a client that tries TLS with its protocol header, which reads as over 1 GB
+		return nil, errors.New("these bytes are not a message")
+	}
+	m := make([]byte, size)
 	_, err = io.ReadFull(r, m)
 	return m, err
 }
