@@ -225,6 +225,11 @@ func lateSignal(l *lateRig) {
 	l.copiesChangeNothing("while a replacement runs")
 	l.signal(order.ID, "3")
 	storetest.Want(l.t, "the replacement's signals", len(l.load(c, durable.KindInbox)), 1)
+
+	l.signal("queued", "4")
+	l.finish(l.claim(store.Job{ID: "queued", Queue: "work"}), store.Outcome{State: store.Done})
+	storetest.Replacement(l.t, l.Store, "queued")
+	l.copiesChangeNothing("after a job that was queued has run and was replaced")
 }
 
 func lateRefusedSignal(l *lateRig) {

@@ -67,7 +67,6 @@ var failedSyncs = map[string]func(t *testing.T, s *store.Store, db *sql.DB, v th
 		return s
 	},
 	"checkpoint": func(t *testing.T, s *store.Store, db *sql.DB, v thinVolume) *store.Store {
-		db.SetMaxOpenConns(2) // the reader's, and one on which no later commit gets the error
 		_, _ = db.ExecContext(t.Context(), "PRAGMA wal_checkpoint(PASSIVE)")
 		v.repair()
 		return s
@@ -105,6 +104,7 @@ func TestFailedSync(t *testing.T) {
 
 func testFailedSync(t *testing.T, v thinVolume, failSync func(*testing.T, *store.Store, *sql.DB, thinVolume) *store.Store) {
 	db := storetest.Open(t, "sqlite:"+filepath.Join(v.dir, "jobs.db"))
+	db.SetMaxOpenConns(2) // the reader's, and one for all else: Linux reports a failure once to each
 	s := storetest.Start(t, db, store.Options{})
 	suspend := func(id string) {
 		testenv.Eventually(t, "the job is claimed", func() bool {
