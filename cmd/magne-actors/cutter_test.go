@@ -53,6 +53,7 @@ var amqpRequests = map[[2]uint16]string{
 type cutter struct {
 	cut       cut
 	closed    chan struct{} // closed when the cut has happened
+	noticed   chan struct{} // closed when the connection of the cut has ended on both sides
 	confirmed chan struct{} // has an element after a confirm of the broker
 	once      sync.Once
 
@@ -64,7 +65,7 @@ type cutter struct {
 }
 
 func newCutter(c cut) *cutter {
-	return &cutter{cut: c, closed: make(chan struct{}), confirmed: make(chan struct{}, 1), counts: map[string]int{}}
+	return &cutter{cut: c, closed: make(chan struct{}), noticed: make(chan struct{}), confirmed: make(chan struct{}, 1), counts: map[string]int{}}
 }
 
 // nextFunc reads the next piece of a client's stream. name is empty unless the piece begins a request.
@@ -101,6 +102,12 @@ func (c *cutter) relay(client, server net.Conn, next nextFunc) {
 	if !c.admit(client) {
 		return
 	}
+	isCut := false
+	defer func() {
+		if isCut {
+			close(c.noticed)
+		}
+	}()
 	var cutsAtAnswer atomic.Bool
 	// Goroutines: ends with the connection.
 	go c.relayAnswers(client, server, &cutsAtAnswer)
@@ -110,6 +117,7 @@ func (c *cutter) relay(client, server net.Conn, next nextFunc) {
 			return
 		}
 		if name != "" && c.note(name) == c.cut.request {
+			isCut = true
 			if c.cut.kind == lostRequest {
 				c.close(client)
 				return
@@ -123,7 +131,8 @@ func (c *cutter) relay(client, server net.Conn, next nextFunc) {
 }
 
 func (c *cutter) relayAnswers(client, server net.Conn, cutsAtAnswer *atomic.Bool) {
-	defer client.Close()
+	defer server.Close()
+	defer closeWrite(client)
 	basicAck := []byte{0, 60, 0, 80}
 	for b := make([]byte, 32<<10); ; {
 		n, err := server.Read(b)
@@ -143,6 +152,13 @@ func (c *cutter) relayAnswers(client, server net.Conn, cutsAtAnswer *atomic.Bool
 			default:
 			}
 		}
+	}
+}
+
+// closeWrite ends the client's input. The client then closes the connection, which shows that it has noticed.
+func closeWrite(client net.Conn) {
+	if half, ok := client.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
 	}
 }
 
@@ -166,7 +182,7 @@ func (c *cutter) close(client net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.once.Do(func() { close(c.closed) })
-	_ = client.Close()
+	closeWrite(client)
 	if c.cut.kind == outage {
 		c.down = true
 		for _, other := range c.conns {
@@ -217,7 +233,7 @@ func (p *pacedLines) Read(b []byte) (int, error) {
 	if p.read > 0 {
 		select {
 		case <-p.cutter.confirmed:
-		case <-p.cutter.closed:
+		case <-p.cutter.noticed:
 		}
 	}
 	p.read++
