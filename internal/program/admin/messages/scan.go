@@ -48,7 +48,8 @@ type Scan struct {
 	Found    bool // the scan found all ids that it searched for
 	Uncopied int  // messages for which this read counts towards the queue's delivery limit
 
-	missing map[string]struct{} // Client.missing
+	missing   map[string]struct{} // Client.missing
+	uncertain bool                // the broker has not confirmed that the acked messages are removed
 }
 
 // errEnough is returned by a visitFunc to end the scan without an error.
@@ -109,7 +110,9 @@ func (c *Client) scan(ctx context.Context, queue string, visit visitFunc, finish
 	if err == nil {
 		err = t.KeepOrder(ctx)
 	}
-	err = errors.Join(err, t.Close())
+	closing := t.Close()
+	s.uncertain = closing != nil
+	err = errors.Join(err, closing)
 	if s.Uncopied = t.Uncopied(); s.Uncopied > 0 {
 		c.warn(UncopiedWarning(queue, s.Uncopied))
 	}
