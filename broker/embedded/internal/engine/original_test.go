@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
 
 // deadLetterDisk is an engine whose disk can fill up. Its queue "source" dead-letters to "a" and "b",
@@ -259,5 +261,22 @@ func TestOriginalIsAckedInTheSameWriteAsTheDeadLetter(t *testing.T) {
 		c := d.afterCrash()
 		c.expectQueue("source")
 		c.expectQueue("a", "job")
+	})
+}
+
+func TestDeletionWithATimedFsyncFollowsTheDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simdisk.New()
+		c := connect(t, open(t, engine.Options{Dir: "d", FS: disk, Fsync: time.Minute}))
+		c.declare("source", wire.Table{"x-message-ttl": int32(90_000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "due"})
+		c.declare("due", nil)
+		c.publish("source", "job")
+		pass(91 * time.Second)
+		_, err := c.e.DeleteQueue(c.owner, "source", false, true)
+		c.must(err)
+		for seed := range uint64(40) {
+			after := open(t, engine.Options{Dir: "d", FS: disk.AfterPowerLoss(rand.New(rand.NewPCG(seed, 1)))})
+			connect(t, after).expectQueue("due", "job")
+		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
@@ -63,10 +64,18 @@ func diskWithJobs(t *testing.T) *simdisk.Disk {
 	synctest.Test(t, func(t *testing.T) {
 		c := connect(t, open(t, engine.Options{Dir: sweepDir, FS: disk, SegmentBytes: store.MinSegmentBytes}))
 		c.declare("q", nil)
-		for range 4 {
-			c.publish("q", strings.Repeat("x", 500), strings.Repeat("y", 500), strings.Repeat("z", store.MinSegmentBytes))
+		disk.SetHook(func(simdisk.Op, string) error {
+			<-time.After(time.Millisecond)
+			return nil
+		})
+		// Each segment gets one of these sizes. The scanner needs a further read for the largest.
+		for _, size := range []int{store.MinSegmentBytes, 1100 << 10, store.MinSegmentBytes, 10} {
+			c.publish("q", "w")
+			synctest.Wait() // the next messages form one group
+			c.publish("q", strings.Repeat("x", 500), strings.Repeat("y", size))
 			c.confirmed()
 		}
+		disk.SetHook(nil)
 	})
 	return disk
 }
