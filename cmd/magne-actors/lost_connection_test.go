@@ -133,7 +133,7 @@ func (s *cutScene) try(c interruption, at cut) *cutter {
 		expect("all of the request is done, as status 0 says", func(done int) bool { return done == c.jobs })
 		return cutter
 	}
-	if !cutter.hasCut() {
+	if at == (cut{}) {
 		s.Fatal("the command has failed without a cut")
 	}
 	if !saysWhetherToRepeat.MatchString(output) && !saysUnreachable.MatchString(output) {
