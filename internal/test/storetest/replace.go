@@ -103,6 +103,17 @@ func testReplaceStarted(t *testing.T, db *sql.DB) {
 }
 
 // The replaced job may be due long after its replacement has ended.
+func testReplaceResumed(t *testing.T, db *sql.DB) {
+	s := Start(t, db, store.Options{})
+	old := store.Job{ID: "r", Queue: "work", Task: "remind", Digest: 1, Attempt: 1}
+	Want(t, "suspended", Suspend(s, Claim(t, s, old, store.Run), store.StepSignal, "go", time.Hour), true)
+	next := Replacement(t, s, "r")
+	Must(s.Signal(t.Context(), "r", "go", nil))(t)
+	_, decision, details, err := s.Runtime(private.Access{}).ClaimWithDetails(t.Context(), next)
+	Want(t, "decision", Must(decision, err)(t), store.Busy)
+	Want(t, "deferral", details.NotBefore, 0)
+}
+
 func testSweepOfReplacements(t *testing.T, db *sql.DB) {
 	s := Start(t, db, store.Options{})
 	ctx := t.Context()

@@ -65,6 +65,7 @@ func Cases() []Case {
 		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
 		{"a job replaces one that has not started", testReplaceWaiting},
 		{"a replacement waits for a job that has started", testReplaceStarted},
+		{"a replacement is not deferred until the timeout of a wait that has ended", testReplaceResumed},
 		{"simultaneous replacements get different revisions", testRevisionsDiffer},
 		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
 	}
