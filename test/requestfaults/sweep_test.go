@@ -71,6 +71,7 @@ type pool struct {
 	t      *testing.T
 	server *testenv.Database
 
+	node  sync.Mutex // the methods of the RabbitMQ node are not safe for concurrent use
 	mu    sync.Mutex
 	sites map[setup]chan *site // holds nil for a site that has not started
 }
@@ -103,8 +104,10 @@ func (p *pool) run(t *testing.T, with setup, scenario func(*trial), at target, f
 }
 
 func (p *pool) start(with setup) *site {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	if with.rabbitMQ {
+		p.node.Lock()
+		defer p.node.Unlock()
+	}
 	return newSite(p.t, p.server, with)
 }
 
