@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -40,7 +41,7 @@ func readAll(f filesys.File) ([]byte, error) {
 	}
 	text := make([]byte, size)
 	n, err := f.ReadAt(text, 0)
-	if err == io.EOF { // its owner has truncated it meanwhile
+	if errors.Is(err, io.EOF) { // its owner has truncated it meanwhile
 		err = nil
 	}
 	return text[:n], err

@@ -49,7 +49,8 @@ func (r *faultyRun) hook(f fault) func(simdisk.Op, string) error {
 	return func(simdisk.Op, string) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.operations++; r.operations == r.crashAt {
+		r.operations++
+		if r.operations == r.crashAt {
 			r.crash()
 		}
 		if slices.Contains(f.numbers, r.operations) {

@@ -60,7 +60,8 @@ func segmentsOf(d disk, dir string) (segments, damaged []string, err error) {
 		return nil, nil, err
 	}
 	for _, name := range names {
-		switch path := filepath.Join(dir, name); filepath.Ext(name) {
+		path := filepath.Join(dir, name)
+		switch filepath.Ext(name) {
 		case segmentSuffix:
 			segments = append(segments, path)
 		case damagedSuffix:
