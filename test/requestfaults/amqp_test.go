@@ -15,6 +15,8 @@ import (
 
 // This file splits AMQP into requests.
 
+const protocolHeader = "AMQP\x00\x00\x09\x01"
+
 // The class and method ids of AMQP 0-9-1.
 const (
 	basicPublish = 60<<16 | 40
@@ -92,8 +94,15 @@ type amqpConn struct {
 func serveAMQP(p *proxy, client, server net.Conn) {
 	c := &amqpConn{proxy: p, client: client, server: server, confirmed: make(chan struct{}, 1)}
 	requests := bufio.NewReader(client)
-	const protocolHeader = 8
-	io.CopyN(server, requests, protocolHeader)
+	if header, _ := requests.Peek(len(protocolHeader)); string(header) != protocolHeader { // an instance also uses AMQP 1.0 with RabbitMQ
+		go func() {
+			defer client.Close()
+			io.Copy(client, server)
+		}()
+		io.Copy(server, requests)
+		return
+	}
+	io.CopyN(server, requests, int64(len(protocolHeader)))
 	go func() {
 		defer close(c.confirmed)
 		defer client.Close()

@@ -29,7 +29,9 @@ var knownCases = []struct {
 	},
 	{
 		"a late statement of a signal without a key is not taken two rounds later",
-		restart((*trial).signal), target{"INSERT INTO magne_step", "inbox:", 1}, fault{checkpoint: 2},
+		restart((*trial).signal),
+		target{"INSERT INTO magne_step", "inbox:", 1},
+		fault{checkpoint: 2},
 	},
 	{
 		"a redelivered cancellation spares the replacement",

@@ -26,7 +26,7 @@ func readSized(r *bufio.Reader, offset, extra int) ([]byte, error) {
 		return nil, err
 	}
 	size := extra + int(binary.BigEndian.Uint32(head[offset:]))
-	if size > 1<<20 { // a broker answers a client that tries TLS with its protocol header, which reads as over 1 GB
+	if size > 1<<20 { // the bytes of another protocol would read as gigabytes
 		return nil, errors.New("these bytes are not a message")
 	}
 	m := make([]byte, size)
