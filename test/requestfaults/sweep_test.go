@@ -19,7 +19,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400)
+	debug.SetGCPercent(400) // saves CPU time, which limits the sweep
+	debug.SetMemoryLimit(2 << 30)
 	os.Exit(testenv.Main(m).Run())
 }
 
