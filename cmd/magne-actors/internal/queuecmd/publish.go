@@ -276,6 +276,8 @@ type published struct {
 
 	Due *time.Time `json:"due,omitempty"` // set by --in or --at
 	ID  string     `json:"id,omitempty"`  // the job's id, if there was only one job
+
+	firstFailed int // the number of the first job that was neither confirmed nor spooled, from 1; 0 if there is none
 }
 
 func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, args []string) error {
@@ -419,23 +421,24 @@ func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.S
 	// A failure must be reported at once, even if the next line of the input takes hours.
 	reading, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	record := func(r sendqueue.Result) {
-		tally.record(r)
+	record := func(number int, r sendqueue.Result) {
+		tally.record(number, r)
 		if tally.failed() {
 			stopReading()
 		}
 	}
-	first := true
+	count := 0
 	for raw, err := range interruptible(reading, messages) {
 		if err != nil {
 			return id, err
 		}
+		count++
 		id = ""
-		if first {
+		if count == 1 {
 			id = raw.MessageID
-			first = false
 		}
-		done := t.records.track(ctx, raw, record)
+		number := count
+		done := t.records.track(ctx, raw, func(r sendqueue.Result) { record(number, r) })
 		p := t.publication(raw)
 		// A message that the broker refuses is not retried. It goes to the spool, if there is one.
 		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: done})

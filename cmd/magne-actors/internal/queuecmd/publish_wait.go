@@ -190,7 +190,7 @@ func explainLongWait(w io.Writer, id string) (stop func()) {
 // publishError returns the error for a job that was not published. It is the same as without --wait.
 func (t *target) publishError(e *term.Env, err error) error {
 	tally := newTally(e.Stderr, 1)
-	tally.record(sendqueue.Result{Err: err})
+	tally.record(1, sendqueue.Result{Err: err})
 	counts, first, unsent := tally.end()
 	if errors.Is(unsent, context.DeadlineExceeded) {
 		unsent = fmt.Errorf("%w: %w", errStalled, unsent)

@@ -43,10 +43,13 @@ func newTally(out io.Writer, total int) *tally {
 	return t
 }
 
-// record counts the result of one message. The send queue calls it.
-func (t *tally) record(a sendqueue.Result) {
+// record counts the result of the message with a number. The send queue calls it, in any order.
+func (t *tally) record(number int, a sendqueue.Result) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if a.Err != nil {
+		t.counts.firstFailed = min(cmp.Or(t.counts.firstFailed, number), number)
+	}
 	if errors.Is(a.Err, sendqueue.ErrStalled) && t.stalled == "" {
 		t.stalled = "confirmed"
 	}
@@ -119,7 +122,7 @@ func (p *published) failure(sent, first error) error {
 			"a producer\n  that may not use the default exchange, amq.default, publishes with --exchange %s", topology.EntryExchange)
 	case errors.Is(sent, errIncomplete):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d confirmed, %s: %w", p.Confirmed, said, sent),
-			"when the broker is reachable again, send the jobs from number %d on", p.Confirmed+p.Spooled+p.Unroutable+p.Refused+p.Unknown+1)
+			"when the broker is reachable again, send the jobs from number %d on", cmp.Or(p.firstFailed, p.Confirmed+p.Spooled+1))
 	case p.Unroutable > 0 && p.Due != nil && errors.Is(first, broker.ErrTopology):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
 			"the delay queues for this delay are not declared, and this user may not declare them: as a user who may, run `magne-actors topology apply --delays`")

@@ -27,10 +27,20 @@ func TestForbiddenHint(t *testing.T) {
 	}
 }
 
+func TestTheAdviceAfterALostConnectionIncludesUnconfirmedJobs(t *testing.T) {
+	counts := &tally{shown: time.Now()}
+	for number, err := range map[int]error{1: nil, 2: nil, 3: broker.ErrUnknown, 4: nil, 5: broker.ErrUnknown, 6: sendqueue.ErrClosed} {
+		counts.record(number, sendqueue.Result{Err: err})
+	}
+	if told, _ := errors.AsType[*exit.StatusError](counts.counts.failure(errIncomplete, counts.err)); !strings.Contains(told.Hint, "from number 3 on") {
+		t.Errorf("got %q, want the number of the first job that is not confirmed", told.Hint)
+	}
+}
+
 // Nothing is gained by trying again what the broker takes in no case.
 func TestTooLargeHint(t *testing.T) {
 	counts := &tally{shown: time.Now()}
-	counts.record(sendqueue.Result{Err: broker.ErrTooLarge})
+	counts.record(1, sendqueue.Result{Err: broker.ErrTooLarge})
 	err := counts.counts.failure(nil, counts.err)
 	if told, ok := errors.AsType[*exit.StatusError](err); counts.failed() || !ok || told.Status != exit.CodeError || !strings.Contains(told.Hint, "max_message_size") {
 		t.Errorf("got %v, want a hint about max_message_size, and the others to go on", err)
