@@ -56,13 +56,15 @@ func (OS) List(dir string) ([]string, error) {
 
 // MakeDir implements FS.
 func (o OS) MakeDir(dir string) error {
-	if info, err := os.Stat(dir); err == nil {
-		if !info.IsDir() {
-			return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
-		}
-		return nil
-	}
 	parent := filepath.Dir(dir)
+	switch info, err := os.Stat(dir); {
+	case err == nil && info.IsDir():
+		return nil
+	case err == nil:
+		return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
+	case parent == dir: // this user may not search the working directory
+		return err
+	}
 	if err := o.MakeDir(parent); err != nil {
 		return err
 	}
