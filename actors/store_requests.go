@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/requests"
 	"github.com/magne-actors/magne-actors/broker"
@@ -58,6 +59,9 @@ var _ requests.Call = (*taskContext)(nil)
 
 // Sender implements requests.Call.
 func (t *taskContext) Sender() string { return t.run.message.User }
+
+// Timestamp implements requests.Call.
+func (t *taskContext) Timestamp() time.Time { return t.run.message.Timestamp }
 
 // ReplyWithError implements requests.Call.
 func (t *taskContext) ReplyWithError(kind string, err error) {

@@ -18,13 +18,13 @@ import (
 func answeredKey(r jobrecord.Request) string { return "request:" + r.Key }
 
 // isAnswered reports whether another copy of the request in ctx has been answered. For a first delivery, only an
-// answer since its arrival counts, because a sender may have used the same message id before.
+// answer since it was sent counts, because a sender may have used the same message id before.
 func (s *Store) isAnswered(ctx context.Context) (answered bool, err error) {
 	r, ok := jobrecord.RequestOf(ctx)
 	if !ok {
 		return false, nil
 	}
-	within := time.Since(r.Received)
+	within := time.Since(r.SentBy)
 	if r.Redelivered {
 		within = longestDelay
 	}

@@ -9,7 +9,7 @@ import (
 type Request struct {
 	Key         string // is the same for all copies of the request
 	Redelivered bool
-	Received    time.Time
+	SentBy      time.Time // this copy had been sent by then
 }
 
 type requestKey struct{}

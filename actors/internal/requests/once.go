@@ -23,9 +23,25 @@ func (h *handlers) once(ctx context.Context, m *task.Message, change func(contex
 		return change(ctx)
 	}
 	content := fmt.Sprintf("%q %q %q %q", m.ID, m.Name, m.Args, m.Kwargs)
-	r := jobrecord.Request{Key: durable.Hash(content, keyBytes), Redelivered: m.Redelivered, Received: time.Now()}
+	r := jobrecord.Request{Key: durable.Hash(content, keyBytes), Redelivered: m.Redelivered, SentBy: sentBy(ctx, time.Now())}
 	if err := change(jobrecord.WithRequest(ctx, r)); err != nil {
 		return err
 	}
 	return h.Store.Runtime(private.Access{}).NoteAnswered(ctx, r)
+}
+
+// timestampMargin allows for a timestamp that is rounded down to seconds, and for a sender's clock that is a second behind.
+const timestampMargin = 2 * time.Second
+
+// sentBy returns a time by which the request had been sent. That is long ago if this instance was frozen, or if the
+// network has delayed the request.
+func sentBy(ctx context.Context, now time.Time) time.Time {
+	call, isCall := ctx.Value(task.ResultKey{}).(Call)
+	if !isCall || call.Timestamp().IsZero() {
+		return now
+	}
+	if sent := call.Timestamp().Add(timestampMargin); sent.Before(now) {
+		return sent
+	}
+	return now
 }

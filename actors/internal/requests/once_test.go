@@ -3,6 +3,7 @@ package requests
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -51,6 +52,11 @@ func TestARedeliveredRequestChangesOnlyTheJobThatItWasSentFor(t *testing.T) {
 			storetest.Want(t, "after a redelivery", r.describe(), c.spared)
 
 			r.redelivered = false
+			r.sent = time.Now().Add(-time.Hour)
+			r.call(c.task, c.args, c.kwargs)
+			storetest.Want(t, "after a first delivery at an instance that was frozen", r.describe(), c.spared)
+
+			r.sent = time.Now().Add(time.Hour)
 			r.nextMillisecond()
 			r.call(c.task, c.args, c.kwargs)
 			storetest.Want(t, "after a new request with the same message id", r.describe(), c.changed)

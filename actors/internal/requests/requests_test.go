@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -23,11 +24,13 @@ import (
 // reply implements Call and task.Returner.
 type reply struct {
 	sender string
+	sent   time.Time
 	text   string // the result, or the kind and the text of the error
 }
 
 func (r *reply) Sender() string                        { return r.sender }
 func (r *reply) ReplyWithError(kind string, err error) { r.text = kind + ": " + err.Error() }
+func (r *reply) Timestamp() time.Time                  { return r.sent }
 func (r *reply) Return(result []byte, _ error)         { r.text = string(result) }
 
 // session is that of the broker user "instance". Its only queue is "work", which has 10 messages.
@@ -62,7 +65,9 @@ type rig struct {
 	store *store.Store
 	mux   *task.Mux
 
-	redelivered bool // of the next requests
+	// These apply to the next requests.
+	redelivered bool
+	sent        time.Time
 }
 
 // newRig returns handlers whose store has the running jobs with these ids, in the queue "work".
@@ -93,7 +98,7 @@ func newRig(t *testing.T, ids ...string) *rig {
 func (r *rig) call(name, args, kwargs string) string {
 	r.t.Helper()
 	m := &task.Message{ID: "request", Name: name, Args: []byte(args), Kwargs: []byte(kwargs), Redelivered: r.redelivered}
-	out := &reply{sender: "instance"}
+	out := &reply{sender: "instance", sent: r.sent}
 	ctx := context.WithValue(r.t.Context(), task.ResultKey{}, out)
 	if err := r.mux.Run(context.WithValue(ctx, task.CurrentKey{}, m), m); err != nil {
 		r.t.Fatalf("%s: the error %v has not gone to the caller", name, err)

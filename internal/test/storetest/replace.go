@@ -102,7 +102,6 @@ func testReplaceStarted(t *testing.T, db *sql.DB) {
 	}
 }
 
-// The replaced job may be due long after its replacement has ended.
 func testReplaceResumed(t *testing.T, db *sql.DB) {
 	s := Start(t, db, store.Options{})
 	old := store.Job{ID: "r", Queue: "work", Task: "remind", Digest: 1, Attempt: 1}
@@ -114,6 +113,7 @@ func testReplaceResumed(t *testing.T, db *sql.DB) {
 	Want(t, "deferral", details.NotBefore, 0)
 }
 
+// The replaced job may be due long after its replacement has ended.
 func testSweepOfReplacements(t *testing.T, db *sql.DB) {
 	s := Start(t, db, store.Options{})
 	ctx := t.Context()
