@@ -74,19 +74,22 @@ func deliveryLimit(f *config.File, queue string) int {
 	if strings.HasPrefix(queue, amqp.DeadQueue("")) || strings.HasSuffix(queue, ".XQ") {
 		return 0
 	}
-	isOfFramework := false
-	if f != nil {
-		for _, p := range f.Pools {
-			if p.Queue == queue && p.DeliveryLimit > 0 {
-				return p.DeliveryLimit
-			}
-			isOfFramework = isOfFramework || p.Queue == queue && (p.Codec == "celery" || p.Codec == "dramatiq")
+	limit := broker.DefaultDeliveryLimit
+	if f == nil {
+		return limit
+	}
+	for _, p := range f.Pools {
+		isOfFramework := p.Codec == "celery" || p.Codec == "dramatiq"
+		runsSeveral := max(p.Workers, p.Slots, p.Concurrency) > 1 || p.Size != nil && p.Size.Max > 1
+		switch {
+		case p.Queue != queue:
+		case p.DeliveryLimit > 0:
+			return p.DeliveryLimit
+		case isOfFramework && runsSeveral: // a policy may have set a low limit, and the pool promises no order
+			limit = 1
 		}
 	}
-	if isOfFramework { // a policy may have set a low limit, at which the broker would delete the jobs
-		return 1
-	}
-	return broker.DefaultDeliveryLimit
+	return limit
 }
 
 func printPeeked(e *term.Env, queue string, list []*broker.Delivery) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
@@ -111,5 +112,22 @@ func TestOddMessage(t *testing.T) {
 	}
 	if back, err := dlq.Decode(display.Escaped(line)); err != nil || !back.Timestamp.Equal(d.Timestamp) || back.Headers["h"] != odd || back.Headers["at"] != d.Timestamp.UTC() {
 		t.Errorf("exported: got %+v, %v", back, err)
+	}
+}
+
+func TestPeekAssumesTheLowestLimitOnlyIfThePoolOfAFrameworkKeepsNoOrder(t *testing.T) {
+	for name, c := range map[string]struct {
+		pool config.Pool
+		want int
+	}{
+		"several jobs":      {config.Pool{Codec: "celery", Workers: 2}, 1},
+		"one job at a time": {config.Pool{Codec: "celery", Workers: 1}, 20},
+		"a known limit":     {config.Pool{Codec: "dramatiq", Workers: 2, DeliveryLimit: 3}, 3},
+		"its own queue":     {config.Pool{Codec: "json", Workers: 2}, 20},
+	} {
+		c.pool.Queue = "work"
+		if got := deliveryLimit(&config.File{Pools: []config.Pool{c.pool}}, "work"); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
 	}
 }
