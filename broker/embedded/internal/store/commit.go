@@ -44,25 +44,29 @@ type group struct {
 // run is the committer's loop. It runs from Open until Close.
 func (c *committer) run() {
 	defer close(c.done)
+	if err := c.serve(); err != nil {
+		c.closeErr = err
+		c.fail(err)
+		<-c.quit
+	}
+	c.closeFiles()
+}
+
+// serve writes groups until the store is closed or fails.
+func (c *committer) serve() error {
 	now := time.Now()
 	c.checkDue = now.Add(ProbeInterval)
-	c.space.probeDue = now
+	if err := c.space.restoreReserve(now); err != nil {
+		return err
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for c.wait(timer) {
 		if err := c.step(time.Now()); err != nil {
-			c.closeErr = err
-			c.fail(err)
-			<-c.quit
-			c.closeFiles()
-			return
+			return err
 		}
 	}
-	if err := c.finish(); err != nil {
-		c.closeErr = err
-		c.fail(err)
-	}
-	c.closeFiles()
+	return c.finish()
 }
 
 // wait blocks until there is work to do. It returns false when the store is being closed.
