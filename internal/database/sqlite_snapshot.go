@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"modernc.org/sqlite"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // Snapshot reads an SQLite database as it was at one moment. With write-ahead logging, no writer waits for it,
@@ -132,6 +134,6 @@ func CheckCopy(ctx context.Context, path string) error {
 
 // FreeSpace returns how many bytes this user can write to the file system that holds path, if that is known.
 func FreeSpace(path string) (free int64, known bool) {
-	free, total := diskSpace(path)
+	free, total := filesys.OS{}.Space(path)
 	return free, total > 0
 }

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // If SQLite fills the disk, it cannot copy its write-ahead log into the database. Every write then fails, even
@@ -22,7 +24,7 @@ const (
 // LimitGrowth is called before each write on conn. If the disk is nearly full, a write that needs more
 // pages then fails with SQLITE_FULL. conn keeps that limit, so the caller discards it later if limited is true.
 func (d ownFileDriver) LimitGrowth(ctx context.Context, conn *sql.Conn) (limited bool, err error) {
-	free, total := diskSpace(d.file.path)
+	free, total := filesys.OS{}.Space(d.file.path)
 	if total == 0 || free >= lowSpace {
 		return false, nil
 	}

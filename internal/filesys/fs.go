@@ -10,6 +10,8 @@ type FS interface {
 	Remove(name string) error
 	List(dir string) ([]string, error) // the names of the regular files
 	MakeDir(dir string) error          // also creates parent directories, and syncs them
+	// Space returns the sizes in bytes of the file system that holds path, or zeros if they are unknown.
+	Space(path string) (free, total int64)
 }
 
 // File is an open file.

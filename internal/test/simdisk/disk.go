@@ -197,6 +197,13 @@ func (d *Disk) List(dir string) ([]string, error) {
 	return names, nil
 }
 
+// Space implements filesys.FS. It knows only of SetCapacity, as a real disk knows nothing of quotas.
+func (d *Disk) Space(string) (free, total int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return max(0, d.capacity-d.used()), d.capacity
+}
+
 // MakeDir implements filesys.FS.
 func (d *Disk) MakeDir(string) error { return nil }
 

@@ -14,8 +14,9 @@ func (c *committer) finish() error {
 			return err
 		}
 	}
+	c.unwritten.retryDue = now
 	for {
-		if err := c.commit(now, c.unwrittenMoves()); err != nil {
+		if err := c.commit(now, c.unwrittenMoves(now)); err != nil {
 			return err
 		}
 		if c.space.stalled {

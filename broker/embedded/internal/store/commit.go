@@ -129,7 +129,7 @@ func (c *committer) step(now time.Time) error {
 			return err
 		}
 	}
-	moves := c.unwrittenMoves()
+	moves := c.unwrittenMoves(now)
 	if len(moves) == 0 && !c.cannotOpen {
 		moves = c.compactor.prepareMoves()
 	}
@@ -148,12 +148,16 @@ func (c *committer) step(now time.Time) error {
 func (c *committer) commit(now time.Time, moves []move) error {
 	g := c.take(moves)
 	c.ackDue = time.Time{}
+	unresolved := len(c.unwritten.byRef)
 	c.resolveRuns(g.runs) // even if these acks do not fit, because it may free a segment
+	if len(c.unwritten.byRef) < unresolved {
+		c.awaitNextGroup(g)
+	}
 	err := c.write(g, now)
 	if err != nil {
 		var reason error
 		if reason, err = c.pauseAfter(err, now); err == nil {
-			c.abandon(g, reason)
+			c.abandon(g, reason, now)
 			return nil
 		}
 	}
@@ -170,6 +174,15 @@ func (c *committer) commit(now time.Time, moves []move) error {
 		c.waiters = g.waiters[:0]
 	}
 	return err
+}
+
+// awaitNextGroup makes those who wait for the removals in g also wait for the acks of originals that these have caused.
+func (c *committer) awaitNextGroup(g *group) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.next.syncs = append(c.next.syncs, g.syncs...)
+	c.next.force = c.next.force || g.force && len(g.syncs) > 0
+	g.syncs = nil
 }
 
 // take turns the pending records into a group and starts collecting the next one. The group contains,

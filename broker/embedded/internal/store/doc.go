@@ -70,8 +70,8 @@
 // reserve.
 //
 // If the directory is deleted or replaced, the store rejects messages in the same way, with
-// ErrMissing, until the directory is back. So it does with ErrCannotOpen, until it can open the next segment.
-// Messages that it had accepted, and those of Transfer, are then written later; see Options.OnUnwritten.
+// ErrMissing, until the directory is back. While it cannot open the next segment, it rejects them with ErrCannotOpen.
+// Messages that it had accepted, and those of Transfer, are written when they fit; see Options.OnUnwritten.
 //
 // Any other failed write, fsync, rename or unlink makes the store fail permanently.
 //

@@ -42,7 +42,7 @@ func (c *committer) writeLog(g *group, now time.Time) error {
 }
 
 // rollBack truncates what a failed write has left in the active segment. It syncs the truncation
-// before the messages are rejected, so that they cannot reappear after a power failure.
+// before the messages are rejected, so that no part of the failed write reappears after a power failure.
 func (w *writer) rollBack() error {
 	if err := w.active.file.Truncate(w.active.size); err != nil {
 		return fmt.Errorf("store: truncate %s: %w", segmentName(w.active.number), err)

@@ -29,7 +29,7 @@ func (c *committer) checkFiles(now time.Time) {
 			"Queued messages are still delivered, but are lost when this process exits. "+
 			"Put the directory back, or let the queues drain and then restart", "dir", dir)
 		c.notifyPause()
-		c.abandon(c.take(nil), ErrMissing)
+		c.abandon(c.take(nil), ErrMissing, now)
 		return
 	}
 	c.opts.Logger.Info("the data directory is back", "dir", dir)

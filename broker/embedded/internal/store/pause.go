@@ -82,7 +82,7 @@ func (c *committer) setCannotOpen(err error) {
 // abandon rejects the messages and journal puts in a group that cannot be written, and those pending
 // behind it. The messages become unwritten. Acks, delivery counts and journal deletions are kept, and retried as
 // a group of their own.
-func (c *committer) abandon(g *group, why error) {
+func (c *committer) abandon(g *group, why error, now time.Time) {
 	// The store accepts no messages by now, so the pending ones do not change. Read can return them
 	// until they have been reported.
 	c.mu.Lock()
@@ -103,7 +103,7 @@ func (c *committer) abandon(g *group, why error) {
 	c.next.journal, refused.journal = splitJournal(slices.Concat(g.journal, next.journal), why)
 	for _, mv := range g.moves {
 		if mv.unwritten != nil {
-			c.unwritten.toWrite = append(c.unwritten.toWrite, mv.unwritten)
+			c.unwritten.retry(mv.unwritten, c.opts.ReserveBytes, now)
 		} else { // do not retry compaction until there is space
 			c.segs.list[0].stuck = true
 			c.compactor.seg = nil

@@ -1,5 +1,7 @@
 package store
 
+import "time"
+
 // Original is a stored message that a new record replaces, as when a message is dead-lettered. The
 // committer calls its method under the same rules as a Waiter.
 type Original interface {
@@ -15,6 +17,11 @@ type transfer struct {
 	room       [1]Ref // holds to in the usual case
 	time       int64  // Record.Time
 	unresolved int    // how many of to are in committer.unwritten
+
+	// These are for a message that could not be written.
+	bytes    int64 // the size of its record, or 0 if that is not known yet
+	failures int
+	retryAt  time.Time
 }
 
 // Transfer is like Append for a message that is in the broker already, and so cannot be refused. While Append

@@ -1,6 +1,10 @@
 package store
 
-import "slices"
+import (
+	"math"
+	"slices"
+	"time"
+)
 
 // This file handles the messages that could not be written. The caller keeps them in memory, and the committer
 // writes them once the store accepts messages again. Their originals stay in the log until then.
@@ -29,6 +33,22 @@ func (s *Store) Release(loc Loc) {
 type unwrittenSet struct {
 	byRef   map[Ref]*transfer // by each unresolved ref
 	toWrite []*transfer
+
+	postponed []*transfer // they would not fit, and a failed write would pause all senders again
+	retryDue  time.Time   // when those are examined again
+}
+
+// longestWriteRetry limits the time between two failed writes of a large message.
+const longestWriteRetry = 10 * time.Minute
+
+// retry queues a message again whose write has failed although the disk seemed to have room, as under a quota. A small
+// one fits into the reserve next time. A large one may fail again, so its attempts become rarer.
+func (u *unwrittenSet) retry(t *transfer, reserveBytes int64, now time.Time) {
+	if t.bytes > reserveBytes/4 {
+		t.failures++
+		t.retryAt = now.Add(min(4*ProbeInterval<<min(t.failures, 10), longestWriteRetry))
+	}
+	u.toWrite = append(u.toWrite, t)
 }
 
 func (u *unwrittenSet) add(t *transfer) {
@@ -101,23 +121,50 @@ func (c *committer) canWriteUnwritten() bool {
 	return len(c.unwritten.toWrite) > 0 && c.opts.ReadUnwritten != nil && c.pauseError() == nil
 }
 
-// unwrittenMoves returns the next unwritten messages as moves from Nowhere, encoded for the segment that the
-// next group goes to. It returns nil unless the store accepts messages.
-func (c *committer) unwrittenMoves() (moves []move) {
+// unwrittenMoves returns the next unwritten messages that fit on the disk, as moves from Nowhere. They are encoded
+// for the segment that the next group goes to. It returns nil unless the store accepts messages.
+func (c *committer) unwrittenMoves(now time.Time) (moves []move) {
+	u := &c.unwritten
+	if len(u.postponed) > 0 && !now.Before(u.retryDue) {
+		u.toWrite = append(u.postponed, u.toWrite...)
+		u.postponed = nil
+	}
 	if !c.canWriteUnwritten() {
 		return nil
 	}
 	c.mu.Lock()
 	salt := c.next.salt
 	c.mu.Unlock()
-	u := &c.unwritten
-	for size := 0; size < moveBytes && len(u.toWrite) > 0; u.toWrite = u.toWrite[1:] {
-		if mv, ok := c.encodeUnwritten(u.toWrite[0], salt); ok {
+	free, total := c.opts.FS.Space(c.opts.Dir)
+	if total == 0 {
+		free = math.MaxInt64
+	}
+	for size := int64(0); size < moveBytes && len(u.toWrite) > 0; u.toWrite = u.toWrite[1:] {
+		t := u.toWrite[0]
+		fits := func() bool { return size+t.bytes <= free && !now.Before(t.retryAt) }
+		var mv move
+		needed := t.unresolved > 0
+		if needed && fits() {
+			mv, needed = c.encodeUnwritten(t, salt)
+			t.bytes = int64(len(mv.bytes))
+		}
+		switch {
+		case !needed:
+		case fits():
 			moves = append(moves, mv)
-			size += len(mv.bytes)
+			size += t.bytes
+		default:
+			u.postpone(t, now)
 		}
 	}
 	return moves
+}
+
+func (u *unwrittenSet) postpone(t *transfer, now time.Time) {
+	if len(u.postponed) == 0 {
+		u.retryDue = now.Add(ProbeInterval / 2) // not later than the next periodic step
+	}
+	u.postponed = append(u.postponed, t)
 }
 
 // encodeUnwritten encodes a message for the queues that still hold it. It reports false if none does.

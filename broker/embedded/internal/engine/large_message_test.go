@@ -1,0 +1,54 @@
+package engine_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/internal/filesys"
+	"github.com/magne-actors/magne-actors/internal/test/simdisk"
+)
+
+// quotaDisk does not tell how much space is left.
+type quotaDisk struct{ *simdisk.Disk }
+
+func (quotaDisk) Space(string) (free, total int64) { return 1 << 40, 1 << 40 }
+
+func TestMessageThatDoesNotFitLeavesOtherSendersAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		view      func(*simdisk.Disk) filesys.FS
+		maxPauses int64
+	}{
+		"a small disk": {func(d *simdisk.Disk) filesys.FS { return d }, 1},
+		"a quota":      {func(d *simdisk.Disk) filesys.FS { return quotaDisk{d} }, 15},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := simdisk.New()
+				disk.SetCapacity(40 << 10)
+				var pauses atomic.Int64
+				onBlocked := func(reason string) {
+					if reason != "" {
+						pauses.Add(1)
+					}
+				}
+				client := connect(t, open(t, engine.Options{Dir: "data", FS: c.view(disk), ReserveBytes: 16 << 10, OnBlocked: onBlocked}))
+				client.declare("work", nil)
+				client.publish("work", strings.Repeat("x", 50<<10))
+				<-time.After(time.Hour)
+				if got := pauses.Load(); got > c.maxPauses {
+					t.Errorf("got %d pauses of senders in an hour, want at most %d", got, c.maxPauses)
+				}
+				disk.SetCapacity(0)
+				<-time.After(11 * time.Minute)
+				rebooted := connect(t, open(t, engine.Options{Dir: "data", FS: disk.AfterReboot()}))
+				if got := len(rebooted.drain("work")); got != 1 {
+					t.Errorf("got %d stored messages after space has returned, want 1", got)
+				}
+			})
+		})
+	}
+}
