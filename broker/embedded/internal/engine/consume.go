@@ -97,8 +97,7 @@ func (q *Queue) removeConsumer(c *consumer) (deleted bool) {
 		return false
 	}
 	now := q.e.now()
-	if q.autoDelete && len(q.consumers.all) == 0 {
-		q.markDeleted()
+	if q.autoDeleteIfUnused(now) {
 		return true
 	}
 	q.touch(now)

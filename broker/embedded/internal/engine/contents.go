@@ -158,7 +158,10 @@ func (c *contents) purge() int {
 	return n
 }
 
-// ackAll acks the stored entries that drop selects, in as few ranges as possible. No range covers an entry that
+// maxAckRange limits the memory that ackAll needs.
+const maxAckRange = 64 << 10
+
+// ackAll acks the stored entries that drop selects, in ranges. No range covers an entry that
 // stays, such as the original of a dead letter.
 func (c *contents) ackAll(pq *priorityQueue, drop func(*entry) bool) {
 	var locs []store.Loc
@@ -179,6 +182,9 @@ func (c *contents) ackAll(pq *priorityQueue, drop func(*entry) bool) {
 			}
 			last = seq
 			locs = append(locs, ent.loc)
+		}
+		if len(locs) == maxAckRange {
+			flush()
 		}
 	}
 	flush()

@@ -60,6 +60,36 @@ func (q *Queue) purgeAll() (int, error) {
 	return n, nil
 }
 
+// keepsOriginals reports whether the queue has the only stored copies of dead letters that cannot be written now. Its
+// deletion could not be stored, and until then nobody could declare its name again.
+func (q *Queue) keepsOriginals() bool {
+	return q.leaving > 0 && q.durable && q.e.pressure.has(diskCauses)
+}
+
+// autoDeleteIfUnused marks an auto-delete queue without consumers as deleted, and reports whether it has. If the queue
+// keeps originals, it tries again later.
+func (q *Queue) autoDeleteIfUnused(now int64) bool {
+	switch {
+	case !q.autoDelete || len(q.consumers.all) > 0 || q.deleted:
+		return false
+	case q.keepsOriginals():
+		q.deleteTimer.set(now, now+store.ProbeInterval.Microseconds(), q.retryAutoDelete)
+		return false
+	}
+	q.markDeleted()
+	return true
+}
+
+func (q *Queue) retryAutoDelete() {
+	q.mu.Lock()
+	q.deleteTimer.at = 0
+	deleted := !q.e.closed.Load() && q.autoDeleteIfUnused(q.e.now())
+	q.unlock()
+	if deleted {
+		q.e.unregisterQueue(q)
+	}
+}
+
 // unregisterQueue removes a deleted queue from the topology and the journal, unless that has already
 // happened.
 func (tp *topology) unregisterQueue(q *Queue) *journalWrite {

@@ -25,6 +25,7 @@ type deadLetterDisk struct {
 	dir     string
 	full    atomic.Bool
 	logFull atomic.Bool // like full, but the journal still fits
+	acksFit atomic.Bool // with full, only the reserve does not fit
 	broken  atomic.Bool // every write fails with an I/O error
 }
 
@@ -75,7 +76,7 @@ func (d *deadLetterDisk) fault(op store.Op, file string) error {
 		d.full.Store(false)
 	}
 	isFull := d.full.Load() || d.logFull.Load() && file != "journal"
-	if isFull && (op == store.OpWrite || op == store.OpAllocate) {
+	if isFull && (op == store.OpWrite && !d.acksFit.Load() || op == store.OpAllocate) {
 		return syscall.ENOSPC
 	}
 	return nil
@@ -200,6 +201,46 @@ func TestRemovalsThatCannotBeStoredAreNotReportedAsDone(t *testing.T) {
 			refused(d.t, err, "506 cannot delete queue 'b' in vhost '/': no space left on disk")
 		}
 	})
+}
+
+func TestPurgeOfAnUnwrittenDeadLetterAlsoStoresTheAckOfItsOriginal(t *testing.T) {
+	withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+		d.rejectWhileFull()
+		d.acksFit.Store(true)
+		d.awaitProbe()
+		for _, queue := range []string{"a", "b"} {
+			_, err := d.e.Purge(d.owner, queue)
+			d.must(err)
+		}
+		if got := d.afterCrash().drain("source"); len(got) > 0 {
+			t.Errorf("got %q in the source after a crash, want nothing", got)
+		}
+	})
+}
+
+func TestQueueThatKeepsOriginalsCanBeDeclaredAgain(t *testing.T) {
+	for _, spec := range []engine.QueueSpec{
+		{Name: "short", Durable: true, AutoDelete: true, Args: wire.Table{"x-dead-letter-exchange": "x"}},
+		{Name: "short", Durable: true, Args: wire.Table{"x-dead-letter-exchange": "x", "x-expires": int32(1000)}},
+	} {
+		withDeadLetterDisk(t, "job", func(d *deadLetterDisk) {
+			d.declareSpec(spec)
+			d.publish("short", "job")
+			d.confirmed()
+			d.logFull.Store(true)
+			d.reject("short")
+			<-time.After(store.ProbeInterval / 2)
+			d.consume("short", "c")
+			d.ch.Cancel("c")
+			d.awaitProbe()
+			d.declareSpec(spec)
+			d.logFull.Store(false)
+			d.awaitProbe()
+			if _, err := d.e.DeclareQueue(d.owner, spec, true); err == nil {
+				t.Errorf("%+v: the queue still exists after space has returned", spec)
+			}
+		})
+	}
 }
 
 func TestOriginalSurvivesAMissingDirectory(t *testing.T) {

@@ -28,10 +28,11 @@ type Queue struct {
 	consumers consumerSet
 	dead      deadLetters
 
-	hasExpiry  bool  // the queue has x-expires, or has held a message with a TTL
-	idleSince  int64 // when the queue was last used, in Unix microseconds
-	timer      expiryTimer
-	outOfOrder expiryIndex
+	hasExpiry   bool  // the queue has x-expires, or has held a message with a TTL
+	idleSince   int64 // when the queue was last used, in Unix microseconds
+	timer       expiryTimer
+	deleteTimer expiryTimer // see autoDeleteIfUnused
+	outOfOrder  expiryIndex
 
 	reader     store.Reader
 	record     *store.Record // the message most recently read from disk
@@ -92,7 +93,7 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 		return 0, errorf(wire.CodePreconditionFailed, "%s not empty", routing.QueueText(q.name))
 	case ifUnused && q.consumerCount() > 0:
 		return 0, errorf(wire.CodePreconditionFailed, "%s in use", routing.QueueText(q.name))
-	case q.leaving > 0 && q.durable && q.e.pressure.has(diskCauses):
+	case q.keepsOriginals():
 		return 0, errorf(wire.CodeResourceError, "cannot delete %s: it keeps the only stored copies of messages that could not be "+
 			"written to their next queue (%s); try again when the broker accepts messages", routing.QueueText(q.name), q.e.pressure.reason())
 	}
@@ -110,6 +111,7 @@ func (q *Queue) markDeleted() {
 	}
 	q.deleted = true
 	q.timer.stop()
+	q.deleteTimer.stop()
 	q.dropUnreadable()
 	q.clear()
 	consumers := q.consumers.all

@@ -140,8 +140,7 @@ func (q *Queue) closeChannel(ch *Channel, items []unackedDelivery) (deleted bool
 	now := q.e.now()
 	if q.consumers.removeAll(ch) {
 		q.idleSince = now
-		if q.autoDelete && len(q.consumers.all) == 0 {
-			q.markDeleted()
+		if q.autoDeleteIfUnused(now) {
 			return true
 		}
 	}

@@ -137,6 +137,9 @@ func (q *Queue) onTimer() {
 		q.mu.Unlock()
 		return
 	}
+	if q.keepsOriginals() {
+		q.idleSince = now
+	}
 	if x := q.settings.expires; x > 0 && len(q.consumers.all) == 0 && q.idleSince+x.Microseconds() <= now {
 		q.markDeleted()
 		q.mu.Unlock()
