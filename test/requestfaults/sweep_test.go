@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -130,7 +131,7 @@ func TestEachRequest(t *testing.T) {
 	sweepOne := func(t *testing.T, s scenario, with setup) {
 		requests, _ := sites.run(t, with, s.run, target{}, fault{})
 		cases := together{t: t}
-		defer cases.Wait()
+		var hits, misses atomic.Int64
 		last := requests[len(requests)-1]
 		for _, r := range requests {
 			if !regexp.MustCompile(s.only).MatchString(r.name) || s.until > 0 && r.checkpoints >= s.until {
@@ -139,12 +140,19 @@ func TestEachRequest(t *testing.T) {
 			for _, f := range faultsFor(r, last.checkpoints+1-r.checkpoints, with) {
 				cases.run(fmt.Sprintf("%s-%d/%v", r.name, r.n, f), func(t *testing.T) {
 					if _, fired := sites.run(t, with, s.run, r.target, f); fired {
-						injected.Add(1)
+						hits.Add(1)
 					} else {
-						missed.Add(1)
+						misses.Add(1)
 					}
 				})
 			}
+		}
+		cases.Wait()
+		injected.Add(hits.Load())
+		missed.Add(misses.Load())
+		isWhole := !strings.Contains(flag.Lookup("test.run").Value.String(), "/")
+		if isWhole && hits.Load() <= 4*misses.Load() {
+			t.Errorf("got %d cases with their fault and %d without: the proxies may no longer recognize the requests", hits.Load(), misses.Load())
 		}
 	}
 	all := together{t: t}
