@@ -81,11 +81,12 @@ func deliveryLimit(f *config.File, queue string) int {
 	for _, p := range f.Pools {
 		isOfFramework := p.Codec == "celery" || p.Codec == "dramatiq"
 		runsSeveral := max(p.Workers, p.Slots, p.Concurrency) > 1 || p.Size != nil && p.Size.Max > 1
+		mayOrderKeys := p.Store && p.App == ""
 		switch {
 		case p.Queue != queue:
 		case p.DeliveryLimit > 0:
 			return p.DeliveryLimit
-		case isOfFramework && runsSeveral: // a policy may have set a low limit, and the pool promises no order
+		case isOfFramework && runsSeveral && !mayOrderKeys: // a policy may have set a low limit, and the pool promises no order
 			limit = 1
 		}
 	}
