@@ -63,7 +63,10 @@ func (q *Queue) purgeAll() (int, error) {
 // keepsOriginals reports whether the queue has the only stored copies of dead letters that cannot be written now. Its
 // deletion could not be stored, and until then nobody could declare its name again.
 func (q *Queue) keepsOriginals() bool {
-	return q.leaving > 0 && q.durable && q.e.pressure.has(diskCauses)
+	if q.leaving == 0 || !q.durable || q.e.store == nil {
+		return false
+	}
+	return q.e.pressure.has(diskCauses) || q.e.store.WhyUnwritten() != nil
 }
 
 // autoDeleteIfUnused marks an auto-delete queue without consumers as deleted, and reports whether it has. If the queue
@@ -164,7 +167,7 @@ func (tp *topology) awaitDeletion(name string) error {
 		if tp.e.closed.Load() {
 			return store.ErrClosed
 		}
-		if err := tp.e.store.Paused(); err != nil {
+		if err := tp.e.store.WhyUnwritten(); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 	"github.com/magne-actors/magne-actors/internal/filesys"
 	"github.com/magne-actors/magne-actors/internal/test/simdisk"
 )
@@ -51,4 +52,29 @@ func TestMessageThatDoesNotFitLeavesOtherSendersAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeadLetterThatDoesNotFitKeepsItsQueueUntilItIsWrittenAtClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simdisk.New()
+		disk.SetCapacity(90 << 10)
+		c := connect(t, open(t, engine.Options{Dir: "data", FS: quotaDisk{disk}, ReserveBytes: 16 << 10}))
+		c.declare("dead", nil)
+		c.declare("source", wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		c.publish("source", strings.Repeat("x", 50<<10))
+		c.confirmed()
+		_, err := c.ch.Get("source", false, c.Deliver)
+		c.must(err)
+		c.must(c.ch.Nack(0, true, false))
+		<-time.After(time.Minute)
+		if _, err := c.e.DeleteQueue(c.owner, "source", false, false); err == nil || !strings.Contains(err.Error(), "only stored copies") {
+			t.Errorf("got %v, want the deletion to be refused", err)
+		}
+		disk.SetCapacity(0)
+		c.must(c.e.Close())
+		rebooted := connect(t, open(t, engine.Options{Dir: "data", FS: disk.AfterReboot()}))
+		if got := len(rebooted.drain("dead")); got != 1 {
+			t.Errorf("got %d stored dead letters, want 1", got)
+		}
+	})
 }

@@ -24,9 +24,10 @@ type deadLetterDisk struct {
 	*client
 	dir     string
 	full    atomic.Bool
-	logFull atomic.Bool // like full, but the journal still fits
-	acksFit atomic.Bool // with full, only the reserve does not fit
-	broken  atomic.Bool // every write fails with an I/O error
+	logFull atomic.Bool                   // like full, but the journal still fits
+	acksFit atomic.Bool                   // with full, only the reserve does not fit
+	held    atomic.Pointer[chan struct{}] // writes wait until it is closed
+	broken  atomic.Bool                   // every write fails with an I/O error
 }
 
 // withDeadLetterDisk runs test with one confirmed message in "source". No message is cached. The clock
@@ -69,6 +70,9 @@ func withDeadLetterDiskAndCache(t *testing.T, body string, cacheBytes int64, tes
 
 // fault simulates a disk that stays full until a segment is deleted.
 func (d *deadLetterDisk) fault(op store.Op, file string) error {
+	if held := d.held.Load(); held != nil && op == store.OpWrite {
+		<-*held
+	}
 	if d.broken.Load() && op == store.OpWrite {
 		return syscall.EIO
 	}
@@ -152,7 +156,7 @@ func TestQueueWithOriginalsIsNotDeleted(t *testing.T) {
 		d.rejectWhileFull()
 		_, err := d.e.DeleteQueue(d.owner, "source", false, true)
 		refused(d.t, err, "506 cannot delete queue 'source' in vhost '/': it keeps the only stored copies of messages that could not be "+
-			"written to their next queue (low on disk); try again when the broker accepts messages")
+			"written to their next queue (low on disk); try again when they have been written or finished")
 		d.full.Store(false)
 		d.awaitProbe()
 		_, err = d.e.DeleteQueue(d.owner, "source", false, true)
@@ -169,8 +173,11 @@ func TestAutoDeleteQueueKeepsItsOriginalsUntilTheyAreWritten(t *testing.T) {
 		d.confirmed()
 		d.consume("auto", "c")
 		d.logFull.Store(true)
+		held := make(chan struct{}) // the queue is deleted before the store knows that the disk is full
+		d.held.Store(&held)
 		d.must(d.ch.Nack(0, true, false))
 		d.close()
+		close(held)
 		d.client = connect(d.t, d.e)
 		d.awaitProbe()
 		d.afterCrash().expectQueue("auto", "other")

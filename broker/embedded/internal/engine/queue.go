@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -95,7 +96,8 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 		return 0, errorf(wire.CodePreconditionFailed, "%s in use", routing.QueueText(q.name))
 	case q.keepsOriginals():
 		return 0, errorf(wire.CodeResourceError, "cannot delete %s: it keeps the only stored copies of messages that could not be "+
-			"written to their next queue (%s); try again when the broker accepts messages", routing.QueueText(q.name), q.e.pressure.reason())
+			"written to their next queue (%s); try again when they have been written or finished", routing.QueueText(q.name),
+			cmp.Or(q.e.pressure.reason(), "low on disk"))
 	}
 	n := q.waiting()
 	q.markDeleted()

@@ -14,7 +14,7 @@ func (c *committer) finish() error {
 			return err
 		}
 	}
-	c.unwritten.retryDue = now
+	c.unwritten.retryAll()
 	for {
 		if err := c.commit(now, c.unwrittenMoves(now)); err != nil {
 			return err

@@ -27,12 +27,15 @@ func (s *Store) pauseError() error {
 	return nil
 }
 
-// Paused returns ErrFull, ErrMissing or ErrCannotOpen while the store accepts no messages for that reason, and
-// otherwise nil.
-func (s *Store) Paused() error {
+// WhyUnwritten returns ErrFull, ErrMissing or ErrCannotOpen if the store's next steps will not write all unwritten
+// messages for that reason, and otherwise nil.
+func (s *Store) WhyUnwritten() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.pauseError()
+	if err := s.pauseError(); err != nil || !s.postponing {
+		return err
+	}
+	return ErrFull
 }
 
 // notifyPause calls Options.OnChange if pauseError has changed.

@@ -136,6 +136,7 @@ type Store struct {
 	full        bool
 	missing     bool  // the data directory was deleted or replaced
 	cannotOpen  bool  // the next segment could not be opened
+	postponing  bool  // an unwritten message waits for space, although the store may accept others
 	err         error // set once the store has failed or is closed
 	stats       Stats
 

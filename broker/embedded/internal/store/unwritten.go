@@ -125,6 +125,7 @@ func (c *committer) canWriteUnwritten() bool {
 // for the segment that the next group goes to. It returns nil unless the store accepts messages.
 func (c *committer) unwrittenMoves(now time.Time) (moves []move) {
 	u := &c.unwritten
+	defer c.notePostponed()
 	if len(u.postponed) > 0 && !now.Before(u.retryDue) {
 		u.toWrite = append(u.postponed, u.toWrite...)
 		u.postponed = nil
@@ -158,6 +159,23 @@ func (c *committer) unwrittenMoves(now time.Time) (moves []move) {
 		}
 	}
 	return moves
+}
+
+// notePostponed updates what WhyUnwritten reports. Only the committer writes that field, so it may read it without mu.
+func (c *committer) notePostponed() {
+	if postponing := len(c.unwritten.postponed) > 0; postponing != c.postponing {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.postponing = postponing
+	}
+}
+
+// retryAll gives each postponed message one more attempt.
+func (u *unwrittenSet) retryAll() {
+	u.retryDue = time.Time{}
+	for _, t := range slices.Concat(u.postponed, u.toWrite) {
+		t.retryAt = time.Time{}
+	}
 }
 
 func (u *unwrittenSet) postpone(t *transfer, now time.Time) {
@@ -214,6 +232,7 @@ func (c *committer) resolve(ref Ref) {
 	delete(c.unwritten.byRef, ref)
 	if len(c.unwritten.byRef) == 0 {
 		c.unwritten = unwrittenSet{}
+		c.notePostponed()
 	}
 	t.unresolved--
 	if t.unresolved > 0 || t.original == nil {
