@@ -122,6 +122,8 @@ func TestPeekAssumesTheLowestLimitOnlyIfThePoolOfAFrameworkKeepsNoOrder(t *testi
 	}{
 		"several jobs":      {config.Pool{Codec: "celery", Workers: 2}, 1},
 		"one job at a time": {config.Pool{Codec: "celery", Workers: 1}, 20},
+		"with records":      {config.Pool{Codec: "celery", Workers: 2, Store: true}, 20},
+		"an application":    {config.Pool{Codec: "celery", Workers: 2, Store: true, App: "shop"}, 1},
 		"a known limit":     {config.Pool{Codec: "dramatiq", Workers: 2, DeliveryLimit: 3}, 3},
 		"its own queue":     {config.Pool{Codec: "json", Workers: 2}, 20},
 	} {
