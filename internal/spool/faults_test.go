@@ -248,6 +248,7 @@ func TestEachFileOperationFails(t *testing.T) {
 	}
 	t.Run("two faults", func(t *testing.T) {
 		testenv.Slow(t)
+		testenv.Extended(t)
 		for first := 1; first <= total; first++ {
 			for second := first + 1; second <= total; second++ {
 				try(t, fault{[]int{first, second}, syscall.EIO})
