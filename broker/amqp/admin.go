@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -192,7 +193,10 @@ func (a *Admin) explain(what operation, err error) error {
 	}
 	reply, ok := replyOf(err)
 	if !ok {
-		if _, client := errors.AsType[*amqp091.Error](err); !client || !a.connection.IsClosed() {
+		_, client := errors.AsType[*amqp091.Error](err)
+		_, network := errors.AsType[*net.OpError](err)
+		writeFailed := network || errors.Is(err, net.ErrClosed) // the client may not have noticed the end yet
+		if !writeFailed && (!client || !a.connection.IsClosed()) {
 			return fmt.Errorf("amqp: %s: %w", what, err)
 		}
 		if lost := a.connection.socket.failure(); lost != nil {
