@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -194,8 +195,9 @@ func (a *Admin) explain(what operation, err error) error {
 	reply, ok := replyOf(err)
 	if !ok {
 		_, client := errors.AsType[*amqp091.Error](err)
+		// After a failed write, the client may not have noticed the end of the connection yet.
 		_, network := errors.AsType[*net.OpError](err)
-		writeFailed := network || errors.Is(err, net.ErrClosed) // the client may not have noticed the end yet
+		writeFailed := network || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)
 		if !writeFailed && (!client || !a.connection.IsClosed()) {
 			return fmt.Errorf("amqp: %s: %w", what, err)
 		}

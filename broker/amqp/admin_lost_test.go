@@ -3,6 +3,7 @@ package amqp
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"syscall"
 	"testing"
@@ -10,7 +11,7 @@ import (
 
 func TestAFailedWriteCountsAsALostConnection(t *testing.T) {
 	a := &Admin{connection: &connection{socket: new(coalescer)}}
-	for cause, want := range map[error]bool{net.ErrClosed: true, &net.OpError{Op: "write", Err: syscall.EPIPE}: true, context.Canceled: false} {
+	for cause, want := range map[error]bool{net.ErrClosed: true, io.ErrClosedPipe: true, &net.OpError{Op: "write", Err: syscall.EPIPE}: true, context.Canceled: false} {
 		if err := a.explain(newOperation(needsRead, "purge"), cause); errors.Is(err, ErrLost) != want {
 			t.Errorf("got %v, want ErrLost = %v", err, want)
 		}
