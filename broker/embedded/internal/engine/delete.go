@@ -23,6 +23,7 @@ func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (
 	if err := q.checkOwner(o); err != nil {
 		return 0, err
 	}
+	q.awaitWritableDeadLetters()
 	n, err := q.delete(ifUnused, ifEmpty)
 	if err != nil {
 		return 0, err
@@ -69,6 +70,16 @@ func (q *Queue) keepsOriginals() bool {
 	return q.e.pressure.has(diskCauses) || q.e.store.WhyUnwritten() != nil
 }
 
+// awaitWritableDeadLetters waits for the dead letters that need only their fsync. Otherwise keepsOriginals would count
+// them while a message of any other queue waits for space.
+func (q *Queue) awaitWritableDeadLetters() {
+	if !q.durable || q.e.store == nil || q.e.pressure.has(diskCauses) || q.e.store.WhyUnwritten() == nil {
+		return
+	}
+	q.dead.awaitSent()
+	_ = q.e.store.Sync(context.Background()) // after an error, the deletion is refused or fails
+}
+
 // autoDeleteIfUnused marks an auto-delete queue without consumers as deleted, and reports whether it has. If the queue
 // keeps originals, it tries again later.
 func (q *Queue) autoDeleteIfUnused(now int64) bool {
@@ -85,8 +96,9 @@ func (q *Queue) autoDeleteIfUnused(now int64) bool {
 
 func (q *Queue) retryAutoDelete() {
 	q.mu.Lock()
+	cancelled := q.deleteTimer.at == 0
 	q.deleteTimer.at = 0
-	deleted := !q.e.closed.Load() && q.autoDeleteIfUnused(q.e.now())
+	deleted := !cancelled && !q.e.closed.Load() && q.autoDeleteIfUnused(q.e.now())
 	q.unlock()
 	if deleted {
 		q.e.unregisterQueue(q)

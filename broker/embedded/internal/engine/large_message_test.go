@@ -58,16 +58,18 @@ func TestDeadLetterThatDoesNotFitKeepsItsQueueUntilItIsWrittenAtClose(t *testing
 	synctest.Test(t, func(t *testing.T) {
 		disk := simdisk.New()
 		disk.SetCapacity(90 << 10)
-		c := connect(t, open(t, engine.Options{Dir: "data", FS: quotaDisk{disk}, ReserveBytes: 16 << 10}))
+		options := engine.Options{Dir: "data", FS: quotaDisk{disk}, ReserveBytes: 16 << 10}
+		options.Limits.TransientBytes = 20 << 10 // the unwritten dead letter exceeds it, but the disk is the cause
+		c := connect(t, open(t, options))
 		c.declare("dead", nil)
-		c.declare("source", wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+		c.declare("source", toDead)
 		c.publish("source", strings.Repeat("x", 50<<10))
 		c.confirmed()
 		_, err := c.ch.Get("source", false, c.Deliver)
 		c.must(err)
 		c.must(c.ch.Nack(0, true, false))
 		<-time.After(time.Minute)
-		if _, err := c.e.DeleteQueue(c.owner, "source", false, false); err == nil || !strings.Contains(err.Error(), "only stored copies") {
+		if _, err := c.e.DeleteQueue(c.owner, "source", false, false); err == nil || !strings.Contains(err.Error(), "next queue (low on disk)") {
 			t.Errorf("got %v, want the deletion to be refused", err)
 		}
 		disk.SetCapacity(0)
@@ -77,4 +79,80 @@ func TestDeadLetterThatDoesNotFitKeepsItsQueueUntilItIsWrittenAtClose(t *testing
 			t.Errorf("got %d stored dead letters, want 1", got)
 		}
 	})
+}
+
+var toDead = wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+
+func TestADeclarationCancelsAPostponedAutoDelete(t *testing.T) {
+	for _, passive := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := simdisk.New()
+			disk.SetCapacity(90 << 10)
+			c := connect(t, open(t, engine.Options{Dir: "data", FS: disk, ReserveBytes: 16 << 10}))
+			spec := engine.QueueSpec{Name: "source", Durable: true, AutoDelete: true, Args: toDead}
+			c.declare("dead", nil)
+			c.declareSpec(spec)
+			c.publish("source", strings.Repeat("x", 50<<10))
+			c.confirmed()
+			c.consume("source", "c")
+			c.must(c.ch.Nack(0, true, false))
+			<-time.After(time.Minute)
+			c.ch.Cancel("c")
+			<-time.After(time.Minute)
+			_, err := c.e.DeclareQueue(c.owner, spec, passive)
+			c.must(err)
+			c.publish("source", "new job")
+			c.confirmed()
+			disk.SetCapacity(0)
+			<-time.After(time.Minute)
+			c.expectQueue("source", "new job")
+		})
+	}
+}
+
+func TestMessageThatDoesNotFitLeavesTheDeletionOfOtherQueuesAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simdisk.New()
+		disk.SetCapacity(60 << 10)
+		c := connect(t, open(t, engine.Options{Dir: "data", FS: disk, ReserveBytes: 16 << 10}))
+		c.declare("dead", nil)
+		c.declare("large", nil)
+		c.publish("large", strings.Repeat("x", 70<<10))
+		<-time.After(time.Minute)
+		for range 20 {
+			c.declare("other", toDead)
+			c.publish("other", "small")
+			synctest.Wait()
+			_, err := c.ch.Get("other", false, c.Deliver)
+			c.must(err)
+			c.must(c.ch.Nack(0, true, false))
+			_, err = c.e.DeleteQueue(c.owner, "other", false, false)
+			c.must(err)
+		}
+		if got := len(c.drain("dead")); got != 20 {
+			t.Errorf("got %d dead letters, want 20", got)
+		}
+	})
+}
+
+func TestCloseWritesASmallerMessageAlthoughALargerOneDoesNotFit(t *testing.T) {
+	for _, wait := range []time.Duration{30 * time.Second, 100 * time.Second, 400 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := simdisk.New()
+			disk.SetCapacity(4 << 20)
+			c := connect(t, open(t, engine.Options{Dir: "data", FS: quotaDisk{disk}, ReserveBytes: 16 << 10}))
+			c.declare("larger", nil)
+			c.declare("smaller", nil)
+			c.publish("larger", strings.Repeat("x", 12<<20))
+			<-time.After(20 * time.Second)
+			c.publish("smaller", strings.Repeat("x", 5<<20))
+			<-time.After(wait)
+			disk.SetCapacity(8 << 20)
+			c.must(c.e.Close())
+			rebooted := connect(t, open(t, engine.Options{Dir: "data", FS: disk.AfterReboot()}))
+			if got := len(rebooted.drain("smaller")); got != 1 {
+				t.Errorf("after %v: got %d stored messages, want 1", wait, got)
+			}
+		})
+	}
 }

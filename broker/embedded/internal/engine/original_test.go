@@ -225,7 +225,7 @@ func TestPurgeOfAnUnwrittenDeadLetterAlsoStoresTheAckOfItsOriginal(t *testing.T)
 	})
 }
 
-func TestQueueThatKeepsOriginalsCanBeDeclaredAgain(t *testing.T) {
+func TestQueueThatKeepsOriginalsIsDeletedWhenSpaceReturns(t *testing.T) {
 	for _, spec := range []engine.QueueSpec{
 		{Name: "short", Durable: true, AutoDelete: true, Args: wire.Table{"x-dead-letter-exchange": "x"}},
 		{Name: "short", Durable: true, Args: wire.Table{"x-dead-letter-exchange": "x", "x-expires": int32(1000)}},
@@ -240,7 +240,9 @@ func TestQueueThatKeepsOriginalsCanBeDeclaredAgain(t *testing.T) {
 			d.consume("short", "c")
 			d.ch.Cancel("c")
 			d.awaitProbe()
-			d.declareSpec(spec)
+			if !spec.AutoDelete {
+				d.declareSpec(spec)
+			}
 			d.logFull.Store(false)
 			d.awaitProbe()
 			if _, err := d.e.DeclareQueue(d.owner, spec, true); err == nil {

@@ -73,6 +73,9 @@ func (p *pressure) replace(mask, now cause) {
 	}
 }
 
-func (p *pressure) has(c cause) bool { return cause(p.causes.Load())&c != 0 }
+func (p *pressure) has(c cause) bool { return p.only(c) != 0 }
+
+// only returns the current causes that mask selects.
+func (p *pressure) only(mask cause) cause { return cause(p.causes.Load()) & mask }
 
 func (p *pressure) reason() string { return cause(p.causes.Load()).String() }

@@ -97,7 +97,7 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 	case q.keepsOriginals():
 		return 0, errorf(wire.CodeResourceError, "cannot delete %s: it keeps the only stored copies of messages that could not be "+
 			"written to their next queue (%s); try again when they have been written or finished", routing.QueueText(q.name),
-			cmp.Or(q.e.pressure.reason(), "low on disk"))
+			cmp.Or(q.e.pressure.only(diskCauses), lowDisk))
 	}
 	n := q.waiting()
 	q.markDeleted()
@@ -143,7 +143,7 @@ func (q *Queue) isDeleted() bool {
 }
 
 // declareOK returns the reply to queue.declare. The declaration counts as a use of the queue for
-// x-expires.
+// x-expires. It also cancels a postponed auto-delete, which would delete the messages that the client sends next.
 func (q *Queue) declareOK() (QueueOK, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -151,6 +151,7 @@ func (q *Queue) declareOK() (QueueOK, error) {
 		return QueueOK{}, routing.NoQueue(q.name)
 	}
 	q.touch(q.e.now())
+	q.deleteTimer.stop()
 	return QueueOK{Name: q.name, Messages: q.waiting(), Consumers: q.consumerCount()}, nil
 }
 

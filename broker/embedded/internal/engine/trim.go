@@ -28,6 +28,7 @@ func (a *expiryTimer) set(now, at int64, fire func()) {
 }
 
 func (a *expiryTimer) stop() {
+	a.at = 0
 	if a.timer != nil {
 		a.timer.Stop()
 	}

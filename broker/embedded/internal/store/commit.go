@@ -176,7 +176,7 @@ func (c *committer) commit(now time.Time, moves []move) error {
 	return err
 }
 
-// awaitNextGroup makes those who wait for the removals in g also wait for the acks of originals that these have caused.
+// awaitNextGroup moves the waiters of g to the next group, which holds the acks of the originals.
 func (c *committer) awaitNextGroup(g *group) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

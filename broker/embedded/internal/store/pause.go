@@ -27,8 +27,8 @@ func (s *Store) pauseError() error {
 	return nil
 }
 
-// WhyUnwritten returns ErrFull, ErrMissing or ErrCannotOpen if the store's next steps will not write all unwritten
-// messages for that reason, and otherwise nil.
+// WhyUnwritten returns the reason why the store is paused, or ErrFull if a message waits for space. Otherwise it
+// returns nil.
 func (s *Store) WhyUnwritten() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,13 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
 )
 
 // This file handles the messages that could not be written. The caller keeps them in memory, and the committer
-// writes them once the store accepts messages again. Their originals stay in the log until then.
+// writes them when they fit. Their originals stay in the log until then.
 
 // Nowhere is the position of an unwritten message. Segment numbers start at 1.
 var Nowhere = Loc{Offset: fileHeader}
@@ -34,8 +35,8 @@ type unwrittenSet struct {
 	byRef   map[Ref]*transfer // by each unresolved ref
 	toWrite []*transfer
 
-	postponed []*transfer // they would not fit, and a failed write would pause all senders again
-	retryDue  time.Time   // when those are examined again
+	postponed []*transfer // messages that would not fit; a failed write would pause all senders again
+	retryDue  time.Time   // when the postponed messages are examined again
 }
 
 // longestWriteRetry limits the time between two failed writes of a large message.
@@ -170,10 +171,13 @@ func (c *committer) notePostponed() {
 	}
 }
 
-// retryAll gives each postponed message one more attempt.
+// retryAll ends the wait of all postponed messages. The smallest come first, because Close stops at the first write
+// that fails.
 func (u *unwrittenSet) retryAll() {
-	u.retryDue = time.Time{}
-	for _, t := range slices.Concat(u.postponed, u.toWrite) {
+	slices.SortStableFunc(u.postponed, func(a, b *transfer) int { return cmp.Compare(a.bytes, b.bytes) })
+	u.toWrite = append(u.toWrite, u.postponed...)
+	u.postponed = nil
+	for _, t := range u.toWrite {
 		t.retryAt = time.Time{}
 	}
 }
