@@ -144,8 +144,9 @@ func (s *Store) keepForSignal(ctx context.Context, r *row, sig *signal) error {
 // nothing after a replay, and no signal that has arrived since the record was read.
 func (s *Store) replaceRefused(ctx context.Context, r *row, sig *signal) error {
 	const unchanged = " WHERE job = $1 AND (SELECT version FROM magne_job WHERE id = $1) = $2 AND at <= $3"
+	const notRepeated = " AND (at < $3 OR value <> $5)" // the first copy may have run in the millisecond of the read
 	err := s.writeSingle(ctx, true, statement{
-		sql:  "UPDATE magne_step SET value = $5, at = {now}" + unchanged + " AND name = $4 AND value <> ''",
+		sql:  "UPDATE magne_step SET value = $5, at = {now}" + unchanged + notRepeated + " AND name = $4 AND value <> ''",
 		args: []any{r.key, r.version, r.now, StepKey{sig.name, StepSignal}.column(), sig.value},
 	})
 	if err != nil {
