@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -272,6 +273,35 @@ func TestBacklogQuotaDoesNotCountASkippedJob(t *testing.T) {
 		r.runsAfter(time.Second, 1)
 		r.put("a", 1, 2)
 		r.runsAfter(3*time.Second, 2)
+	})
+}
+
+func TestBacklogStoresAJobThatIsRefusedWhileTheConnectionIsLost(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/h", Per: "arg:0"}, 0, func(r *backlogRig) {
+		dialer := r.dialer.(amqp.Dialer)
+		dial := dialer.NetDial
+		connections := make(chan net.Conn, 100)
+		dialer.NetDial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := dial(ctx, network, address)
+			connections <- c
+			return c, err
+		}
+		r.start(func(o *Options) { o.Dialer = dialer })
+		r.put("a", 1, 1)
+		r.runsAfter(3*time.Second, 1)
+		r.db.SetMaxOpenConns(1)
+		held, err := r.db.Conn(r.t.Context()) // the worker waits for it, in order to count the start
+		r.check(err)
+		r.put("a", 2, 2)
+		wait(10 * time.Millisecond)
+		for range len(connections) {
+			(<-connections).Close()
+		}
+		synctest.Wait()
+		r.db.SetMaxOpenConns(0)
+		r.check(held.Close())
+		r.runsAfter(10*time.Second, 1)
+		r.wantStored(1)
 	})
 }
 
