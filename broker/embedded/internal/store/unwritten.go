@@ -174,9 +174,9 @@ func (c *committer) notePostponed() {
 // retryAll ends the wait of all postponed messages. The smallest come first, because Close stops at the first write
 // that fails.
 func (u *unwrittenSet) retryAll() {
-	slices.SortStableFunc(u.postponed, func(a, b *transfer) int { return cmp.Compare(a.bytes, b.bytes) })
 	u.toWrite = append(u.toWrite, u.postponed...)
 	u.postponed = nil
+	slices.SortStableFunc(u.toWrite, func(a, b *transfer) int { return cmp.Compare(a.bytes, b.bytes) })
 	for _, t := range u.toWrite {
 		t.retryAt = time.Time{}
 	}
