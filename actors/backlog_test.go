@@ -277,32 +277,48 @@ func TestBacklogQuotaDoesNotCountASkippedJob(t *testing.T) {
 }
 
 func TestBacklogStoresAJobThatIsRefusedWhileTheConnectionIsLost(t *testing.T) {
-	withBacklog(t, task.Policy{RateLimit: "1/h", Per: "arg:0"}, 0, func(r *backlogRig) {
-		dialer := r.dialer.(amqp.Dialer)
-		dial := dialer.NetDial
-		connections := make(chan net.Conn, 100)
-		dialer.NetDial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := dial(ctx, network, address)
-			connections <- c
-			return c, err
-		}
-		r.start(func(o *Options) { o.Dialer = dialer })
-		r.put("a", 1, 1)
-		r.runsAfter(3*time.Second, 1)
-		r.db.SetMaxOpenConns(1)
-		held, err := r.db.Conn(r.t.Context()) // the worker waits for it, in order to count the start
-		r.check(err)
-		r.put("a", 2, 2)
-		wait(10 * time.Millisecond)
+	withoutTime := func(p *broker.Publication) { p.Timestamp = time.Time{} }
+	for name, second := range map[string]int{"a new job": 2, "the failed job, sent again": 1} {
+		t.Run(name, func(t *testing.T) {
+			policy := task.Policy{RateLimit: "1/h", Per: "arg:0", Retry: &task.RetryPolicy{MaxAttempts: 1}}
+			withBacklog(t, policy, 0, func(r *backlogRig) {
+				disconnect := r.trackConnections()
+				r.err = errors.New("the account is closed")
+				r.start()
+				r.put("a", 1, 1, withoutTime)
+				r.runsAfter(3*time.Second, 1)
+				r.db.SetMaxOpenConns(1)
+				held, err := r.db.Conn(r.t.Context()) // the worker waits for it, in order to count the start
+				r.check(err)
+				r.put("a", second, second, withoutTime)
+				wait(10 * time.Millisecond)
+				disconnect()
+				r.db.SetMaxOpenConns(0)
+				r.check(held.Close())
+				r.runsAfter(10*time.Second, 1)
+				r.wantStored(1)
+			})
+		})
+	}
+}
+
+// trackConnections returns a function that closes the connections to the broker that were opened since this call.
+func (r *backlogRig) trackConnections() (disconnect func()) {
+	dialer := r.dialer.(amqp.Dialer)
+	dial := dialer.NetDial
+	connections := make(chan net.Conn, 100)
+	dialer.NetDial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		connections <- c
+		return c, err
+	}
+	r.dialer = dialer
+	return func() {
 		for range len(connections) {
 			(<-connections).Close()
 		}
 		synctest.Wait()
-		r.db.SetMaxOpenConns(0)
-		r.check(held.Close())
-		r.runsAfter(10*time.Second, 1)
-		r.wantStored(1)
-	})
+	}
 }
 
 func TestBacklogOfDuplicatesWaitsQuietly(t *testing.T) {

@@ -144,7 +144,7 @@ func (s *Store) keepForSignal(ctx context.Context, r *row, sig *signal) error {
 // nothing after a replay, and no signal that has arrived since the record was read.
 func (s *Store) replaceRefused(ctx context.Context, r *row, sig *signal) error {
 	const unchanged = " WHERE job = $1 AND (SELECT version FROM magne_job WHERE id = $1) = $2 AND at <= $3"
-	const notRepeated = " AND (at < $3 OR value <> $5)" // the first copy may have run in the millisecond of the read
+	const notRepeated = " AND (at < $3 OR value <> $5)" // an earlier execution of this statement may have set at to $3
 	err := s.writeSingle(ctx, true, statement{
 		sql:  "UPDATE magne_step SET value = $5, at = {now}" + unchanged + notRepeated + " AND name = $4 AND value <> ''",
 		args: []any{r.key, r.version, r.now, StepKey{sig.name, StepSignal}.column(), sig.value},
