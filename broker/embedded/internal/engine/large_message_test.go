@@ -156,3 +156,23 @@ func TestCloseWritesASmallerMessageAlthoughALargerOneDoesNotFit(t *testing.T) {
 		})
 	}
 }
+
+func TestCloseWritesASmallMessageInItsOwnGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := simdisk.New()
+		disk.SetCapacity(90 << 10)
+		c := connect(t, open(t, engine.Options{Dir: "data", FS: quotaDisk{disk}, ReserveBytes: 16 << 10}))
+		c.declare("large", nil)
+		c.declare("small", nil)
+		c.publish("large", strings.Repeat("x", 2<<20))
+		<-time.After(20 * time.Second)
+		c.publish("small", strings.Repeat("x", 100<<10))
+		<-time.After(100 * time.Second)
+		disk.SetCapacity(1 << 20)
+		c.must(c.e.Close())
+		rebooted := connect(t, open(t, engine.Options{Dir: "data", FS: disk.AfterReboot()}))
+		if got := len(rebooted.drain("small")); got != 1 {
+			t.Errorf("got %d stored messages, want 1", got)
+		}
+	})
+}

@@ -53,6 +53,9 @@ func (s *Store) appendRecord(m *Record, refs []Ref, w Waiter, t *transfer) (Loc,
 	if len(m.Exchange) > maxName || len(m.Key) > maxName || n > maxRecord {
 		return Loc{}, fmt.Errorf("%w: %d bytes", ErrTooBig, n)
 	}
+	if t != nil {
+		t.bytes = int64(n)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := &s.next

@@ -19,7 +19,7 @@ type transfer struct {
 	unresolved int    // how many of to are in committer.unwritten
 
 	// These are for a message that could not be written.
-	bytes    int64 // the size of its record, or 0 if that is not known yet
+	bytes    int64 // the size of its record
 	failures int
 	retryAt  time.Time
 }

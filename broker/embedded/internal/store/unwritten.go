@@ -89,7 +89,7 @@ func (c *committer) keepUnwritten(p *pending) {
 		}
 		t := transfers[u.Refs[0]]
 		if t == nil {
-			t = &transfer{time: u.Time, to: slices.Clone(u.Refs)}
+			t = &transfer{time: u.Time, to: slices.Clone(u.Refs), bytes: int64(n)}
 		}
 		c.unwritten.add(t)
 		c.opts.OnUnwritten(u)
@@ -143,6 +143,9 @@ func (c *committer) unwrittenMoves(now time.Time) (moves []move) {
 	}
 	for size := int64(0); size < moveBytes && len(u.toWrite) > 0; u.toWrite = u.toWrite[1:] {
 		t := u.toWrite[0]
+		if size > 0 && size+t.bytes > moveBytes {
+			break // if a large message fails, the small ones in its group fail too
+		}
 		fits := func() bool { return size+t.bytes <= free && !now.Before(t.retryAt) }
 		var mv move
 		needed := t.unresolved > 0
