@@ -302,6 +302,23 @@ func TestBacklogStoresAJobThatIsRefusedWhileTheConnectionIsLost(t *testing.T) {
 	}
 }
 
+func TestAReturnedJobIsNotMistakenForAnIdenticalFinishedOne(t *testing.T) {
+	withoutTime := func(p *broker.Publication) { p.Timestamp = time.Time{} }
+	withBacklog(t, task.Policy{}, 20*time.Second, func(r *backlogRig) {
+		disconnect := r.trackConnections()
+		r.start(func(o *Options) { o.Pools[0].Store = false })
+		r.put("a", 1, 1, withoutTime)
+		r.runsAfter(21*time.Second, 1)
+		r.put("a", 1, 1, withoutTime)
+		r.runsAfter(time.Second, 2)
+		r.mu.Lock()
+		r.err = unconfirmedError{} // returns the job, because the connection is lost too
+		r.mu.Unlock()
+		disconnect()
+		r.runsAfter(time.Minute, 3)
+	})
+}
+
 // trackConnections returns a function that closes the connections to the broker that were opened since this call.
 func (r *backlogRig) trackConnections() (disconnect func()) {
 	dialer := r.dialer.(amqp.Dialer)

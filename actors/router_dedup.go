@@ -169,10 +169,11 @@ func (r *redeliveryCache) rememberUnsettled(x *run) {
 	}
 }
 
-// notRun records that the delivery of x was lost before its task ran.
+// notRun records that the message of x will be redelivered and has no result yet. The remembered ack of an
+// identical earlier message would otherwise delete it.
 func (r *redeliveryCache) notRun(x *run) {
 	if x.key.ID != "" {
-		r.memory.Forget(x.key)
+		r.memory.Forget(x.key, func() uint64 { return r.sum(x) })
 	}
 }
 

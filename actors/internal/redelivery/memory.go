@@ -198,8 +198,8 @@ func (m *Memory[R, C]) Recall(k Key, redelivered bool, sum func() uint64, now ti
 	switch {
 	case r == nil:
 		return found, false
-	case !redelivered:
-		m.Forget(k)
+	case !redelivered: // it was published after the finished one
+		m.dropIfSent(r)
 		return found, false
 	case r.gone(now):
 		m.drop(r)
@@ -215,12 +215,18 @@ func (m *Memory[R, C]) Recall(k Key, redelivered bool, sum func() uint64, now ti
 	return r.value, true
 }
 
-// Forget is called for a message with key k that has not run: either it was published after the
-// finished one, or its delivery was lost before it ran. Forget drops the stored result, because a
-// later redelivery of that message would be mistaken for the finished one. It keeps a result whose
-// ack was never sent: both messages will then be redelivered, so one runs and the other is settled.
-func (m *Memory[R, C]) Forget(k Key) {
-	if r := m.kept[k]; r != nil && !r.unsent {
+// Forget is called for a message that has no result and will be redelivered. It drops the stored result of an
+// identical message, because the redelivery would be mistaken for that one. It calls sum only if the key matches.
+func (m *Memory[R, C]) Forget(k Key, sum func() uint64) {
+	if r := m.kept[k]; r != nil && r.sum == sum() {
+		m.dropIfSent(r)
+	}
+}
+
+// dropIfSent keeps a result whose ack was never sent: both messages will then be redelivered, so one runs and the
+// other is settled.
+func (m *Memory[R, C]) dropIfSent(r *result[R]) {
+	if !r.unsent {
 		m.drop(r)
 	}
 }

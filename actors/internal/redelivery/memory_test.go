@@ -57,7 +57,9 @@ func TestMemory(t *testing.T) {
 			case "extend":
 				m.Extend(k)
 			case "unrun":
-				m.Forget(k)
+				m.Forget(k, func() uint64 { return sum })
+			case "unrun-other":
+				m.Forget(k, func() uint64 { return 2 })
 			case "consumer":
 				m.Arrived(from(w[1]), now)
 			case "size":
@@ -99,7 +101,7 @@ func TestMemoryProperties(t *testing.T) {
 				live = append(live, new(consumer))
 			},
 			"arrived": func(t *rapid.T) { m.Arrived(pick.Draw(t, "s"), now) },
-			"forget":  func(t *rapid.T) { m.Forget(id.Draw(t, "k")) },
+			"forget":  func(t *rapid.T) { m.Forget(id.Draw(t, "k"), sum) },
 			"wait":    func(t *rapid.T) { now = now.Add(time.Duration(rapid.IntRange(0, 300).Draw(t, "s")) * time.Second) },
 			"resize":  func(t *rapid.T) { m.Resize(rapid.IntRange(1, 6).Draw(t, "limit")) },
 			"fresh": func(t *rapid.T) {
