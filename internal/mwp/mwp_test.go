@@ -181,6 +181,7 @@ func frames() *rapid.Generator[mwp.Frame] {
 			f.Permanent, f.Body = rapid.Bool().Draw(t, "permanent"), body.Draw(t, "body")
 		case mwp.Retry:
 			f.Kind = text.Draw(t, "kind")
+			f.RateLimited = rapid.Bool().Draw(t, "rate_limited")
 			f.ID, f.After, f.Message = id.Draw(t, "id"), millis.Draw(t, "after"), text.Draw(t, "msg")
 		case mwp.Progress:
 			f.ID, f.Percent, f.Message = id.Draw(t, "id"), rapid.Float64().Draw(t, "pct"), text.Draw(t, "msg")
