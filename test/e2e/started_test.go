@@ -2,6 +2,8 @@ package e2e_test
 
 import (
 	"fmt"
+	"net"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -51,4 +53,48 @@ func TestStartedProbeFailsDuringAShutdown(t *testing.T) {
 	})
 	a.Signal(syscall.SIGTERM)
 	started(a, 503)
+}
+
+func TestAProgramThatCannotBeImportedIsNotStarted(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	for _, processes := range []int{1, 2} {
+		t.Run(fmt.Sprint("processes=", processes), func(t *testing.T) {
+			n := listenNotify(t)
+			p := newProject(t, sourceProgram{file: "tasks.py", text: "import not_installed\n" + pythonProgram}, n.env()...)
+			p.HTTP = instance.FreeAddress(t)
+			p.appendTo("magne.yaml", fmt.Sprintf("version: 1\nprocesses: %d\nmetrics: {listen: %q}\npools: {work: {program: 'tasks:worker'}}\n", processes, p.HTTP))
+			p.Process = instance.Spawn(t, p.Dir, p.env, nil, "run")
+			testenv.Eventually(t, "the pool is parked, and the job store's pool consumes", func() (bool, any) {
+				p.Running()
+				log := p.Stderr.String()
+				return strings.Count(log, `"msg":"consuming","pool":"magne.v1.jobs"`) >= processes && strings.Count(log, `"kind":"pool_stopped"`) >= processes, log
+			})
+			if code, body := p.Get("/startedz"); code != 503 {
+				t.Errorf("/startedz: got %d %s, want 503", code, body)
+			}
+			n.flush()
+			if slices.Contains(n.told, "READY=1") {
+				t.Errorf("got %q, want no READY=1", n.told)
+			}
+
+			p.appendTo("not_installed.py", "")
+			started(p.App, 200)
+			n.until("READY=1")
+			p.Stop()
+		})
+	}
+}
+
+// flush reads all that the instance has sent so far.
+func (n *notified) flush() {
+	n.t.Helper()
+	const last = "LAST=1"
+	conn, err := net.Dial("unixgram", n.path)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer conn.Close()
+	go conn.Write([]byte(last)) //nolint:errcheck // it blocks while the socket is full, and until reports a failure
+	n.until(last)
 }

@@ -342,6 +342,21 @@ def a_wrong_configuration_is_reported_and_not_restarted(g: Guest) -> None:
 
 
 @step
+def a_program_that_cannot_be_imported_keeps_the_service_starting(g: Guest) -> None:
+    program = "/srv/shop/current/broken.py"
+    g.run(f"systemctl revert magne-actors; install -m 644 <(echo 'import not_installed') {program}")
+    override(g, "[Service]\nEnvironment=PATH=/srv/shop/current/.venv/bin:/usr/bin")
+    configure(g, "pools: {work: {program: 'broken:worker', process: {cwd: /srv/shop/current}}}")
+    g.run("systemctl stop magne-actors; systemctl start --no-block magne-actors")
+    wait_until(g, "systemctl show --property StatusText magne-actors | grep 'parked: work'")
+    expect_text(journal(g), "not_installed")
+    expect("the service", show(g, "ActiveState"), "activating")
+    g.run(f"cp /srv/shop/current/tasks.py {program}")
+    wait_until(g, "systemctl is-active magne-actors")  # the pool retries by itself
+    expect_own_cgroup(describe(g, "work"))
+
+
+@step
 def purging_the_package_stops_the_service_and_keeps_its_data(g: Guest) -> None:
     g.run("dpkg --purge magne-actors")
     expect("the service", show(g, "ActiveState"), "inactive")

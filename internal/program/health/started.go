@@ -9,12 +9,14 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Started reports whether an instance has finished starting: its supervision tree is up, it is
 // connected to the broker, and every pool is consuming, paused by an operator, parked or failed. At
-// least one pool must be consuming or paused.
+// least one pool must be consuming or paused. The job store's pool runs none of the user's tasks, so it
+// counts only if there is no other.
 func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 	nodes := index(root)
 	if len(aboutTree(root, nodes)) > 0 {
@@ -26,7 +28,9 @@ func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 		router := nodes["router:"+s.Pool]
 		switch {
 		case s.Consuming, s.Suspended:
-			well++
+			if s.Pool != store.Queue || len(pools) == 1 {
+				well++
+			}
 		case s.Parked, router != nil && router.State == treenode.Failed:
 		default:
 			return false

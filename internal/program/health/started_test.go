@@ -5,6 +5,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/program/health"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -20,6 +21,7 @@ func TestStartedAndSummary(t *testing.T) {
 	}
 	consuming := actors.PoolStats{Pool: "mail", Consuming: true, InFlight: 3}
 	parked := actors.PoolStats{Pool: "resize", Parked: true, InFlight: 1}
+	requests := actors.PoolStats{Pool: store.Queue, Consuming: true}
 	for _, tt := range []struct {
 		name    string
 		tree    *supervisor.Node
@@ -34,6 +36,9 @@ func TestStartedAndSummary(t *testing.T) {
 		{"suspended", tree("connected", "suspended"), []actors.PoolStats{{Pool: "mail", Suspended: true}}, true, "2/3 ready, 0 in flight"},
 		{"one of two", tree("connected", "consuming"), []actors.PoolStats{consuming, {Pool: "late"}}, false, "2/3 ready, 3 in flight"},
 		{"one, and the other is given up", tree("connected", "consuming"), []actors.PoolStats{consuming, parked}, true, "2/3 ready, 4 in flight, parked: resize"},
+		{"one, and the job store's", tree("connected", "consuming"), []actors.PoolStats{consuming, requests}, true, "2/3 ready, 3 in flight"},
+		{"only the job store's consumes", tree("connected", "consuming"), []actors.PoolStats{parked, requests}, false, "2/3 ready, 1 in flight, parked: resize"},
+		{"only the job store's exists", tree("connected", "consuming"), []actors.PoolStats{requests}, true, "2/3 ready, 0 in flight"},
 		{"all have failed", tree("connected", "failed"), []actors.PoolStats{{Pool: "mail"}}, false, "2/3 ready, 0 in flight"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
