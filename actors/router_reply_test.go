@@ -88,7 +88,7 @@ func TestAnswers(t *testing.T) {
 		if diff := cmp.Diff(map[string]string{
 			"c-nothing": `{"id":"nothing","state":"done"}`,
 			"c-text":    `{"id":"text","state":"done","result":"\u003cyes\u003e"}`,
-			"c-large":   `{"id":"large","state":"done","error":{"kind":"result","message":"the result has 101 bytes, the pool's max_body is 100"}}`,
+			"c-large":   `{"id":"large","state":"done","error":{"kind":"result","message":"the result has 101 bytes, the pool's max_body is 100: raise that limit, or save the data elsewhere and return a reference"}}`,
 			"c-third":   `{"id":"third","state":"done","result":3}`,
 			"c-fails":   `{"id":"fails","state":"failed","error":{"kind":"bad","message":"no good","reason":"max_attempts"}}`,
 			"c-useless": `{"id":"useless","state":"failed","error":{"kind":"error","message":"no use","reason":"discarded"}}`,

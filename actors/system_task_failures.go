@@ -26,6 +26,7 @@ type taskHistory struct {
 	successes   int64
 	recoveries  int64     // successes that followed the failure of a new job
 	lastSuccess time.Time // the latest start of a successful attempt
+	losses      taskLosses
 }
 
 // taskFailures describes the failed attempts of a task since its last success.

@@ -151,7 +151,7 @@ func (s *TaskStats) add(a *endedAttempt) {
 	sum.Seconds += max(a.took, 0).Seconds()
 }
 
-// taskHistories holds the history of each task of a pool. The router writes it, and any goroutine may read it.
+// taskHistories holds the history of each task of a pool. Any goroutine may use it.
 type taskHistories struct {
 	// Mutex: it is held only to update or copy the figures, which does not block.
 	mu         sync.Mutex
@@ -221,6 +221,7 @@ func (t *taskHistories) fill(s *PoolStats, now time.Time) {
 	slices.SortFunc(s.FailingTasks, func(a, b FailingTask) int {
 		return cmp.Or(a.First.Compare(b.First), strings.Compare(a.Name, b.Name))
 	})
+	s.DroppedResults = t.droppedResults()
 	if h := t.lastFailed; h != nil && h.failures != nil {
 		s.Outcomes.TaskFailingSince = h.failures.First
 	}

@@ -12,6 +12,7 @@ const TaskDone = "task done"
 // logDone logs a finished task. It runs on the task's goroutine after the router has been notified,
 // so that a blocked terminal delays neither the router nor the ack.
 func (w *worker) logDone(x *run, v *disposition) {
+	w.pool.reportMissingResult(x, v)
 	switch log := w.pool.log; {
 	case v.action != ackIt:
 	case v.reason == reasonExpired:

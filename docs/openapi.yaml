@@ -421,6 +421,7 @@ components:
         predictable: {type: boolean, description: The backlog is worked off in order and at a steady rate.}
         crashes: {type: integer, description: Worker crashes since the pool started.}
         last_crash: {type: string, description: How the last worker that crashed ended.}
+        dropped_results: {type: object, additionalProperties: {type: integer}, description: "Jobs that are done and whose result was dropped since the pool started, by the name of their task."}
         per_minute: {type: number, description: How fast tasks have finished in the last minute.}
         usual_ns: {type: integer, description: The mean time of a task.}
         last_finished: {type: string, format: date-time, description: Up to 10 s late.}

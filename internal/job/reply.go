@@ -61,7 +61,8 @@ func ReadReply(body []byte) (*Reply, error) {
 // valid JSON becomes a JSON string, without the trailing newline that shell commands print.
 func Result(raw []byte, limit int) (json.RawMessage, error) {
 	if len(raw) > limit {
-		return nil, fmt.Errorf("the result has %d bytes, the pool's max_body is %d", len(raw), limit)
+		return nil, fmt.Errorf("the result has %d bytes, the pool's max_body is %d: "+
+			"raise that limit, or save the data elsewhere and return a reference", len(raw), limit)
 	}
 	switch {
 	case len(raw) == 0:

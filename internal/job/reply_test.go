@@ -37,7 +37,7 @@ func TestResult(t *testing.T) {
 	for raw, want := range map[string]string{
 		"": "", "null": "null", "42\n": "42\n", `{"a":1}`: `{"a":1}`, "hello\n": `"hello"`, "a \"b\"\n\n": `"a \"b\"\n"`,
 		"\xff":                 "the result is not UTF-8",
-		strings.Repeat("1", 9): "the result has 9 bytes, the pool's max_body is 8",
+		strings.Repeat("1", 9): "the result has 9 bytes, the pool's max_body is 8: raise that limit, or save the data elsewhere and return a reference",
 	} {
 		got, err := job.Result([]byte(raw), 8)
 		if err != nil {

@@ -59,7 +59,7 @@ func (l *link) reply(f *mwp.Frame) {
 		f.Body = nil
 		f.Message = ""
 		if f.Type == mwp.OK {
-			f.Message = clip.Text(err.Error(), maxText)
+			f.Message = clip.Text(err.Error(), maxText) + ": raise the pool's max_body, or return a reference to the data"
 		}
 		_ = l.send(f) // server.loop notices a write error through broken
 	}

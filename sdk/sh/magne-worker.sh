@@ -249,7 +249,7 @@ magne_ok() {
     if [ "$magne_len" -eq 0 ]; then
         magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID}"
     elif [ "$magne_len" -gt "${magne_max_body:-$magne_len}" ]; then
-        magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID,\"msg\":\"the result has $magne_len bytes, which is more than the pool's max_body\"}"
+        magne_send "{\"t\":\"ok\",\"id\":$MAGNE_TASK_ID,\"msg\":\"the result has $magne_len bytes, and a worker can send $magne_max_body: raise the pool's max_body, or return a reference to the data\"}"
     else
         printf '{"t":"ok","id":%d,"len":%d}\n' "$MAGNE_TASK_ID" "$magne_len" >&4
         cat "$magne_dir/result" >&4

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -24,6 +25,7 @@ const defaultMaxResult = 64 << 10
 type limitedReturner interface {
 	ResultLimit() (size int, setting string)
 	NoResult(reason string)
+	DropResult(reason string)
 }
 
 // readResult reads a 2xx response to its end, because a server may stop working when its client
@@ -41,20 +43,23 @@ func readResult(ctx context.Context, resp *http.Response) error {
 		limit, setting = pool.ResultLimit()
 	}
 	content, err := readStart(resp.Body, limit)
-	if err == nil {
-		_, err = io.Copy(io.Discard, resp.Body)
-	}
 	if err != nil {
 		return err
 	}
+	rest, err := io.Copy(io.Discard, resp.Body)
+	if err != nil {
+		return err
+	}
+	size := strconv.FormatInt(int64(len(content))+rest, 10)
 	if len(content) <= limit && strings.EqualFold(resp.Header.Get("Content-Encoding"), "gzip") {
 		content = gunzip(content, limit)
+		size = "more than " + strconv.Itoa(limit) // the rest is not decompressed
 	}
 	switch {
 	case len(content) <= limit && utf8.Valid(content) && json.Valid(content):
 		to.Return(bytes.TrimSpace(content), nil)
 	case inPool && len(content) > limit:
-		pool.NoResult(fmt.Sprintf("the HTTP response has more than %d bytes: raise %s, or respond with a reference to the data", limit, setting))
+		pool.DropResult(fmt.Sprintf("the HTTP response has %s bytes, and %s is %d: raise that limit, or respond with a reference to the data", size, setting, limit))
 	case inPool:
 		pool.NoResult("the HTTP response is not JSON: let the endpoint respond with JSON in UTF-8")
 	}

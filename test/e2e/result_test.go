@@ -40,7 +40,12 @@ func TestLargeHTTPResponsesSucceed(t *testing.T) {
 			})
 			testenv.Eventually(t, "the next step has the result", func() (bool, any) { return len(e.Seen(want)) == 1, size })
 		}
+		testenv.Eventually(t, "status counts the two large responses", func() (bool, any) {
+			status := a.Look(0, "status")
+			return strings.Contains(status, "Dropped results: 2 of hook."), status
+		})
 		a.Stop()
+		instance.Contains(t, a.Stderr.String(), fmt.Sprintf("the HTTP response has %d bytes", limit+1))
 		if n := strings.Count(a.Stderr.String(), "the job's result is null"); n != 1 {
 			t.Errorf("%s: got %d warnings, want one for the chain that has lost its result", settings, n)
 		}

@@ -76,6 +76,8 @@ type PoolWork struct {
 	Crashes   int64  `json:"crashes,omitempty"`    // worker crashes since the pool started
 	LastCrash string `json:"last_crash,omitempty"` // how the last crashed worker exited
 
+	DroppedResults DroppedResults `json:"dropped_results,omitempty"` // since the pool started; not a warning
+
 	PerMinute    float64       `json:"per_minute"`            // recent rate of finished tasks
 	Predictable  bool          `json:"predictable,omitempty"` // the backlog is worked off in order and at a steady PerMinute
 	Usual        time.Duration `json:"usual_ns,omitempty"`    // the mean time of a task

@@ -114,6 +114,7 @@ func addFailures(sum, p *control.PoolWork) {
 	sum.FailedInARow += p.FailedInARow
 	sum.Overdue += p.Overdue
 	sum.Crashes += p.Crashes
+	sum.DroppedResults = sum.DroppedResults.Plus(p.DroppedResults)
 	sum.NextRetry = earlier(sum.NextRetry, p.NextRetry)
 	sum.FailingSince = earlier(sum.FailingSince, p.FailingSince)
 	sum.LastError = cmp.Or(sum.LastError, p.LastError)

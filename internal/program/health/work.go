@@ -24,7 +24,7 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool}, Revokes: s.Revokes,
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
 		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry, Scheduled: s.Scheduled,
-		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather,
+		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather, DroppedResults: s.DroppedResults,
 		LastError: o.LastError, FailedInARow: o.FailedInARow, FailingSince: o.FailingSince, Crashes: o.Crashes, LastCrash: o.LastCrash,
 		PerMinute: h.perMinute(), Predictable: h.steady() && !s.Reorders, Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
 	}

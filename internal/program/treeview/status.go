@@ -94,6 +94,9 @@ func Status(s *control.Status, now time.Time, o Options) string {
 			if p.Advice != "" {
 				fmt.Fprintln(&b, "  Advice:", clean(p.Advice))
 			}
+			if len(p.DroppedResults) > 0 {
+				fmt.Fprintf(&b, "  Dropped results: %s. `magne-actors logs %s` says why.\n", clean(p.DroppedResults.Summary()), clean(display.ShellWord(p.Pool)))
+			}
 		}
 	}
 	for _, p := range s.Suspended {

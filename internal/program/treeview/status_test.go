@@ -42,3 +42,17 @@ func TestStatusDoesNotCountRequestsToTheJobStore(t *testing.T) {
 		t.Errorf("got %+v, want the sums over all pools for JSON", s)
 	}
 }
+
+func TestStatusCountsDroppedResultsAndStaysHealthy(t *testing.T) {
+	s := &control.Status{Health: control.Healthy, Pools: []control.PoolWork{
+		{Pool: "mail", Condition: control.Idle},
+		{Pool: "work", Condition: control.Idle, DroppedResults: control.DroppedResults{"a\x1b": 3, "embed": 1100}},
+	}}
+	got := Status(s, time.Time{}, Options{})
+	if !strings.Contains(got, "\n  Dropped results: 1,100 of embed, 3 of a") || strings.Count(got, "Dropped") != 1 {
+		t.Errorf("got:\n%s\nwant the counts of the pool work", got)
+	}
+	if !strings.Contains(got, "HEALTHY") || strings.Contains(got, "\x1b") {
+		t.Errorf("got %q, want a healthy instance and no control characters", got)
+	}
+}

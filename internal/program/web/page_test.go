@@ -259,6 +259,18 @@ func TestTheFirstPageHasOnlyTheFirstSentenceOfAdvice(t *testing.T) {
 	instance.Contains(t, text(p, "pool?name="+s.work.Pools[0].Pool), "Set pools.a.slots to 10. Then reload.")
 }
 
+func TestDroppedResultsAreCountedForEachTask(t *testing.T) {
+	s := newShop()
+	pool := &s.work.Pools[0]
+	pool.DroppedResults = control.DroppedResults{"<b>score": 3, "embed": 1100}
+	p := s.page(t)
+	instance.Contains(t, text(p, ""), "Dropped results: 1,100 of embed, 3 of <b>score.")
+	instance.Contains(t, text(p, "pool?name="+pool.Pool), "Dropped results on this instance: 1,100 of embed", "3 of <b>score")
+	if other := text(p, "pool?name="+s.work.Pools[1].Pool); strings.Contains(other, "Dropped results") {
+		t.Errorf("got dropped results for a pool that has none:\n%s", other)
+	}
+}
+
 // heldScan is a scan of dead letters that lasts until it is interrupted and then released.
 type heldScan struct {
 	Messages
