@@ -8,6 +8,8 @@ import enum
 import typing
 from typing import Any, Dict, Mapping, Optional
 
+from magne_worker import _is_numpy
+
 from ._decode import _UNIONS, Mismatch, _fields, decode
 
 _JSON = (type(None), bool, int, float, str, list, dict)
@@ -116,6 +118,9 @@ def _difference(sent: Any, got: Any, path: str, converts: bool, as_json: bool) -
 
     With converts, a JSON value may arrive as the annotated type. With as_json, any other value may arrive as JSON.
     """
+    if as_json:
+        sent = _comparable(sent)
+        got = _comparable(got)
     if isinstance(sent, _SEQUENCES) and isinstance(got, _SEQUENCES) and len(sent) == len(got):
         parts = [(a, b, f"{path}[{i}]", converts) for i, (a, b) in enumerate(zip(sent, got))]
     elif isinstance(sent, Mapping) and isinstance(got, Mapping):
@@ -139,6 +144,11 @@ def _difference(sent: Any, got: Any, path: str, converts: bool, as_json: bool) -
     else:
         return f"{path}: would arrive with another value; it is left out of the JSON, or a validator changes it again when it is decoded"
     return next(filter(None, (_difference(*part, as_json) for part in parts)), None)
+
+
+def _comparable(value: Any) -> Any:
+    """Convert a numpy array, because comparing it gives another array."""
+    return value.tolist() if _is_numpy(value) and value.ndim else value
 
 
 def _is_allowed_conversion(sent: Any, got: Any, converts: bool, as_json: bool) -> bool:

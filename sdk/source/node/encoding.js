@@ -18,7 +18,7 @@ function argument(value, index) {
     text = JSON.stringify(value, function (key, v) {
       const what = missing(this[key], v, Array.isArray(this))
       if (what) throw wrong(key ? `${key} is ${what}` : what)
-      return v
+      return asArray(v) // toJSON may have returned a typed array
     })
   } catch (/** @type {any} */ e) {
     throw e.message.startsWith('argument ') ? e : wrong(e.message)
@@ -58,20 +58,43 @@ function missing(original, v, inArray) {
   return ''
 }
 
-/** @param {any} result */
-function encode(result) {
-  if (result === undefined || result instanceof Uint8Array) return result
-  const text = JSON.stringify(result, (key, v) => {
+/** Converts a typed array, which JSON would turn into an object without a length. @param {any} v */
+function asArray(v) {
+  return util.types.isTypedArray(v) ? Array.from(/** @type {ArrayLike<unknown>} */ (v)) : v
+}
+
+/**
+ * Names the type of v if JSON loses its content, else returns ''.
+ * @param {any} holder @param {string} key @param {any} v holder[key] after toJSON
+ */
+function lostType(holder, key, v) {
+  if (v === null) return util.types.isDate(holder[key]) ? 'invalid Date' : ''
+  if (typeof v !== 'object' || util.types.isBoxedPrimitive(v)) return ''
+  const losesMessage = util.types.isNativeError(v) && !Object.keys(v).includes('message')
+  return losesMessage || missing(v, v, false) ? v.constructor?.name || 'object' : ''
+}
+
+/**
+ * Encodes a task's result. A part that JSON empties does not make it throw, because a caller may need only the other
+ * parts, or only the job's end.
+ * @param {any} result @param {(what: string) => void} [onLoss] is called for each such part
+ */
+function encode(result, onLoss) {
+  if (result === undefined || util.types.isUint8Array(result)) return result
+  const text = JSON.stringify(result, function (key, original) {
+    const v = asArray(original)
     if (util.types.isMap(v) || util.types.isSet(v)) {
       throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
     }
     if (typeof v === 'number' && !Number.isFinite(v)) {
       throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
     }
+    const type = lostType(this, key, v)
+    if (type) onLoss?.(key ? `the ${type} in ${key}` : `the ${type}`)
     return v
   })
   if (text === undefined) throw new TypeError(`a ${typeof result} is no JSON`)
   return Buffer.from(text)
 }
 
-module.exports = { argument, encode, missing }
+module.exports = { argument, asArray, encode, missing }

@@ -30,7 +30,7 @@ def _result_json(result: Any, decodes: bool) -> bytes:
     try:
         return _encode_result(result).encode()
     except TypeError:
-        return _encode_result(_plain(result, decodes)).encode()
+        return _encode_result(_plain(result, decodes, numpy=True)).encode()
 
 
 def _load_json(data: bytes, loads: Callable[..., Any] = json.loads, valid: bool = False) -> Any:
@@ -70,18 +70,18 @@ def _cut_long_strings(data: bytes, valid: bool) -> Tuple[str, Deque[str]]:
     return b"NaN".join([*rest, data[done:]]).decode() if strings else "", strings
 
 
-def _plain(value: Any, binary: bool) -> Any:
-    """Convert a value to JSON's types. binary allows bytes, which become Base64."""
+def _plain(value: Any, binary: bool, numpy: bool = False) -> Any:
+    """Convert a value to JSON's types. binary allows bytes, which become Base64, and numpy allows numpy's values."""
     if isinstance(value, enum.Enum):
-        return _plain(value.value, binary)
+        return _plain(value.value, binary, numpy)
     if value is None or isinstance(value, (str, int, float)):
         return value
     if isinstance(value, (list, tuple)):
-        return [_plain(item, binary) for item in value]
+        return [_plain(item, binary, numpy) for item in value]
     if isinstance(value, (set, frozenset)):
-        return sorted((_plain(item, binary) for item in value), key=repr)  # equal sets must give equal messages
+        return sorted((_plain(item, binary, numpy) for item in value), key=repr)  # equal sets must give equal messages
     if isinstance(value, Mapping):
-        return {_plain(key, binary): _plain(item, binary) for key, item in value.items()}
+        return {_plain(key, binary, numpy): _plain(item, binary, numpy) for key, item in value.items()}
     if isinstance(value, (datetime.date, datetime.time)):
         return value.isoformat()
     if isinstance(value, datetime.timedelta):
@@ -94,11 +94,16 @@ def _plain(value: Any, binary: bool) -> Any:
         # Importing these modules would slow down every worker's start.
         if isinstance(value, getattr(sys.modules.get(module), name, ())):
             return str(value)
+    if _is_numpy(value):
+        if not numpy:
+            raise TypeError(f"numpy's {type(value).__name__} would arrive as another type: convert it with tolist()")
+        return _plain_numpy(value, binary)
     if hasattr(type(value), "__pydantic_serializer__") or hasattr(type(value), "__get_pydantic_core_schema__"):
         return _plain_pydantic(value)
     if hasattr(type(value), "__dataclass_fields__"):
         return {
-            field.name: _plain(getattr(value, field.name), binary) for field in sys.modules["dataclasses"].fields(value)
+            field.name: _plain(getattr(value, field.name), binary, numpy)
+            for field in sys.modules["dataclasses"].fields(value)
         }
     advice = (
         "send the primary key of a Django model"
@@ -106,6 +111,22 @@ def _plain(value: Any, binary: bool) -> Any:
         else "convert it to a dict, a dataclass or a string"
     )
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable: {advice}")
+
+
+def _is_numpy(value: Any) -> bool:
+    """Whether value is an array or a scalar of numpy. Only a program that has imported numpy can have one."""
+    numpy = sys.modules.get("numpy")
+    return isinstance(value, (getattr(numpy, "ndarray", ()), getattr(numpy, "generic", ())))
+
+
+def _plain_numpy(value: Any, binary: bool) -> Any:
+    kind = value.dtype.kind
+    if kind == "O":
+        return _plain(value.tolist(), binary, numpy=True)
+    # tolist() turns some times into bare integers, leaves out the names of a record's fields, and keeps a longdouble.
+    if kind not in "biufUT" or value.dtype.char == "g":
+        raise TypeError(f"numpy's {value.dtype.name} is not JSON serializable: convert it with astype()")
+    return value.tolist()
 
 
 def _plain_pydantic(value: Any) -> Any:

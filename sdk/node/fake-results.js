@@ -1,0 +1,23 @@
+'use strict'
+// Converts the results of a fake's jobs, as a worker and an instance would.
+const util = require('node:util')
+const { internal } = require('./magne-worker')
+
+/** Returns what a task has returned as its caller receives it. A Buffer is not converted. @param {unknown} value */
+function asResult(value) {
+  if (value === undefined || Buffer.isBuffer(value)) return value
+  const text = Buffer.from(internal.encode(value) ?? '').toString()
+  try {
+    return JSON.parse(text)
+  } catch {
+    return text ? text.replace(/\n$/, '') : undefined // a Uint8Array that holds text
+  }
+}
+
+/** Like asResult for a value of `results`, which is never refused. @param {unknown} value */
+function asFixedResult(value) {
+  if (util.types.isUint8Array(value) && !Buffer.isBuffer(value)) return asResult(value)
+  return JSON.parse(JSON.stringify({ value }, (_, v) => internal.asArray(v))).value
+}
+
+module.exports = { asFixedResult, asResult }

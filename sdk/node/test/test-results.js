@@ -1,0 +1,95 @@
+'use strict'
+// What JSON would change in the values that leave a task.
+const assert = require('node:assert/strict')
+const test = require('node:test')
+const { Jobs, RESULT, Worker, current, job } = require('..')
+const { internal } = require('../magne-worker')
+
+/** Returns a result as it arrives, and the parts that encode reports as lost. @param {unknown} value */
+function encoded(value) {
+  /** @type {string[]} */
+  const lost = []
+  const text = new TextDecoder().decode(internal.encode(value, (what) => lost.push(what)))
+  return { text, lost }
+}
+
+class Point {
+  x = 1
+  norm = () => this.x
+}
+
+class Hidden {
+  #x = 1
+  get x() {
+    return this.#x
+  }
+}
+
+test('typed arrays become arrays, and other usable results stay as they are', () => {
+  for (const [value, text] of [
+    [new Float32Array([1, 0.5]), '[1,0.5]'],
+    [new Int16Array([1, 2, 3]).subarray(1), '[2,3]'],
+    [{ rows: [new Float64Array(0), new Uint8Array([7])] }, '{"rows":[[],[7]]}'],
+    [{ toJSON: () => new Uint8ClampedArray([1]) }, '[1]'],
+    [Buffer.from('{"a":1}'), '{"a":1}'],
+    [new TextEncoder().encode('text'), 'text'],
+    [{ b: Buffer.from([1]) }, '{"b":{"type":"Buffer","data":[1]}}'],
+    [[new Date(0), new URL('http://a/')], '["1970-01-01T00:00:00.000Z","http://a/"]'],
+    [new Point(), '{"x":1}'],
+    [[undefined, null, {}, Object.create(null), Object(1), { a: undefined }], '[null,null,{},{},1,{}]'],
+  ]) {
+    assert.deepEqual(encoded(value), { text, lost: [] })
+  }
+})
+
+test('a part that JSON empties is reported, and the rest arrives', () => {
+  for (const [value, text, type] of [
+    [new ArrayBuffer(2), '{}', 'ArrayBuffer'],
+    [new SharedArrayBuffer(2), '{}', 'SharedArrayBuffer'],
+    [new DataView(new ArrayBuffer(2)), '{}', 'DataView'],
+    [Object.assign(new RangeError('no'), { code: 1 }), '{"code":1}', 'RangeError'],
+    [/a/, '{}', 'RegExp'],
+    [Promise.resolve(1), '{}', 'Promise'],
+    [new Map([[1, 2]]).values(), '{}', '(Object|Iterator)'],
+    [new URLSearchParams('a=1'), '{}', 'URLSearchParams'],
+    [new Hidden(), '{}', 'Hidden'],
+    [new Date(NaN), 'null', 'invalid Date'],
+  ]) {
+    const nested = encoded({ id: 1, part: value })
+    assert.equal(nested.text, `{"id":1,"part":${text}}`)
+    assert.match(nested.lost.join(), new RegExp(`^the ${type} in part$`))
+    assert.match(encoded(value).lost.join(), new RegExp(`^the ${type}$`))
+  }
+})
+
+test('a typed array with a number that JSON lacks is refused', () => {
+  assert.throws(() => encoded(new Float32Array([NaN])), /NaN/)
+  assert.throws(() => encoded(new BigInt64Array(1)), /BigInt/)
+})
+
+test('the fake converts results as a worker does', async () => {
+  const worker = new Worker()
+  worker.task('embed', () => new Float32Array([1, 2, 3]))
+  worker.task('length', (vector) => vector.length)
+  worker.task('bytes', (text) => new TextEncoder().encode(text))
+  const jobs = Jobs.fake({ queue: 'q', worker })
+  assert.equal(await jobs.chain(job('embed'), job('length', RESULT)).call(), 3)
+  assert.deepEqual(await jobs.call('bytes', '[1]'), [1])
+  assert.equal(await jobs.call('bytes', 'text\n'), 'text')
+  jobs.results.embed = { vector: new Float32Array([4]) }
+  assert.deepEqual(await jobs.call('embed'), { vector: [4] })
+})
+
+test('arguments, signals and steps refuse binary data', async () => {
+  for (const value of [new Float32Array(1), new ArrayBuffer(1), new DataView(new ArrayBuffer(1))]) {
+    const worker = new Worker()
+    worker.task('child', () => current().send('child', { value }))
+    worker.task('step', () => current().step('model', () => ({ value })), { durable: true })
+    const jobs = Jobs.fake({ queue: 'q', worker })
+    const refusal = new RegExp(`value is a ${value.constructor.name}`)
+    await assert.rejects(jobs.call('child'), refusal)
+    await assert.rejects(jobs.call('step'), refusal)
+    await assert.rejects(jobs.signal('id', 'name', { value }), refusal)
+  }
+  assert.equal(internal.argument({ toJSON: () => new Float32Array([1]) }, 0), '[1]')
+})
