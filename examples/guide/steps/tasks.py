@@ -1,7 +1,7 @@
 import asyncio
 from datetime import timedelta
 
-from magne_actors import Jobs, StepFailed, WaitTimeout, Worker, current, job
+from magne_actors import Discard, Jobs, StepFailed, WaitTimeout, Worker, current, job
 
 jobs = Jobs(queue="work")
 worker = Worker(jobs=jobs)
@@ -44,15 +44,28 @@ def undo(order_id: int) -> None:
         refund(done["charge"])
 
 
+def render(width: int) -> bytes:
+    return bytes(width * width)
+
+
+def upload(key: str, image: bytes) -> None:
+    print("uploaded", len(image), "bytes as", key)
+
+
 @worker.task
 def resize(width: int) -> str:
-    return f"{width}.png"
+    key = f"{width}.png"
+    upload(key, render(width))
+    return key
 
 
 @worker.task(durable=True)
 def thumbnails(widths: list[int]) -> list[str]:
     t = current()
     members = t.gather("resize", [job(resize, w) for w in widths], timeout=3600)
+    for m in members:
+        if m.error or m.state != "done":
+            raise Discard(f"{m.id} is {m.state} and has no result: {m.error}")
     return [m.result for m in members if m.result]
 
 

@@ -1,5 +1,5 @@
 import { open } from 'node:fs/promises'
-import { StepFailed, WaitTimeout, Worker, current, job } from 'magne-actors'
+import { Discard, StepFailed, WaitTimeout, Worker, current, job } from 'magne-actors'
 import { z } from 'zod'
 
 const worker = new Worker()
@@ -36,7 +36,10 @@ worker.task(
       widths.map((w) => job('resize', w)),
       3600,
     )
-    return members.filter((m) => m.state === 'done').map((m) => m.result)
+    for (const m of members) {
+      if (m.error || m.state !== 'done') throw new Discard(`${m.id} is ${m.state} and has no result`)
+    }
+    return members.map((m) => m.result)
   },
   { durable: true },
 )

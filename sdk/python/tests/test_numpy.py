@@ -113,9 +113,10 @@ class OtherValues(unittest.TestCase):
                 current().step("model", np.ones, 2)
 
             fake = Jobs.fake("q", worker=worker)
-            for task in embed, "embed":
-                with self.assertRaisesRegex(TypeError, "tolist"):
-                    fake.send(task, {"v": np.ones(2)})
+            with self.assertRaisesRegex(TypeError, "tolist"):
+                fake.send(embed, {"v": np.ones(2)})
+            with self.assertRaisesRegex(TypeError, "tolist"):
+                fake.send("embed", {"v": np.ones(2)})
             with self.assertRaisesRegex(TypeError, "tolist"):
                 fake.signal("id", "scored", np.float32(1))
             with self.assertRaisesRegex(JobFailed, "tolist"):

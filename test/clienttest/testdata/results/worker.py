@@ -25,7 +25,7 @@ def unencodable() -> float:
 
 
 @worker.task(durable=True)
-def parent() -> List[str]:
+def parent() -> List[Any]:
     members = current().gather("texts", [job(text, 1), job(text, 70_000)], timeout=3600)
     return [m.error.kind if m.error else m.result for m in members]
 
