@@ -79,7 +79,7 @@ func TestTheURLFlagReplacesTheConfiguredQuery(t *testing.T) {
 
 func TestAPolicyThatCannotBeReadIsNotCalledMissing(t *testing.T) {
 	for state, want := range map[topology.State]string{topology.Unknown: "could not be checked", topology.Create: "was not set"} {
-		if got := (&plannedPolicy{State: state, Error: "refused"}).text(); !strings.Contains(got, want) {
+		if got := (&plannedPolicies{plannedPolicy: plannedPolicy{State: state, Error: "refused"}}).text(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

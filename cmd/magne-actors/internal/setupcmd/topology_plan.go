@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -59,14 +60,14 @@ func newTopologyApplyCmd(e *term.Env) *cobra.Command {
 		Short: "Create the missing exchanges, queues and bindings",
 		Long: "apply creates the exchanges, queues and bindings that are missing, and changes nothing that exists. When\n" +
 			"something differs or may not be created, it does nothing at all. It is safe to repeat. With the management\n" +
-			"API, it also sets the policy that `topology policy` prints.\n\n" +
+			"API, it also sets the policies that `topology policy` prints, if the broker needs them.\n\n" +
 			"Exit status: 0 everything exists, 1 something differs, may not be created or was refused, 2 usage or configuration,\n" +
 			"3 the broker cannot be reached, 75 the command did not finish in time.",
 		Example: "  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology apply --delays -o json",
 	}
 	f := addTopologyFlags(cmd)
 	f.addVerbose(cmd, "also print unchanged objects and every delay queue")
-	policy := cmd.Flags().Bool("policy", true, "set the policy for magne.v1.*; --policy=false leaves the broker's policies alone")
+	policy := cmd.Flags().Bool("policy", true, "set the policies for magne.v1.*; --policy=false leaves the broker's policies alone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withComparison(e, cmd, f, args, func(ctx context.Context, s *comparison) error { return s.apply(ctx, f.verbose, *policy) })
 	}
@@ -145,7 +146,7 @@ type planned struct {
 	Blocked   bool `json:"blocked"`            // whether apply refuses to run
 	Declared  *int `json:"declared,omitempty"` // the number of objects that apply declared
 
-	Policy *plannedPolicy `json:"policy,omitempty"` // only on RabbitMQ
+	Policy *plannedPolicies `json:"policy,omitempty"` // only on RabbitMQ
 }
 
 func (s *comparison) planned(ctx context.Context, withPolicy bool) *planned {
@@ -157,7 +158,10 @@ func (s *comparison) planned(ctx context.Context, withPolicy bool) *planned {
 	}
 	o.Product, o.Version = s.Admin.Product()
 	if withPolicy && o.Product == "RabbitMQ" {
-		o.Policy = planPolicy(ctx, s.Broker)
+		o.Policy = planPolicies(ctx, s.Broker)
+		if !dlq.KeepsDeliveryCounts(o.Product, o.Version) {
+			o.Policy.DeadLetters = nil
+		}
 	}
 	return o
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 )
@@ -20,10 +21,12 @@ import (
 func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "policy",
-		Short: "Print the RabbitMQ policy that protects the queues magne.v1.*",
+		Short: "Print the RabbitMQ policies that protect the queues magne.v1.*",
 		Long: "policy prints the command that sets one policy for the dead-letter queues, the delay queues and the other\n" +
 			"objects named magne.v1.*. It has a high priority, so a policy for all queues no longer applies to them.\n" +
-			"policy changes nothing. `topology apply` sets the policy if it has the management API.\n\n" +
+			"From RabbitMQ 4.3 on, the dead-letter queues need a second policy. Its command is printed as a comment,\n" +
+			"unless the management API reports such a version.\n" +
+			"policy changes nothing. `topology apply` sets the policies if it has the management API.\n\n" +
 			"Exit status: 0 ok, 2 usage or configuration.",
 		Example: "  magne-actors topology policy\n  magne-actors topology policy -o json",
 		Args:    connect.NoFile,
@@ -39,13 +42,19 @@ func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := planPolicy(cmd.Context(), q)
-		return e.Print(p, p.Command+"\n")
+		p := planPolicies(cmd.Context(), q)
+		return e.Print(p, p.commands(needsDeadLetterPolicy(cmd.Context(), q)))
 	}
 	return cmd
 }
 
-// plannedPolicy is the output of `topology policy -o json`, and a part of that of plan and apply.
+// plannedPolicies is the output of `topology policy -o json`, and a part of that of plan and apply.
+type plannedPolicies struct {
+	plannedPolicy
+	DeadLetters *plannedPolicy `json:"dead_letters,omitempty"` // plan and apply have it only from RabbitMQ 4.3 on
+}
+
+// plannedPolicy is a policy with its state on the broker.
 type plannedPolicy struct {
 	management.Policy
 	VHost   string         `json:"vhost"`
@@ -55,27 +64,73 @@ type plannedPolicy struct {
 	Error   string         `json:"error,omitempty"` // why the management API could not check or set it
 }
 
-// planPolicy compares the policy with those of the broker, if there is a management API.
-func planPolicy(ctx context.Context, q *connect.Broker) *plannedPolicy {
-	p := &plannedPolicy{VHost: q.Vhost(), State: topology.Unknown}
+// planPolicies compares the policies with those of the broker, if there is a management API.
+func planPolicies(ctx context.Context, q *connect.Broker) *plannedPolicies {
+	missing := plannedPolicy{VHost: q.Vhost(), State: topology.Unknown}
 	var existing []management.Policy
 	if q.ManagementURL() != "" {
 		api, vhost, err := q.API(ctx)
 		if err == nil {
 			existing, err = api.Policies(ctx, vhost)
 		}
-		p.State = topology.Create
+		missing.State = topology.Create
 		if err != nil {
-			p.State = topology.Unknown
-			p.Error = err.Error()
+			missing.State = topology.Unknown
+			missing.Error = err.Error()
 		}
 	}
-	p.Policy = topology.Policy(existing)
-	p.Command = topology.PolicyCommand(p.VHost, p.Policy)
-	if slices.ContainsFunc(existing, func(e management.Policy) bool { return e.Name == p.Name && e.Priority >= p.Priority }) {
-		p.State = topology.Same
+	plan := func(want management.Policy) plannedPolicy {
+		p := missing
+		p.Policy = want
+		p.Command = topology.PolicyCommand(p.VHost, want)
+		if slices.ContainsFunc(existing, func(e management.Policy) bool { return e.Name == p.Name && e.Priority >= p.Priority }) {
+			p.State = topology.Same
+		}
+		return p
 	}
-	return p
+	return &plannedPolicies{plan(topology.Policy(existing)), new(plan(topology.DeadLetterPolicy(existing)))}
+}
+
+// needsDeadLetterPolicy is false if the management API cannot tell the broker's version.
+func needsDeadLetterPolicy(ctx context.Context, q *connect.Broker) bool {
+	if q.ManagementURL() == "" {
+		return false
+	}
+	api, _, err := q.API(ctx)
+	if err != nil {
+		return false
+	}
+	overview, err := api.Overview(ctx)
+	return err == nil && dlq.KeepsDeliveryCounts("RabbitMQ", overview.Version)
+}
+
+// commands returns a shell script. It must also run on old brokers, which refuse the second policy.
+func (p *plannedPolicies) commands(needsBoth bool) string {
+	if needsBoth {
+		return p.Command + "\n" + p.DeadLetters.Command + "\n"
+	}
+	return p.Command + "\n# On RabbitMQ 4.3 and later, also set the policy for dead letters:\n# " + p.DeadLetters.Command + "\n"
+}
+
+// apply sets the policies that are missing. p may be nil.
+func (p *plannedPolicies) apply(ctx context.Context, q *connect.Broker) {
+	if p != nil {
+		p.plannedPolicy.apply(ctx, q)
+		p.DeadLetters.apply(ctx, q)
+	}
+}
+
+// text returns the lines about the policies for plan and apply. p may be nil.
+func (p *plannedPolicies) text() string {
+	if p == nil {
+		return ""
+	}
+	const (
+		general     = "keeps other policies from dropping dead letters and delayed jobs"
+		deadLetters = "keeps RabbitMQ 4.3 from dropping dead letters at a delivery limit"
+	)
+	return p.plannedPolicy.text(general, "magne.v1.*", "If the virtual host has policies, also set this one") +
+		p.DeadLetters.text(deadLetters, "the dead-letter queues", "Set this policy unless it exists")
 }
 
 // apply sets the policy if it is missing. A failure is not an error of the command, because a user with
@@ -94,14 +149,13 @@ func (p *plannedPolicy) apply(ctx context.Context, q *connect.Broker) {
 	p.Set = err == nil
 }
 
-// text returns the lines about the policy for plan and apply.
-func (p *plannedPolicy) text() string {
-	const purpose = "keeps other policies from dropping dead letters and delayed jobs"
+// text returns the lines about the policy for plan and apply. unchecked is the advice without a management API.
+func (p *plannedPolicy) text(purpose, queues, unchecked string) string {
 	switch {
 	case p == nil, p.State == topology.Same:
 		return ""
 	case p.Set:
-		return fmt.Sprintf("The policy %s was set. It %s, and replaces them for magne.v1.*.\n", p.Name, purpose)
+		return fmt.Sprintf("The policy %s was set. It %s, and replaces other policies for %s.\n", p.Name, purpose, queues)
 	case p.Error != "" && p.State == topology.Unknown:
 		return fmt.Sprintf("The policy that %s could not be checked (%s). If it is missing, set it:\n  %s\n", purpose, p.Error, p.Command)
 	case p.Error != "":
@@ -109,5 +163,5 @@ func (p *plannedPolicy) text() string {
 	case p.State == topology.Create:
 		return fmt.Sprintf("apply sets the policy %s, which %s.\n", p.Name, purpose)
 	}
-	return fmt.Sprintf("If the virtual host has policies, also set this one. It %s:\n  %s\n", purpose, p.Command)
+	return fmt.Sprintf("%s. It %s:\n  %s\n", unchecked, purpose, p.Command)
 }

@@ -2,7 +2,6 @@ package messages
 
 import (
 	"context"
-	"fmt"
 	"maps"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -17,7 +16,7 @@ import (
 // The broker then deletes it at its first return, such as when the reader is suspended or loses its connection.
 // Any scan replaces such a message with a copy that has no count, so a quick scan comes first.
 func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
-	if c.opts.InPlace || !keepsDeliveryCounts(c.admin.Product()) {
+	if c.opts.InPlace || !dlq.KeepsDeliveryCounts(c.admin.Product()) {
 		return nil
 	}
 	// The other fields of c select messages, and must not see them twice.
@@ -33,11 +32,4 @@ func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
 		return nil
 	}, nil)
 	return err
-}
-
-// keepsDeliveryCounts reports whether a broker is RabbitMQ 4.3 or later.
-func keepsDeliveryCounts(product, version string) bool {
-	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // a part that is not a number counts as 0
-	return product == "RabbitMQ" && (major > 4 || major == 4 && minor >= 3)
 }

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/display"
@@ -37,9 +38,15 @@ func Policy(others []management.Policy) management.Policy {
 
 // DeadLetterPolicy returns the policy that keeps RabbitMQ 4 from dropping dead letters at a delivery limit. It
 // takes the place of [Policy] for the dead-letter queues. The limit cannot be a part of that policy, which
-// would then no longer apply to classic queues.
+// would then no longer apply to classic queues. It keeps the keys that an administrator has added to that policy.
 func DeadLetterPolicy(others []management.Policy) management.Policy {
 	p := Policy(others)
+	for _, other := range others {
+		if other.Name == PolicyName {
+			maps.Copy(p.Definition, other.Definition)
+			p.Priority = max(p.Priority, other.Priority)
+		}
+	}
 	p.Name = deadLetterPolicyName
 	p.Pattern = `^magne\.v1\.dead\.`
 	p.ApplyTo = "quorum_queues"
