@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/brokerlimit"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 // replyOf returns the broker's reply in err. ok is false for errors that amqp091-go generates itself
@@ -114,13 +115,17 @@ func conflictHint(what operation, reply *amqp091.Error) string {
 	case !isConflict(reply):
 		return ""
 	}
+	if most := queuemode.ExistingPriorities(reply.Reason); most != "" {
+		return "; it exists with the priorities 0 to " + most + ", which cannot change: give the pool priorities: " + most +
+			" (Priorities in Go), and reload or restart the instance; jobs that need other priorities need a new queue"
+	}
 	setting := useExisting
 	if what.declares == anExchange { // the queue may not exist yet
 		setting = "declare: passive, run `magne-actors topology apply`"
 	}
 	advice := "; it exists with other arguments: to use it as it is, give the pool " + setting + ", and reload or restart the instance"
 	if changedByPriorities.MatchString(reply.Reason) {
-		advice += "; if you have added or changed priorities, undo that instead, and give the jobs that need them a new queue"
+		advice += "; if you have added or changed priorities, delete the queue once it is empty, or undo that and give the jobs that need them a new queue"
 	}
 	return advice
 }

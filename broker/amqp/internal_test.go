@@ -89,6 +89,8 @@ func TestAdviceDependsOnTheOperationAndNotOnItsWording(t *testing.T) {
 	missing := amqp091.Error{Code: amqp091.NotFound, Server: true}
 	invalid := amqp091.Error{Code: amqp091.PreconditionFailed, Server: true}
 	conflict := amqp091.Error{Code: amqp091.PreconditionFailed, Server: true, Reason: "inequivalent arg 'durable'"}
+	priorities := conflict
+	priorities.Reason = "inequivalent arg 'x-max-priority' for queue 'q' in vhost '/': received none but current is the value '5' of type 'signedint'"
 	for _, c := range []struct {
 		what  operation
 		reply amqp091.Error
@@ -101,6 +103,7 @@ func TestAdviceDependsOnTheOperationAndNotOnItsWording(t *testing.T) {
 		{newOperation(needsWriteAndRead, "bind %q to %q", "q", ownPrefix+"deliver"), missing, "; run `magne-actors topology apply`"},
 		{declaring(aQueue, "q"), invalid, "; correct the pool's queue_arguments"},
 		{declaring(aQueue, "q"), conflict, "give the pool declare: existing"},
+		{declaring(aQueue, "q"), priorities, "give the pool priorities: 5 "},
 		{declaring(anExchange, "x"), conflict, "give the pool declare: passive"},
 	} {
 		if got := classify(c.what, &c.reply).Error(); !strings.Contains(got, c.want) {

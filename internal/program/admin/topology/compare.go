@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/queuemode"
 )
 
 // State is the result of comparing a wanted object with the broker.
@@ -209,7 +210,7 @@ func existing(o Object, seen amqp.Seen, have *Object) Change {
 		c.State = Accepted
 	}
 	if c.State == Differs {
-		c.Do = remedy(&o)
+		c.Do = remedy(&o, queuemode.ExistingPriorities(c.Why))
 	}
 	return c
 }
@@ -259,9 +260,12 @@ func equal(a, b any) bool {
 }
 
 // remedy returns advice for a queue or exchange that exists with other arguments. Only the runtime's own
-// objects may be deleted, because any other may belong to another application.
-func remedy(o *Object) string {
+// objects may be deleted, because any other may belong to another application. priorities are those of the queue, if
+// they are the difference.
+func remedy(o *Object, priorities string) string {
 	switch {
+	case !strings.HasPrefix(o.Name, OwnPrefix) && priorities != "":
+		return fmt.Sprintf("the priorities of a queue cannot change: set priorities: %s in pools.%s", priorities, strings.Join(o.Pools, " and pools."))
 	case !strings.HasPrefix(o.Name, OwnPrefix) && o.Kind == KindQueue:
 		return "to use this queue as it is, set declare: existing in pools." + strings.Join(o.Pools, " and pools.")
 	case !strings.HasPrefix(o.Name, OwnPrefix):
