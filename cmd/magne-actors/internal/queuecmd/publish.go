@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,6 +29,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/queuemode"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
+	"github.com/magne-actors/magne-actors/internal/wildcard"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -171,8 +173,17 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		return targetFromFlags(f, at.Dialer, name)
 	}
 	pool, err := choosePool(file, f.queue, name)
-	if errors.Is(err, errSeveralPrograms) {
-		pool, err = choosePool(file, at.QueueOfTask(ctx, name), name)
+	isAmbiguous := errors.Is(err, errSeveralPrograms)
+	mayBeElsewhere := err == nil && f.queue == "" && pool.Process != nil && len(pool.SendTo) > 0
+	if isAmbiguous || mayBeElsewhere {
+		queue := at.QueueOfTask(ctx, name)
+		if isConsumedElsewhere(file, queue) {
+			q := broker.Queue{Name: queue, Durable: true, Declare: broker.DeclarePassive}
+			return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: codec.JSON{}, timeout: f.timeout}, nil
+		}
+		if isAmbiguous {
+			pool, err = choosePool(file, queue, name)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -187,6 +198,13 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		q.Priorities = math.MaxUint8
 	}
 	return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
+}
+
+// isConsumedElsewhere reports whether the configuration names a queue only in send_to.
+func isConsumedElsewhere(f *config.File, queue string) bool {
+	consumes := func(p config.Pool) bool { return p.Queue == queue }
+	sendsTo := func(p config.Pool) bool { return wildcard.Matches(p.SendTo, queue) }
+	return queue != "" && !slices.ContainsFunc(f.Pools, consumes) && slices.ContainsFunc(f.Pools, sendsTo)
 }
 
 // targetFromFlags is like targetOf, for a broker whose pools are unknown.
