@@ -3,6 +3,8 @@ package actors
 import (
 	"encoding/json"
 	"log/slog"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -84,6 +86,9 @@ func TestAScheduleWaitsOnlyBrieflyForAPoolThatIsStarting(t *testing.T) {
 			if got := offeredSweep(t, s.merge(pools)).Queue; got != want {
 				t.Errorf("got the queue %q, want %q", got, want)
 			}
+			if got := s.merge(pools).notes.Awaited; slices.Contains(got, "sweep") != (want == "") {
+				t.Errorf("with the queue %q: got the awaited schedules %q", want, got)
+			}
 			wait(scheduleWait)
 		}
 	})
@@ -101,6 +106,21 @@ func TestAScheduleLeavesAPoolThatIsBeingRemoved(t *testing.T) {
 				t.Errorf("with %s first: got the queue %q, want %q", pools[0].Name, got, want)
 			}
 		}
+	}
+}
+
+func TestTheQueueOfAScheduleIsLoggedWhenItChanges(t *testing.T) {
+	shop := shopProgram("fast", nil)
+	fast := programPool("fast", "shop", shop)
+	slow := programPool("slow", "shop", shop)
+	var s schedules
+	var log strings.Builder
+	for _, pools := range [][]*pool{{slow}, {slow}, {fast, slow}, {fast, slow}} {
+		s.logQueues(s.merge(pools), slog.New(slog.NewTextHandler(&log, nil)))
+	}
+	got := regexp.MustCompile(`schedule=.*`).FindAllString(log.String(), -1)
+	if diff := cmp.Diff([]string{"schedule=sweep queue=slow", "schedule=sweep queue=fast"}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 

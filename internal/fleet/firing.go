@@ -24,6 +24,7 @@ type progress struct {
 	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
 	UnknownTask string    `json:"unknown_task,omitempty"` // a sentence about the pool that lacks the task
 	Owner       owner     `json:"owner,omitzero"`
+	Awaited     bool      `json:"awaited,omitempty"` // no member offers it yet, but one has it in ScheduleNotes.Awaited
 }
 
 // missed returns the first dropped run, or the zero time. A legacy leader sends runs without
@@ -242,6 +243,10 @@ func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, t
 // trigger sends the task of a schedule now, in addition to its regular runs.
 func (f *firing) trigger(name string, answer func(result any, err error)) {
 	a := f.active[name]
+	if a == nil && f.state.Progress[name].Awaited {
+		answer(nil, fmt.Errorf("the schedule %q waits for the first worker of its queue: try again when that has started", name))
+		return
+	}
 	if a == nil {
 		answer(nil, missingError{"schedule", name})
 		return

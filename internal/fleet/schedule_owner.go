@@ -22,10 +22,13 @@ type ScheduleNotes struct {
 	AllSchedules bool `json:"all_schedules,omitempty"`
 	// Programs has, by queue, the ProgramID of each worker program that declares schedules.
 	Programs map[string]string `json:"programs,omitempty"`
+	// Awaited names the schedules that a worker has declared, and that wait for the first worker of their queue.
+	Awaited []string `json:"awaited,omitempty"`
 }
 
 func (n ScheduleNotes) equalNotes(other ScheduleNotes) bool {
-	return n.AllSchedules == other.AllSchedules && maps.Equal(n.UnknownTasks, other.UnknownTasks) && maps.Equal(n.Programs, other.Programs)
+	return n.AllSchedules == other.AllSchedules && maps.Equal(n.UnknownTasks, other.UnknownTasks) && maps.Equal(n.Programs, other.Programs) &&
+		slices.Equal(n.Awaited, other.Awaited)
 }
 
 // owner identifies the newest instance that has had a schedule.
@@ -59,12 +62,13 @@ func (f *firing) awaitsSchedules() bool {
 	})
 }
 
-// readNotes records who has a schedule, and whether one of them lacks its task.
+// readNotes records who has or awaits a schedule, and whether one of them lacks its task.
 func (f *firing) readNotes(key string) {
 	p := f.state.Progress[key]
 	name := nameOf(key)
 	def := f.state.Schedules[key].Def
 	p.UnknownTask = ""
+	p.Awaited = f.active[key] == nil && slices.ContainsFunc(f.hosts, func(h host) bool { return slices.Contains(h.Awaited, name) })
 	for _, h := range slices.Backward(f.hosts) {
 		if bytes.Equal(h.Schedules[name], def) {
 			p.Owner = h.owner
