@@ -77,7 +77,9 @@ test('the fake converts results as a worker does', async () => {
   assert.deepEqual(await jobs.call('bytes', '[1]'), [1])
   assert.equal(await jobs.call('bytes', 'text\n'), 'text')
   jobs.results.embed = { vector: new Float32Array([4]) }
-  assert.deepEqual(await jobs.call('embed'), { vector: [4] })
+  /** @type {import('..').Json<{vector: Float32Array}>} */
+  const typed = { vector: [4] } // tsc checks that the declared type is an array too
+  assert.deepEqual(await jobs.call('embed'), typed)
 })
 
 test('arguments, signals and steps refuse binary data', async () => {
