@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -69,6 +70,10 @@ func TestAProgramThatCannotBeImportedIsNotStarted(t *testing.T) {
 				p.Running()
 				log := p.Stderr.String()
 				return strings.Count(log, `"msg":"consuming","pool":"magne.v1.jobs"`) >= processes && strings.Count(log, `"kind":"pool_stopped"`) >= processes, log
+			})
+			testenv.Eventually(t, "each replica is up", func() (bool, any) {
+				tree := instance.CommandIn(t, p.Dir, p.env, nil, "tree").Stdout
+				return processes == 1 || len(regexp.MustCompile(`copy/\d +copy +up`).FindAllString(tree, -1)) == processes, tree
 			})
 			if code, body := p.Get("/startedz"); code != 503 {
 				t.Errorf("/startedz: got %d %s, want 503", code, body)

@@ -16,7 +16,7 @@ import (
 // Started reports whether an instance has finished starting: its supervision tree is up, it is
 // connected to the broker, and every pool is consuming, paused by an operator, parked or failed. At
 // least one pool must be consuming or paused. The job store's pool runs none of the user's tasks, so it
-// counts only if there is no other.
+// does not count.
 func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 	nodes := index(root)
 	if len(aboutTree(root, nodes)) > 0 {
@@ -28,7 +28,7 @@ func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 		router := nodes["router:"+s.Pool]
 		switch {
 		case s.Consuming, s.Suspended:
-			if s.Pool != store.Queue || len(pools) == 1 {
+			if s.Pool != store.Queue {
 				well++
 			}
 		case s.Parked, router != nil && router.State == treenode.Failed:

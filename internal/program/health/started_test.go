@@ -38,7 +38,6 @@ func TestStartedAndSummary(t *testing.T) {
 		{"one, and the other is given up", tree("connected", "consuming"), []actors.PoolStats{consuming, parked}, true, "2/3 ready, 4 in flight, parked: resize"},
 		{"one, and the job store's", tree("connected", "consuming"), []actors.PoolStats{consuming, requests}, true, "2/3 ready, 3 in flight"},
 		{"only the job store's consumes", tree("connected", "consuming"), []actors.PoolStats{parked, requests}, false, "2/3 ready, 1 in flight, parked: resize"},
-		{"only the job store's exists", tree("connected", "consuming"), []actors.PoolStats{requests}, true, "2/3 ready, 0 in flight"},
 		{"all have failed", tree("connected", "failed"), []actors.PoolStats{{Pool: "mail"}}, false, "2/3 ready, 0 in flight"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -236,6 +236,25 @@ func TestStarted(t *testing.T) {
 	}
 }
 
+func TestHasWorkingPool(t *testing.T) {
+	requests := &supervisor.Node{ID: "router:magne.v1.jobs@1", Kind: "router", State: "consuming"}
+	for _, c := range []struct {
+		state, heldBy string
+		want          bool
+	}{
+		{"consuming", "", true},
+		{"suspended", "fleet", true},
+		{"suspended", "parked", false},
+		{"failed", "", false},
+		{"starting", "", false},
+	} {
+		work := &supervisor.Node{ID: "router:work@1", Kind: "router", State: c.state, HeldBy: c.heldBy}
+		if got := multiproc.HasWorkingPool(&supervisor.Node{Children: []*supervisor.Node{work, requests}}); got != c.want {
+			t.Errorf("%s, held by %q: got %t, want %t", c.state, c.heldBy, got, c.want)
+		}
+	}
+}
+
 func TestIdenticalChangesOfReplicasAreListedOnce(t *testing.T) {
 	c := func(pool, text string) control.Change { return control.Change{Pool: pool, Action: "scale", Text: text} }
 	got := multiproc.Changes([][]control.Change{{c("a", "1"), c("", "x")}, nil, {c("a", "1"), c("a", "2"), c("b", "1")}})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -82,6 +83,18 @@ func Started(tree *supervisor.Node) bool {
 		}
 	})
 	return ok
+}
+
+// HasWorkingPool reports whether any of the user's pools in the merged tree consumes, or is paused but not parked.
+func HasWorkingPool(root *supervisor.Node) bool {
+	stopped := []string{treenode.Connecting, treenode.Starting, treenode.Down, treenode.Failed}
+	found := false
+	visit(root, func(n *supervisor.Node) {
+		if id, _ := control.CutReplica(n.ID); n.Kind == treenode.Router && id != "router:"+store.Queue {
+			found = found || !slices.Contains(stopped, n.State) && n.HeldBy != treenode.HeldByParking
+		}
+	})
+	return found
 }
 
 // Summary describes the merged tree in one line: "3/3 replicas, 24/24 workers ready, 7 in flight".

@@ -132,13 +132,14 @@ func (s *parent) serve(ctx context.Context, socket string, tcp control.TCP) (err
 	pages := func(ctx context.Context) map[int][]byte { return s.group.Metrics(ctx) }
 	figures := metrics.MergedHandler(s.collector, pages, s.log) //nolint:contextcheck // a scrape has a context of its own
 	s.source.Metrics = figures
+	started := func() bool { return s.group.Up() && multiproc.HasWorkingPool(s.group.Tree()) } //nolint:contextcheck // Tree has its own timeout
 	s.notify = sdnotify.New(sdnotify.Options{
-		Up: func() bool { return s.group.Up() }, Alive: s.alive, Ended: supervisor.ErrNotRunning, Logger: s.log,
+		Up: started, Alive: s.alive, Ended: supervisor.ErrNotRunning, Logger: s.log,
 		Status: func() string { return multiproc.Summary(s.group.Tree()) }, //nolint:contextcheck // Tree has its own timeout
 	})
 	s.start = &health.StartProbe{
 		Tree:    func() *supervisor.Node { return s.group.Tree() }, //nolint:contextcheck // Tree has its own timeout
-		Started: func() bool { return s.group.Up() },
+		Started: started,
 	}
 	s.serveControl(socket, tcp, after)
 	if address := s.config.Metrics.Listen; address != "" {
