@@ -10,10 +10,16 @@ func When(t *time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// Clock formats t in the time zone of now, and adds the date unless it is today.
+// halfYear is the distance above which a date without its year could be mistaken for a nearer one.
+const halfYear = 182 * 24 * time.Hour
+
+// Clock formats t in the time zone of now. It adds the date unless that is today, and the year if t is far away.
 func Clock(t, now time.Time) string {
 	if t = t.In(now.Location()); t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format("15:04")
+	}
+	if t.Sub(now).Abs() > halfYear {
+		return t.Format("15:04 on 2 Jan 2006")
 	}
 	return t.Format("15:04 on 2 Jan")
 }

@@ -17,7 +17,7 @@ func ParsePast(text string, now time.Time) (time.Time, bool) {
 }
 
 // ParseSince is like ParsePast, and also accepts the times that the views print: "18:10", "18:10:05" and
-// "18:10 on 2 Jan". They mean the latest such time up to now, in the time zone of now.
+// "18:10 on 2 Jan", with or without a year. They mean the latest such time up to now, in the time zone of now.
 func ParseSince(text string, now time.Time) (time.Time, bool) {
 	for _, layout := range []string{"15:04", time.TimeOnly} {
 		if t, err := time.Parse(layout, text); err == nil {
@@ -33,6 +33,9 @@ func ParseSince(text string, now time.Time) (time.Time, bool) {
 		if t.After(now) {
 			t = t.AddDate(-1, 0, 0)
 		}
+		return t, true
+	}
+	if t, err := time.ParseInLocation("15:04 on 2 Jan 2006", text, now.Location()); err == nil {
 		return t, true
 	}
 	return ParsePast(text, now)
