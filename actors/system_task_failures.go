@@ -27,6 +27,8 @@ type taskHistory struct {
 	recoveries  int64     // successes that followed the failure of a new job
 	lastSuccess time.Time // the latest start of a successful attempt
 	losses      taskLosses
+
+	missingLimitLogged time.Time // see noteMissingLimit
 }
 
 // taskFailures describes the failed attempts of a task since its last success.

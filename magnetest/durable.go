@@ -222,7 +222,7 @@ func (j *durableJob) failed(r task.StepRequest) (json.RawMessage, error) {
 	counts[r.Name]++
 	j.used.Delete(string(task.StepBegin) + " " + r.Name)
 	if retried && counts[r.Name] <= retries {
-		backoff := durable.Backoff{Delay: cmp.Or(r.Timeout, j.backoff(own, counts[r.Name])), Earlier: earlier, MaxAttempts: attempts, UnsentJobs: j.unsent > 0}
+		backoff := durable.Backoff{Delay: cmp.Or(r.Timeout, j.backoff(own, counts[r.Name])), Earlier: earlier, MaxAttempts: attempts, UnsentJobs: j.unsent > 0, RateLimited: a.RateLimited}
 		if !backoff.KeepsRun(hold) {
 			j.waited[durable.Operation(task.StepBegin, r.Name)] = j.run
 		}

@@ -20,6 +20,7 @@ type Backoff struct {
 	Earlier     int // the step's retries so far
 	MaxAttempts int
 	UnsentJobs  bool // the run has child jobs or members that its suspension would send
+	RateLimited bool // other jobs may extend the hold, and only a new run waits for its end
 }
 
 // KeepsRun reports whether the step waits inside its run.
@@ -28,5 +29,5 @@ func (b Backoff) KeepsRun(hold time.Duration) bool {
 	if b.UnsentJobs { // the step may need their work, so it keeps an attempt for afterwards
 		retries = min(1, b.MaxAttempts-2)
 	}
-	return b.Delay <= hold && b.Earlier < retries
+	return b.Delay <= hold && b.Earlier < retries && !b.RateLimited
 }

@@ -179,6 +179,23 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
+func TestOnlyA429IsRateLimitedAndOnlyWithTheOption(t *testing.T) {
+	for _, tt := range []struct {
+		code         int
+		option, want bool
+	}{{429, true, true}, {429, false, false}, {503, true, false}} {
+		url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "30")
+			w.WriteHeader(tt.code)
+		})
+		err := mustNew(t, httptask.Options{URL: url, RateLimited: tt.option}).Handle(t.Context(), &task.Message{Name: "a"})
+		o := task.OutcomeOf(err)
+		if o.Kind != task.KindRetry || o.After != 30*time.Second || o.RateLimited != tt.want || task.ErrorKind(err) != fmt.Sprint("http_", tt.code) {
+			t.Errorf("%+v: got %+v of the kind %s", tt, o, task.ErrorKind(err))
+		}
+	}
+}
+
 func TestRetryAfterDate(t *testing.T) {
 	at := time.Now().Add(time.Hour)
 	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {

@@ -21,6 +21,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == tracedWorkerArg {
 		os.Exit(runTracedWorker())
 	}
+	if len(os.Args) == 2 && os.Args[1] == limitedWorkerArg {
+		os.Exit(runLimitedWorker())
+	}
 	os.Exit(instance.Main(m))
 }
 

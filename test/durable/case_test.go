@@ -43,6 +43,7 @@ type op struct {
 	Hangs    int      `json:"hangs,omitempty"`    // how many attempts never end by themselves
 	Raises   bool     `json:"raises,omitempty"`   // try raises the error again after Catch
 	Fails    int      `json:"fails,omitempty"`    // how many attempts fail
+	Limited  bool     `json:"limited,omitempty"`  // they fail with RateLimited
 	Attempts int      `json:"attempts,omitempty"` // 0 means the default
 	Slow     bool     `json:"slow,omitempty"`     // its backoff is above retry.hold
 	Size     int      `json:"size,omitempty"`     // of the result

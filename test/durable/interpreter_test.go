@@ -124,7 +124,11 @@ func (r *goRun) step(ctx context.Context, o op, token string) error {
 		for o.Until != "" && r.count("/"+o.Until+"\n") == 0 && ctx.Err() == nil {
 			<-time.After(10 * time.Millisecond)
 		}
-		if attempt := r.count("attempt " + token + "\n"); attempt <= o.Fails || ctx.Err() != nil {
+		attempt := r.count("attempt " + token + "\n")
+		if attempt <= o.Fails && o.Limited {
+			return "", task.RateLimited(nil, 10*time.Millisecond)
+		}
+		if attempt <= o.Fails || ctx.Err() != nil {
 			return "", cmp.Or(ctx.Err(), fmt.Errorf("attempt %d", attempt))
 		}
 		log(r.Log, "effect", token)

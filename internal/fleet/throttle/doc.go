@@ -18,6 +18,8 @@
 // A [Holder] is an instance's side, with a [Gate] for each pool. It starts nothing once the leader
 // has been silent for 20 s, and the leader waits 25 s before it takes a silent member's permits.
 //
+// [Gate.Hold] stops the starts of one key in the whole fleet for a while.
+//
 // Nothing blocks. A Table belongs to one goroutine and has no clock of its own. A Holder and its
 // gates are safe for concurrent use, and are tested in a synctest bubble.
 package throttle

@@ -3,7 +3,7 @@
 const fs = require('node:fs')
 const { setTimeout: pause } = require('node:timers/promises')
 
-const { Discard, Jobs, StepFailed, WaitTimeout, Worker, current, job } = require(`${process.env.SDK}/node`)
+const { Discard, Jobs, RateLimited, StepFailed, WaitTimeout, Worker, current, job } = require(`${process.env.SDK}/node`)
 const worker = new Worker({ concurrency: 30 })
 const isFake = process.argv.length > 2
 const log = (path, ...words) => fs.appendFileSync(path, `${words.join(' ')}\n`)
@@ -23,7 +23,7 @@ worker.task(
       for (const op of ops) await operations[op.op](op, prefix + (op.id ?? op.name ?? ''), signal)
     }
     const operations = {
-      async step({ name, ms, until, fails, size, slow, attempts, timeout, hangs }, token, signal) {
+      async step({ name, ms, until, fails, limited, size, slow, attempts, timeout, hangs }, token, signal) {
         const before = [...trace]
         const backoff = slow ? (isFake ? 10 : 0.2) : 0.01
         calls[token] = trace.length
@@ -35,6 +35,7 @@ worker.task(
             if (ms) await pause(ms)
             while (until && !count(`/${until}\n`)) await pause(10)
             const attempt = count(`attempt ${token}\n`)
+            if (attempt <= fails && limited) throw new RateLimited('429', { after: '0.01' })
             if (attempt <= fails) throw new Error(`attempt ${attempt}`)
             log(c.log, 'effect', token, ...before)
             return token.padEnd(size)

@@ -9,7 +9,18 @@ import random
 import sys
 import time
 
-from magne_actors import Discard, JobFailed, Jobs, RetryPolicy, StepFailed, WaitTimeout, Worker, current, job
+from magne_actors import (
+    Discard,
+    JobFailed,
+    Jobs,
+    RateLimited,
+    RetryPolicy,
+    StepFailed,
+    WaitTimeout,
+    Worker,
+    current,
+    job,
+)
 
 worker = Worker(concurrency=30)
 IS_FAKE = len(sys.argv) > 1
@@ -62,7 +73,7 @@ class Run:
             await self.pause(0.01)
         attempt = self.count(f"attempt {token}\n")
         if attempt <= op.get("fails", 0):
-            raise ValueError(f"attempt {attempt}")
+            raise RateLimited("429", after="0.01") if op.get("limited") else ValueError(f"attempt {attempt}")
         log(self.case["log"], "effect", token, *trace)
         return token.ljust(op.get("size", 0))
 

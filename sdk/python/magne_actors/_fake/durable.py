@@ -307,7 +307,7 @@ class DurableJob:
                 policy["initial"] * policy["factor"] ** min(n - 1, 64), max(policy["max"], policy["initial"])
             )
             retries = min(1, policy["max_attempts"] - 2) if self.has_unsent_jobs else _RETRIES_IN_RUN
-            keeps_run = backoff <= _HOLD and earlier < retries
+            keeps_run = backoff <= _HOLD and earlier < retries and not attempt.get("rate_limited")
             self.begun[key] = self.waits[key] = OpenWait(
                 "retry", [name], self.timeline.now + backoff, -1, keeps_run, polled=True
             )
