@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,10 +17,11 @@ import (
 // backlogConfig is the part of the configuration that differs between workloads.
 type backlogConfig struct {
 	throttles, pool string // YAML
+	workers         int    // 2 by default
 	separateBroker  bool   // so that the instance's memory does not include the embedded broker's
 }
 
-// backlogFixture runs an instance with two Python workers. It keeps its first error, and runs no command after that.
+// backlogFixture runs an instance with Python workers. It keeps its first error, and runs no command after that.
 type backlogFixture struct {
 	*backlogOptions
 
@@ -93,12 +95,12 @@ throttles: {%s}
 pools:
   work:
     mode: process
-    workers: 2
+    workers: %d
     store: true
     retry: {max_attempts: 20, max: 4h, delay: durable}
     process: {command: [python3, %q], env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: "1"}}
     %s
-`, f.connections, c.throttles, filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, c.pool), 0o600))
+`, f.connections, c.throttles, cmp.Or(c.workers, 2), filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, c.pool), 0o600))
 }
 
 func (f *backlogFixture) stop() {
@@ -139,10 +141,13 @@ func (f *backlogFixture) send(ctx context.Context, jobs, keys int, takes time.Du
 }
 
 // callOther sends a job of the task without a limit, and returns the time until it starts.
-func (f *backlogFixture) callOther(ctx context.Context) time.Duration {
+func (f *backlogFixture) callOther(ctx context.Context) time.Duration { return f.call(ctx, "other") }
+
+// call sends a job with a new number as its last argument, and returns the time until the task has noted that number.
+func (f *backlogFixture) call(ctx context.Context, taskAndArgs ...string) time.Duration {
 	began := time.Now()
 	number := fmt.Sprint(began.UnixMicro())
-	f.fail(f.command(ctx, "", "publish", "other", number))
+	f.fail(f.command(ctx, "", slices.Concat([]string{"publish"}, taskAndArgs, []string{number})...))
 	var file os.FileInfo
 	started := f.await(ctx, func() bool {
 		var err error
@@ -168,8 +173,11 @@ func (f *backlogFixture) await(ctx context.Context, done func() bool) bool {
 	return true
 }
 
-func (f *backlogFixture) starts() int {
-	info, err := os.Stat(filepath.Join(f.dir, "starts"))
+func (f *backlogFixture) starts() int { return f.size("starts") }
+
+// size returns the size of a file to which the tasks append one byte for each event.
+func (f *backlogFixture) size(file string) int {
+	info, err := os.Stat(filepath.Join(f.dir, file))
 	if err != nil {
 		f.fail(err)
 		return 0

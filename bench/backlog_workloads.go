@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-const allBacklogRows = "slow,keys,unique,cost,raise,quota"
+const allBacklogRows = "slow,keys,unique,cost,raise,quota,refused"
 
 func backlogWorkloads() map[string]func(*backlogFixture, context.Context) []backlogRow {
 	return map[string]func(*backlogFixture, context.Context) []backlogRow{
 		"slow": (*backlogFixture).behindSlowJobs, "keys": (*backlogFixture).behindExhaustedKeys, "unique": (*backlogFixture).behindDuplicates,
 		"cost": (*backlogFixture).costOfWaiting, "raise": (*backlogFixture).raisedLimit, "quota": (*backlogFixture).manyKeys,
+		"refused": (*backlogFixture).behindRefusedKeys,
 	}
 }
 

@@ -3,10 +3,11 @@
 import os
 import time
 
-from magne_worker import Worker
+from magne_worker import RateLimited, Retry, Worker
 
 worker = Worker()
 starts = os.open("starts", os.O_WRONLY | os.O_APPEND)
+refusals = os.open("refusals", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 
 
 @worker.task
@@ -20,6 +21,22 @@ def job(key: int, seconds: float) -> None:
 def other(number: int) -> None:
     with open(f"other-{number}", "wb"):
         pass
+
+
+@worker.task
+def ask(key: object, reaction: str, number: int) -> None:
+    """Call an API that takes 50 ms. For a closed key, number is when the API opens, in Unix milliseconds."""
+    if key == "open":
+        other(number)
+        return
+    time.sleep(0.05)
+    retry_after = number / 1000 - time.time()
+    if retry_after > 0:
+        os.write(refusals, b".")
+        if reaction != "sleep":
+            raise {"Retry": Retry, "RateLimited": RateLimited}[reaction]("429", after=retry_after)
+        time.sleep(retry_after)
+    os.write(starts, b".")
 
 
 worker.run()
