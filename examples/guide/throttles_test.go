@@ -2,9 +2,13 @@ package guide_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/httptask"
 )
 
 func Example_throttles() {
@@ -29,4 +33,25 @@ func Example_throttles() {
 	// Output:
 	// found Main Street
 	// 7.csv
+}
+
+func Example_rateLimited() {
+	responses := make(chan http.Response, 2) // stands for an API that refuses the first call
+	responses <- http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"1"}}}
+	responses <- http.Response{StatusCode: http.StatusOK}
+
+	ask := magne.Func[string, int]{Name: "ask", MaxRunning: 2, Per: "arg:0"}
+	m, stop := start(magne.Options{}, ask.Do(func(context.Context, string) (int, error) {
+		response := <-responses
+		if response.StatusCode == http.StatusTooManyRequests {
+			return 0, task.RateLimited(errors.New("429"), httptask.RetryAfter(response.Header.Get("Retry-After")))
+		}
+		return response.StatusCode, nil
+	}))
+	defer stop()
+
+	status, err := ask.Call(context.Background(), m, "acme")
+	check(err)
+	fmt.Println(status)
+	// Output: 200
 }
