@@ -1,6 +1,7 @@
 package osproc
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,7 +11,7 @@ var (
 	// afterError matches what runtimes print after the message of a fatal error: the lines of a stack
 	// trace, and a closing line such as the version of Node.js.
 	afterError = regexp.MustCompile(`^(\s|}$|Node\.js v\d|exit status \d+$|Extension modules: |#\d+ \{main\}$|Did you mean\?  )`)
-	namesError = regexp.MustCompile(`^(Caused by: |Exception in thread |panic: |fatal error: |FATAL ERROR: |Fatal Python error: |[\w.$\\]*(Error|Exception)\b)|` +
+	namesError = regexp.MustCompile(`^(Caused by: |Exception in thread |panic: |fatal error: |FATAL ERROR: |[\w.$\\]*(Error|Exception)\b)|Fatal Python error: |` +
 		phpFatal.String() + "|" + phpChained + "|" + rubyError)
 	// phpFatal allows for the time, which PHP adds if error_log names a file such as /dev/stderr.
 	phpFatal = regexp.MustCompile(`^(\[[^]]+\] )?(PHP )?(Fatal|Parse) error: +(Uncaught |.* on line \d+\s*$)|^Could not open input file: `)
@@ -18,7 +19,9 @@ var (
 
 const (
 	phpChained = `^Next [\w\\]+: `
-	rubyError  = `^\S.*:\d+:(in .+': | syntax error)`
+	// pythonAbort begins a traceback of Python's faulthandler. The native code has printed its reason before.
+	pythonAbort = "Fatal Python error: Aborted"
+	rubyError   = `^\S.*:\d+:(in .+': | syntax error)`
 )
 
 // ErrorLine returns the line of a process's output that best explains its exit, or "" if all lines are
@@ -26,10 +29,13 @@ const (
 // that names an error.
 func ErrorLine(tail []Line) string {
 	last := ""
-	for _, l := range slices.Backward(tail) {
+	for i, l := range slices.Backward(tail) {
 		text := strings.TrimRight(l.Text, " \t\r")
-		switch {
+		text = text[strings.LastIndexByte(text, '\r')+1:] // as a terminal would show it
+		switch before, isAbort := strings.CutSuffix(text, pythonAbort); {
 		case text == "":
+		case isAbort:
+			return cmp.Or(before, ErrorLine(tail[:i]), text)
 		case namesError.MatchString(text), last == "" && !afterError.MatchString(text):
 			return text
 		case last == "":

@@ -152,28 +152,56 @@ func (s *sink) pendingDropped() int {
 // pump reads a stream line by line until EOF or an error. The expected error is the read deadline
 // that is set after the process has exited.
 func (s *sink) pump(stream Stream, r io.Reader) {
-	var line []byte
-	cut := 0
+	line := unfinishedLine{limit: s.log.MaxLine}
 	buf := make([]byte, 4<<10)
 	for {
 		n, err := r.Read(buf)
 		for rest := buf[:n]; len(rest) > 0; {
 			part, after, whole := bytes.Cut(rest, []byte("\n"))
 			rest = after
-			fits := min(len(part), s.log.MaxLine-len(line))
-			line = append(line, part[:fits]...)
-			cut = cut + len(part) - fits
+			line.write(part)
 			if whole {
-				s.add(stream, line, cut)
-				line = line[:0]
-				cut = 0
+				s.add(stream, line.text, line.cut())
+				line = unfinishedLine{limit: line.limit, text: line.text[:0]}
 			}
 		}
 		if err != nil {
 			break
 		}
 	}
-	if len(line)+cut > 0 {
-		s.add(stream, line, cut)
+	if line.length > 0 {
+		s.add(stream, line.text, line.cut())
 	}
 }
+
+// unfinishedLine collects a line of output. A progress bar rewrites its line after each carriage return, and would
+// fill it before an error could follow. So the text after a carriage return replaces the text after the previous one.
+type unfinishedLine struct {
+	limit    int
+	text     []byte // the first limit bytes
+	length   int
+	start    int  // the length up to and including the first carriage return; 0 if there is none
+	returned bool // the last byte was a carriage return
+}
+
+// write adds output that has no line feed.
+func (l *unfinishedLine) write(output []byte) {
+	for part := range bytes.SplitAfterSeq(output, []byte("\r")) {
+		if len(part) == 0 {
+			continue
+		}
+		if l.returned && part[0] != '\r' {
+			l.length = l.start
+			l.text = l.text[:min(l.start, l.limit)]
+		}
+		l.text = append(l.text, part[:min(len(part), l.limit-len(l.text))]...)
+		l.length += len(part)
+		l.returned = part[len(part)-1] == '\r'
+		if l.returned && l.start == 0 {
+			l.start = l.length
+		}
+	}
+}
+
+// cut returns how many bytes did not fit.
+func (l *unfinishedLine) cut() int { return l.length - len(l.text) }

@@ -2,6 +2,7 @@ package osproc
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -129,6 +130,24 @@ func TestSink(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"stderr xyz", "stdout over", "stdout over"}, tail); diff != "" {
 		t.Errorf("tail (-want +got):\n%s", diff)
+	}
+}
+
+func TestAProgressBarKeepsOnlyItsLastUpdate(t *testing.T) {
+	for output, want := range map[string]Line{
+		strings.Repeat("\r 10%", 100) + "\r 99%boom\n": {Text: "\r 99%boom"},
+		"1%\r2%\r3%\r\r\n":      {Text: "1%\r3%\r\r"},
+		"text\r\n":              {Text: "text\r"},
+		"error\rtext\n":         {Text: "error\rtext"},
+		"0123456789abc\r1%\r2%": {Text: "0123456789", Cut: 6},
+	} {
+		for _, r := range []io.Reader{strings.NewReader(output), iotest.OneByteReader(strings.NewReader(output))} {
+			s := newSink(Log{MaxLine: 10}, func() time.Time { return time.Time{} })
+			s.pump(Stdout, r)
+			if diff := cmp.Diff([]Line{want}, s.lines()); diff != "" {
+				t.Errorf("%q (-want +got):\n%s", output, diff)
+			}
+		}
 	}
 }
 

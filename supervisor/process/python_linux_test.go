@@ -17,6 +17,45 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+func TestACrashInNativeCodeHasAPythonTraceback(t *testing.T) {
+	testenv.Program(t, "python3")
+	const script = `
+import faulthandler, os, resource, signal, sys
+from magne_worker import Worker
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+exec(sys.argv[1])
+worker = Worker()
+@worker.task
+def native(name):
+    print("CUDA error: out of memory", file=sys.stderr, flush=True)
+    signal.raise_signal(getattr(signal, name))
+    os._exit(3)
+worker.run()
+`
+	for _, c := range []struct {
+		setup, signal, explanation string
+		hasTraceback               bool
+	}{
+		{"", "SIGSEGV", "Fatal Python error: Segmentation fault", true},
+		{"", "SIGABRT", "CUDA error", true},
+		{"faulthandler.enable(open(os.devnull, 'w'))", "SIGSEGV", "CUDA error", false},
+		{"signal.signal(signal.SIGSEGV, lambda *_: None)", "SIGSEGV", "exit status 3", false},
+	} {
+		env := []string{"PYTHONPATH=" + testenv.File(t, "sdk/python"), "PATH=" + os.Getenv("PATH")}
+		g := newRig(t, rigOptions{options: process.Options{Spec: process.Spec{Command: []string{"python3", "-Bc", script, c.setup}, Env: env}}})
+		g.ready()
+		if err := g.do("native", `"`+c.signal+`"`); err == nil {
+			t.Fatalf("%+v: the task has succeeded", c)
+		}
+		g.await("the crash report", func() bool { return len(g.node(0).Exits) > 0 })
+		n := g.node(0)
+		log := strings.Join(n.Exits[0].Log, "\n")
+		if strings.Contains(log, " in native") != c.hasTraceback || !strings.Contains(n.LastExit, c.explanation) {
+			t.Errorf("%+v: got %q with the output:\n%s", c, n.LastExit, log)
+		}
+	}
+}
+
 // A worker with the Python SDK, from end to end.
 func TestAPythonWorker(t *testing.T) {
 	testenv.Program(t, "python3")

@@ -92,6 +92,17 @@ def _console() -> None:
         # text that is not valid UTF-8, such as some file names, from failing a task.
         sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
     faulthandler.register(signal.SIGQUIT, all_threads=True, chain=False)  # dump_signal: QUIT
+    if not _handles_crashes():
+        faulthandler.enable(all_threads=False)  # other threads would push the cause out of the crash report
+
+
+def _handles_crashes() -> bool:
+    """Return whether the program has enabled faulthandler, or native code such as a JVM handles SIGSEGV."""
+    with contextlib.suppress(OSError), open("/proc/self/status", "rb") as status:
+        for line in status:
+            if line.startswith(b"SigCgt:"):
+                return bool(int(line.split()[1], 16) >> (signal.SIGSEGV - 1) & 1)
+    return faulthandler.is_enabled()
 
 
 def _mark(mark: str) -> None:
