@@ -68,7 +68,10 @@ func (c *child) run() {
 	read := make(chan struct{})
 	written := make(chan struct{})
 	guard.Go(func() { defer close(read); c.read(&osproc.PipeReader{File: p.Out}) }, func(err error) { c.in.notify(evClosed{c.key, err}) })
-	log := &pipeWriter{w: timedWriter{p.In, c.opts.WriteTimeout}}
+	log := new(pipeWriter)
+	log.w = timedWriter{p.In, c.opts.WriteTimeout, func(written int) bool {
+		return c.tasks.hasUpTo(log.lastRead(p.Unread() - int64(written)))
+	}}
 	guard.Go(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.notify(evBroken{key: c.key, err: err}) })
 	<-p.Done()
 	close(c.dead)
@@ -151,44 +154,6 @@ func (c *child) redactFrame(f *mwp.Frame) {
 	if f.Type == mwp.Error {
 		f.Body = []byte(c.redact.text(string(f.Body)))
 	}
-}
-
-// pipeWriter counts the bytes written to a process, and remembers the offset at which each recent
-// task frame ends.
-type pipeWriter struct {
-	w     io.Writer
-	bytes int64
-	tasks []sentTask
-}
-
-type sentTask struct {
-	id  uint64
-	end int64
-}
-
-func (s *pipeWriter) Write(data []byte) (int, error) {
-	n, err := s.w.Write(data)
-	s.bytes += int64(n)
-	return n, err
-}
-
-// record is called after a frame has been written to a buffer that now holds buffered bytes. It keeps
-// the offsets of the last most tasks, which is as many as the process can have open.
-func (s *pipeWriter) record(f *mwp.Frame, buffered, most int) {
-	if f.Type == mwp.Task {
-		s.tasks = append(s.tasks[max(0, len(s.tasks)+1-most):], sentTask{f.ID, s.bytes + int64(buffered)})
-	}
-}
-
-// firstUnread returns the id of the first task whose frame the process has not read completely, or 0
-// if there is none. The process cannot have started that task or any later one.
-func (s *pipeWriter) firstUnread(unread int64) uint64 {
-	for _, t := range s.tasks {
-		if t.end > s.bytes-unread {
-			return t.id
-		}
-	}
-	return 0
 }
 
 // write writes the queued frames until the process exits or stops reading.
@@ -284,17 +249,6 @@ func (w *frameWriter) write(o outgoing) bool {
 		c.signal(o.signal)
 	}
 	return true
-}
-
-// timedWriter limits the time of each write to a pipe.
-type timedWriter struct {
-	pipe    *os.File
-	timeout time.Duration
-}
-
-func (t timedWriter) Write(data []byte) (int, error) {
-	_ = t.pipe.SetWriteDeadline(time.Now().Add(t.timeout)) // cannot fail for an open pipe
-	return t.pipe.Write(data)
 }
 
 // report logs the exit of a process. If the exit makes the slot fail, the supervisor logs the error

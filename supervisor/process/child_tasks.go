@@ -61,3 +61,15 @@ func (o *openTasks) find(id uint64) *call {
 	defer o.mu.Unlock()
 	return o.byID[id]
 }
+
+// hasUpTo reports whether a task with at most the given frame id is open.
+func (o *openTasks) hasUpTo(id uint64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for open := range o.byID {
+		if open <= id {
+			return true
+		}
+	}
+	return false
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -219,6 +220,52 @@ func TestASlowReader(t *testing.T) {
 	if lost == nil || lost.Why != process.WhyHung {
 		t.Errorf("got %v, want a LostError with WhyHung", err)
 	}
+}
+
+// A task keeps its process from reading, as one that holds Python's GIL does, while further tasks fill the pipe.
+func TestAFullPipe(t *testing.T) {
+	large := `"` + strings.Repeat("x", 1<<20) + `"`
+	run := func(t *testing.T, o process.Options, first string, args ...string) (firstErr, largeErr error) {
+		t.Helper()
+		o.Concurrency = 3
+		o.WriteTimeout = 50 * time.Millisecond
+		g := newRig(t, rigOptions{options: o})
+		g.ready()
+		result := make(chan error, 1)
+		go func() { result <- g.do(first, args...) }()
+		g.await("the first task has been sent", func() bool { return g.slots[0].Running() == 1 || len(result) > 0 })
+		if first != "ok" {
+			g.await("the first task has been read", func() bool { return g.node(0).Progress != "" })
+		}
+		largeErr = g.do("ok", large)
+		return <-result, largeErr
+	}
+	why := func(err error) string {
+		if lost, ok := errors.AsType[*process.LostError](err); ok {
+			return lost.Why
+		}
+		return fmt.Sprint(err)
+	}
+	t.Run("a busy worker is spared", func(t *testing.T) {
+		o := options("several")
+		o.Watchdog = time.Hour
+		if first, large := run(t, o, "is busy"); first != nil || large != nil {
+			t.Errorf("got %v and %v, want both tasks to succeed", first, large)
+		}
+	})
+	t.Run("its timeout still applies", func(t *testing.T) {
+		o := options("several")
+		o.Timeout.Soft = 500 * time.Millisecond
+		o.PingInterval = 500 * time.Millisecond
+		if first, _ := run(t, o, "hangs"); why(first) != process.WhyHung {
+			t.Errorf("got %v, want a worker that is lost as hung", first)
+		}
+	})
+	t.Run("a worker that has read no task hangs", func(t *testing.T) {
+		if first, _ := run(t, options("deaf with several"), "ok"); why(first) != process.WhyHung {
+			t.Errorf("got %v, want a worker that is lost as hung", first)
+		}
+	})
 }
 
 // An idle worker that does not reply to pings is stopped.

@@ -54,7 +54,10 @@ func play(role string) error {
 	case "dies after hello":
 		w.say(hello)
 		os.Exit(3)
-	case "deaf": // it stops reading its pipe
+	case "deaf", "deaf with several": // it stops reading its pipe
+		if role != "deaf" {
+			hello.Concurrency = 3
+		}
 		w.say(hello)
 		select {}
 	case "early bye":
@@ -232,6 +235,14 @@ func faults() map[string]func(w *badWorker, ok mwp.Frame) {
 		"grows and grows": func(*badWorker, mwp.Frame) {
 			grow()
 			hang()
+		},
+		"is busy": func(w *badWorker, ok mwp.Frame) { // reads nothing until long after its pipe has filled
+			w.reportHang(ok.ID)
+			for n := 0; n < 32<<10; n, _ = unix.IoctlGetInt(mwp.FdIn, unix.TIOCINQ) {
+				<-time.After(10 * time.Millisecond)
+			}
+			<-time.After(time.Second)
+			w.say(ok)
 		},
 		"hangs": func(w *badWorker, ok mwp.Frame) {
 			signal.Ignore(syscall.SIGTERM)
