@@ -63,6 +63,8 @@ type Node struct {
 	Oneshot bool   `json:"oneshot,omitempty"` // the worker starts a new process for each job
 	Scaling bool   `json:"scaling,omitempty"` // the worker is being added or removed, which is healthy
 
+	StopsFirst bool `json:"stops_first,omitempty"` // the slot's process exits before its replacement starts
+
 	Queue      *Queue      `json:"queue,omitempty"`      // set for a router
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router
 	Quarantine *Quarantine `json:"quarantine,omitempty"` // set for a router or a worker process slot

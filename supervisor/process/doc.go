@@ -34,7 +34,8 @@
 //   - A task is written to a busy process only if it can be taken back from the pipe. Any other task
 //     waits in the slot.
 //   - At most one process of a slot gets new tasks. Its replacement may be starting, and older
-//     processes may be finishing their tasks.
+//     processes may be finishing their tasks. With Options.StopFirst, a slot has at most one process.
+//   - When Recycle or Replace succeeds, the process that gets new tasks was started after the call.
 //   - A misbehaving or unresponsive process cannot harm this program. A process that violates the
 //     protocol is killed with all its descendants.
 //   - At most 64 frames from a process, each with one body, are buffered. A process that sends more

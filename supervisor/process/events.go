@@ -173,11 +173,13 @@ type (
 		req *request
 		err error
 	}
-	effCurrent  struct{ key int } // this worker now gets the new tasks; 0 if none does
-	effReady    struct{}
-	effCapacity struct{ capacity Capacity }
-	effCommit   struct{ opts *Options } // keep these options for later incarnations of the actor
-	effQuit     struct{ err error }
+	effCurrent     struct{ key int } // this worker now gets the new tasks; 0 if none does
+	effReady       struct{}
+	effOutdate     struct{}            // the next process must load its program from disk, and not be forked from the old template
+	effNotStarting struct{ err error } // report that replacements fail, until the next effReady
+	effCapacity    struct{ capacity Capacity }
+	effCommit      struct{ opts *Options } // keep these options for later incarnations of the actor
+	effQuit        struct{ err error }
 )
 
 func (evStart) isEvent()            {}
@@ -215,33 +217,35 @@ func (e evSampled) worker() int      { return e.key }
 func (e evTree) worker() int         { return e.key }
 func (e evTakenBack) worker() int    { return e.key }
 
-func (effSpawn) isEffect()     {}
-func (effWelcome) isEffect()   {}
-func (effTask) isEffect()      {}
-func (effBegin) isEffect()     {}
-func (effRun) isEffect()       {}
-func (effCancel) isEffect()    {}
-func (effOverdue) isEffect()   {}
-func (effPing) isEffect()      {}
-func (effDrain) isEffect()     {}
-func (effStopping) isEffect()  {}
-func (effDump) isEffect()      {}
-func (effTerm) isEffect()      {}
-func (effKill) isEffect()      {}
-func (effSample) isEffect()    {}
-func (effTakeBack) isEffect()  {}
-func (effTree) isEffect()      {}
-func (effStep) isEffect()      {}
-func (effSettle) isEffect()    {}
-func (effLimit) isEffect()     {}
-func (effRequest) isEffect()   {}
-func (effProgress) isEffect()  {}
-func (effDied) isEffect()      {}
-func (effResult) isEffect()    {}
-func (effReply) isEffect()     {}
-func (effCurrent) isEffect()   {}
-func (effReady) isEffect()     {}
-func (effCapacity) isEffect()  {}
-func (effCommit) isEffect()    {}
-func (effQuit) isEffect()      {}
-func (effLateFrame) isEffect() {}
+func (effSpawn) isEffect()       {}
+func (effWelcome) isEffect()     {}
+func (effTask) isEffect()        {}
+func (effBegin) isEffect()       {}
+func (effRun) isEffect()         {}
+func (effCancel) isEffect()      {}
+func (effOverdue) isEffect()     {}
+func (effPing) isEffect()        {}
+func (effDrain) isEffect()       {}
+func (effStopping) isEffect()    {}
+func (effDump) isEffect()        {}
+func (effTerm) isEffect()        {}
+func (effKill) isEffect()        {}
+func (effSample) isEffect()      {}
+func (effTakeBack) isEffect()    {}
+func (effTree) isEffect()        {}
+func (effStep) isEffect()        {}
+func (effSettle) isEffect()      {}
+func (effLimit) isEffect()       {}
+func (effRequest) isEffect()     {}
+func (effProgress) isEffect()    {}
+func (effDied) isEffect()        {}
+func (effResult) isEffect()      {}
+func (effReply) isEffect()       {}
+func (effCurrent) isEffect()     {}
+func (effReady) isEffect()       {}
+func (effOutdate) isEffect()     {}
+func (effNotStarting) isEffect() {}
+func (effCapacity) isEffect()    {}
+func (effCommit) isEffect()      {}
+func (effQuit) isEffect()        {}
+func (effLateFrame) isEffect()   {}

@@ -28,6 +28,7 @@ type incarnation struct {
 	pending []event       // event queue of handle; a field so that its memory is reused
 	fatal   string        // description of the process exit that makes the slot fail
 	release func()        // releases the template of the last ready process, which is kept so that a replacement can be forked from it
+	latest  *osproc.Proc  // the last ready process, or nil
 	timer   *time.Timer
 	armed   time.Time // when timer fires; zero if it is not set
 }
@@ -79,6 +80,10 @@ func (in *incarnation) started() {
 	in.m = newMachine(in.slot.opts.Load(), rand.Float64)
 	in.m.enablePackets = func(key int) bool { return in.kids[key].enablePackets() }
 	in.m.waited = func(key int) time.Duration { return in.kids[key].waited() }
+	if turns := in.slot.turns; turns != nil {
+		turns.setUnable(in.slot, true)
+		in.m.takeTurn = func() error { return turns.take(in.slot) }
+	}
 	in.handle(evStart{})
 }
 
@@ -130,7 +135,10 @@ func (in *incarnation) act(e effect) event {
 	case effCurrent:
 		in.slot.current.Store(in.kids[e.key])
 	case effReady:
+		in.slot.startError.Store(nil)
 		supervisor.Ready(in.ctx)
+	case effNotStarting:
+		in.slot.startError.Store(&e.err)
 	case effCapacity:
 		in.slot.setCapacity(e.capacity)
 	case effCommit:
@@ -150,10 +158,13 @@ func (in *incarnation) actChild(e effect) {
 		e.adopt()
 	case effWelcome:
 		old := in.release
-		in.release = osproc.RetainTemplate(in.kids[e.key].proc.Load())
+		in.latest = in.kids[e.key].proc.Load()
+		in.release = osproc.RetainTemplate(in.latest)
 		old()
 		in.slot.ahead.Store(int64(e.ahead))
 		in.kids[e.key].welcome(e)
+	case effOutdate:
+		in.outdateTemplates()
 	case effCancel:
 		in.kids[e.key].sendCancel(e)
 	case effOverdue:
@@ -187,6 +198,18 @@ func (in *incarnation) actChild(e effect) {
 	case effProgress:
 		in.kids[e.key].progress.Store(new(*e.frame))
 		task.Progress(e.call.ctx, e.frame.Percent, e.frame.Message)
+	}
+}
+
+// outdateTemplates discards the templates that the slot's processes were forked from.
+func (in *incarnation) outdateTemplates() {
+	if in.latest != nil {
+		in.latest.Outdate()
+	}
+	for _, c := range in.kids {
+		if p := c.proc.Load(); p != nil {
+			p.Outdate()
+		}
 	}
 }
 
@@ -283,6 +306,8 @@ func (in *incarnation) stopping() {
 		c.abandon()
 	}
 	s.setCapacity(Capacity{})
+	s.turns.setUnable(s, false)
+	s.startError.Store(nil)
 	for _, c := range in.m.calls() {
 		in.finishCall(effResult{call: c, err: &LostError{Why: WhyExit, Err: errActorFailed}})
 	}
@@ -290,12 +315,7 @@ func (in *incarnation) stopping() {
 		c.end(ErrNotStarted)
 	}
 	s.running.Store(0) // a panic may have skipped the effects that decrement it
-	if r := in.m.replace; r != nil {
-		for _, req := range r.requests {
-			req.done <- errEnding
-		}
-	}
-	close(in.gone)
+	close(in.gone)     // it also ends the requests that have no reply
 }
 
 var errActorFailed = errors.New("the actor that manages the worker process crashed")

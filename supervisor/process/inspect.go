@@ -20,6 +20,7 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	n.TasksDone = &done
 	n.TasksFailed = &failed
 	n.Generation = s.generation.Load()
+	n.StopsFirst = s.opts.Load().StopFirst
 	s.inspectExits(n)
 	if text := s.lastError.Load(); text != nil {
 		n.LastError = *text

@@ -23,10 +23,15 @@ type machine struct {
 	opts    *Options     // options for the next worker, with the defaults filled in
 	keys    int          // key of the most recent worker
 	workers []*worker    // the workers that have not exited, oldest first
-	current *worker      // nil while the slot is shutting down
+	current *worker      // nil while the slot is shutting down, and after it has stopped its worker first
 	next    *worker      // the worker that will replace current, or nil
 	replace *replacement // the replacement in progress, or nil
 	waiting []*call      // accepted tasks that have not been written to a worker yet, in order
+
+	requests     []*request   // those whose process has not been started yet, oldest first
+	stoppedFirst bool         // the worker was drained under Options.StopFirst, and no successor is ready yet
+	takeTurn     func() error // see Turns.take; may be nil
+	failures     int          // automatic replacements that have failed in a row
 
 	retryAt  time.Time // earliest time for automatic recycling after a replacement has failed
 	stopping bool      // the pool is shutting down, so a worker that sends bye is not replaced
@@ -84,8 +89,7 @@ func (m *machine) on(ev event, now time.Time) []effect {
 	}
 	switch ev := ev.(type) {
 	case evStart:
-		m.current = m.spawn(m.opts)
-		m.do(effCurrent{m.current.key})
+		m.startCurrent(m.opts)
 	case evTime:
 	case evRun:
 		m.onRun(ev.call)
@@ -126,10 +130,12 @@ func (m *machine) afterQuit(ev event) {
 
 // check handles the deadlines and periodic work that are due.
 func (m *machine) check() {
+	m.serveRequests() // first, because a requested process makes recycling unnecessary
+	m.startAfterStop()
 	for _, w := range m.workers { // a worker that is added during the loop has nothing due yet
 		w.checkPhase()
 		if w.phase == ready {
-			m.recycle(w, w.tooOld())
+			m.recycle(w, w.tooOld() || w.wornOut)
 			w.checkTasks()
 		}
 		if w.phase == ready {
@@ -144,6 +150,9 @@ func (m *machine) wake() time.Time {
 	var at time.Time
 	if m.quit {
 		return at
+	}
+	if m.lacksWorker() {
+		return m.retryAt
 	}
 	for _, w := range m.workers {
 		at = earliest(at, w.wake())
@@ -233,6 +242,12 @@ func (m *machine) spawn(o *Options) *worker {
 	m.workers = append(m.workers, w)
 	m.do(effSpawn{w.key, o})
 	return w
+}
+
+// startCurrent starts a worker for a slot that has no current one.
+func (m *machine) startCurrent(o *Options) {
+	m.current = m.spawn(o)
+	m.do(effCurrent{m.current.key})
 }
 
 // onWorker handles an event about one worker.
@@ -332,13 +347,18 @@ func (m *machine) workerDied(w *worker, exit osproc.Exit) {
 		m.do(effResult{w.key, c, w.loss(c, why, exit)})
 	}
 	lost := &LostError{Why: why, Exit: exit, Err: w.err}
-	m.do(effDied{w.key, a, a.Why == "", w == m.current && !m.ending && m.next == nil && !blameless})
+	isFatal := w == m.current && !m.ending && m.next == nil && !m.stoppedFirst && !blameless
+	m.do(effDied{w.key, a, a.Why == "", isFatal})
 	w.tasks.open = nil
-	switch w {
-	case m.next:
+	switch {
+	case w == m.next:
 		m.next = nil
-		m.failed(&slotError{a.line(), lost})
-	case m.current:
+		m.failed(w, &slotError{a.line(), lost})
+	case w == m.current && m.stoppedFirst && m.next == nil && !w.leaving && !blameless: // the new one has not started
+		m.current = nil
+		m.do(effCurrent{})
+		m.failed(w, &slotError{a.line(), lost})
+	case w == m.current:
 		m.replaceDead(blameless, lost)
 	default: // the worker had already been replaced
 	}
@@ -353,6 +373,9 @@ func (m *machine) replaceDead(blameless bool, lost *LostError) {
 	case m.next != nil: // a replacement was already starting
 		m.current = m.next
 		m.next = nil
+	case m.stoppedFirst, blameless && m.opts.StopFirst && len(m.workers) > 0:
+		m.cancelReplacement(lost)
+		m.stopFirst() // check starts the next one
 	case blameless:
 		m.cancelReplacement(lost) // the dead worker may itself have been a replacement that was not ready yet
 		m.current = m.spawn(m.opts)
@@ -375,6 +398,7 @@ func (m *machine) end(err error) {
 	m.ending = true
 	m.fatal = err
 	m.cancelReplacement(errEnding)
+	m.refuseRequests(errEnding)
 	for _, w := range m.workers {
 		w.endWithSlot()
 	}

@@ -29,6 +29,8 @@ type slotWorld struct {
 	capacity Capacity
 	draining bool
 	quit     bool
+
+	keyAtRequest map[*request]int // of the newest process when each request was made
 }
 
 // modelProc is the simulated state of one process.
@@ -65,10 +67,11 @@ func newSlotWorld(t *rapid.T) *slotWorld {
 			MaxRSS: int64(some("rss", 0, 100)), MaxRSSHard: int64(some("rsshard", 0, 200)), Jitter: 0.5,
 		},
 	}
+	o.StopFirst = rapid.Bool().Draw(t, "stop first")
 	if rapid.Bool().Draw(t, "dump") {
 		o.Timeout.DumpSignal = 3
 	}
-	w := &slotWorld{t: t, opts: withDefaults(o), now: time.Unix(0, 0), requests: map[*request]int{}}
+	w := &slotWorld{t: t, opts: withDefaults(o), now: time.Unix(0, 0), requests: map[*request]int{}, keyAtRequest: map[*request]int{}}
 	w.m = newMachine(w.opts, func() float64 { return rapid.Float64Range(0, 0.999).Draw(t, "random") })
 	w.m.waited = func(int) time.Duration {
 		return time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "waited"))
@@ -76,6 +79,9 @@ func newSlotWorld(t *rapid.T) *slotWorld {
 	w.m.enablePackets = func(key int) bool {
 		w.proc(key).packets = rapid.Bool().Draw(t, "pulls")
 		return w.proc(key).packets
+	}
+	w.m.takeTurn = func() error {
+		return rapid.SampledFrom([]error{nil, nil, errNotItsTurn, errors.New("another does not start")}).Draw(t, "turn")
 	}
 	w.feed(evStart{})
 	return w
@@ -103,6 +109,9 @@ func (w *slotWorld) feed(ev event) {
 		if most := w.opts.Pipeline + w.opts.Ahead; len(p.open) > most {
 			w.t.Fatalf("%d tasks in a worker, at most %d", len(p.open), most)
 		}
+	}
+	if len(w.procs) == 0 && !w.quit && w.m.wake().IsZero() {
+		w.t.Fatal("the slot has no process, and will never start one")
 	}
 	if fresh > 2 {
 		w.t.Fatalf("%d workers, of which none is on its way out", fresh)
@@ -141,6 +150,9 @@ func (w *slotWorld) do(e effect) {
 	case effSpawn:
 		if w.draining {
 			w.t.Fatal("a spawn while it ends")
+		}
+		if e.opts.StopFirst && len(w.procs) > 0 {
+			w.t.Fatalf("a process starts beside %+v, which must stop first", w.procs[0])
 		}
 		w.procs = append(w.procs, &modelProc{key: e.key})
 	case effWelcome:
@@ -186,6 +198,9 @@ func (w *slotWorld) do(e effect) {
 		w.answer(e)
 	case effReply:
 		w.requests[e.req]++
+		if p := w.proc(w.current); e.err == nil && (p == nil || !p.hello || p.key <= w.keyAtRequest[e.req]) {
+			w.t.Fatalf("a request has succeeded without a ready process that was started after it: %+v", p)
+		}
 	case effCurrent:
 		w.current = e.key
 	case effCapacity:
@@ -193,7 +208,7 @@ func (w *slotWorld) do(e effect) {
 			w.t.Fatalf("told twice: %v", e.capacity)
 		}
 		w.capacity = e.capacity
-	case effBegin, effReady, effCommit, effLateFrame:
+	case effBegin, effReady, effCommit, effLateFrame, effOutdate, effNotStarting:
 	case effQuit:
 		if len(w.procs) > 0 {
 			w.t.Fatal("quit with living processes")
@@ -289,11 +304,13 @@ func (w *slotWorld) step() {
 		w.feed(evRevoke{c.call, rapid.SampledFrom([]string{cancelRevoked, cancelTimeout, cancelShutdown}).Draw(w.t, "reason")})
 	case n < 45:
 		w.pass(time.Duration(rapid.IntRange(0, 3000).Draw(w.t, "ms")) * time.Millisecond)
-	case n < 47:
+	case n < 47 || n > 95:
 		r := &request{}
 		if rapid.Bool().Draw(w.t, "new options") {
 			r.opts = withDefaults(*w.opts)
+			r.opts.StopFirst = rapid.Bool().Draw(w.t, "stop first")
 		}
+		w.keyAtRequest[r] = w.m.keys
 		w.requests[r], w.asked = 0, append(w.asked, r)
 		w.feed(evRequest{r})
 	case n == 47:

@@ -50,6 +50,7 @@ type golden struct {
 	reqs  map[string]*request
 	opts  *Options
 	waits time.Duration // how long every worker has waited for a CPU
+	turn  error         // the answer when the slot asks for its turn
 
 	capacity Capacity // as last reported
 }
@@ -80,6 +81,8 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 			o.Recycle.MaxTasks = parseInt(t, a.Vals[0])
 		case "strict":
 			o.Recycle.Strict = true
+		case "stop-first":
+			o.StopFirst = true
 		case "rss":
 			o.Recycle.MaxRSS = int64(parseInt(t, a.Vals[0])) << 20
 		case "rsshard":
@@ -93,6 +96,7 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 	g := &golden{now: time.Unix(0, 0), calls: map[string]*call{}, reqs: map[string]*request{}, opts: withDefaults(o)}
 	g.m = newMachine(g.opts, func() float64 { return 0.5 })
 	g.m.waited = func(int) time.Duration { return g.waits }
+	g.m.takeTurn = func() error { return g.turn }
 	packets := !d.HasArg("no-packets")
 	g.m.enablePackets = func(int) bool { return packets }
 	return g
@@ -122,6 +126,7 @@ func parseInt(t *testing.T, s string) int {
 // their names: "run a", "suspect a", "revoke a", "late a" (its deadline is over), "recycle r",
 // "replace r", "cancel r", and "offer a", perhaps with "large" or the time until it expires.
 // "celery a" runs a framework's task, "interrupt a" is a shutdown, and "pass 3s" fires no timer.
+// "others" is followed by the state of the pool's other slots: up, starting or failing.
 func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string {
 	verb, arg, _ := strings.Cut(line, " ")
 	switch verb {
@@ -129,6 +134,9 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 		return g.wait(parseDuration(t, arg))
 	case "starved":
 		g.waits = parseDuration(t, arg)
+		return "-"
+	case "others":
+		g.turn = map[string]error{"up": nil, "starting": errNotItsTurn, "failing": errors.New("another does not start")}[arg]
 		return "-"
 	case "start":
 		return g.on(evStart{})
@@ -357,6 +365,8 @@ func (g *golden) format(e effect) string {
 		return fmt.Sprintf("reply %s: %v", g.reqName(e.req), e.err)
 	case effCurrent:
 		return fmt.Sprintf("current %d", e.key)
+	case effNotStarting:
+		return "not starting"
 	case effReady:
 		return "ready"
 	case effCapacity:
@@ -370,7 +380,7 @@ func (g *golden) format(e effect) string {
 			return "quit"
 		}
 		return "quit: " + formatAnswer(e.err)
-	case effBegin, effRun, effSample, effProgress, effLateFrame:
+	case effBegin, effRun, effSample, effProgress, effLateFrame, effOutdate:
 		return ""
 	}
 	return fmt.Sprintf("%#v", e)

@@ -47,11 +47,15 @@ type Options struct {
 	DrainTimeout time.Duration // time that a worker gets to finish its tasks at shutdown; 30 s by default
 	ExitTimeout  time.Duration // time that a stopping worker gets to exit after its last task; 5 s by default
 	PingInterval time.Duration // how often an idle worker is pinged; after two missed pings it is hung; 30 s by default
-	WriteTimeout time.Duration // time allowed for writing one frame to a worker; 5 s by default
+	WriteTimeout time.Duration // time allowed for writing one frame to a worker that runs no task; 5 s by default
 	Watchdog     time.Duration // longest silence of a busy worker that supports heartbeats; 0 means no limit
 	Timeout      Timeout
 	Recycle      Recycle
 	MaxBody      int // largest frame body, or result of a Oneshot, in bytes; 16 MiB by default
+	// StopFirst lets a worker finish its tasks and exit before its replacement starts, for a program that cannot
+	// run twice, such as one that fills a GPU. If the replacement does not start, the slot has no process, and
+	// tries again every 30 s. See also Turns.
+	StopFirst bool
 	// MaxLost is how many workers may die while running a job before the job becomes a dead letter; 3
 	// by default.
 	MaxLost int

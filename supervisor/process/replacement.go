@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
-// replacement is a replacement of the current worker that is in progress.
+// replacement is a replacement of the current worker whose new process is starting.
 type replacement struct {
-	requests []*request // the requests that are waiting for it
+	requests []*request // those that it was started for; none if it is automatic
 }
 
 // request is a call to Slot.Recycle or, if opts is set, to Slot.Replace.
@@ -20,22 +21,32 @@ type request struct {
 
 var (
 	errEnding           = errors.New("the worker is stopping")
-	errSuperseded       = errors.New("this replacement was superseded by a newer one")
 	errRequestCancelled = errors.New("the replacement was cancelled by its caller")
 	errEarlyBye         = errors.New("the worker asked to be replaced before it had run any task")
 )
 
+// reportedFailures is how many automatic replacements must fail in a row before Slot.StartError reports it, if
+// the old worker keeps running.
+const reportedFailures = 2
+
 // recycle replaces w if it has reached a recycling limit, unless a replacement is in progress or has
 // recently failed.
 func (m *machine) recycle(w *worker, wornOut bool) {
-	if !wornOut || w != m.current || w.leaving || m.ending || m.next != nil || m.now.Before(m.retryAt) {
+	if !wornOut || w != m.current || w.leaving || m.ending {
 		return
 	}
-	if w.opts.Recycle.Strict {
+	w.wornOut = true
+	switch {
+	case m.next != nil, m.now.Before(m.retryAt):
+	case w.opts.StopFirst:
+		if w.opts.Recycle.Strict || m.claimTurn() == nil {
+			m.stopFirst()
+		}
+	case w.opts.Recycle.Strict:
 		w.leave() // the next worker is started when this one has exited
-		return
+	default:
+		m.startNext(m.opts)
 	}
-	m.startNext(m.opts)
 }
 
 // startNext starts the worker that will replace the current one.
@@ -44,28 +55,64 @@ func (m *machine) startNext(o *Options, requests ...*request) {
 	m.next = m.spawn(o)
 }
 
-// onRequest handles a call to Recycle or Replace. If a replacement is already in progress, Recycle
-// waits for that one, while Replace cancels it and starts a new one.
+// onRequest handles a call to Recycle or Replace.
 func (m *machine) onRequest(r *request) {
-	switch {
-	case m.ending:
+	if m.ending {
 		m.do(effReply{r, errEnding})
 		return
-	case m.replace != nil && r.opts == nil:
-		m.replace.requests = append(m.replace.requests, r)
-		return
-	case m.replace != nil:
-		m.cancelReplacement(errSuperseded)
 	}
-	m.startNext(cmp.Or(r.opts, m.opts), r)
+	m.requests = append(m.requests, r)
 }
 
-// onRequestCancelled cancels the replacement if its only caller has stopped waiting.
-func (m *machine) onRequestCancelled(r *request) {
-	if m.replace == nil || len(m.replace.requests) != 1 || m.replace.requests[0] != r {
+// serveRequests starts a process for the waiting requests. They cannot use one that is already starting,
+// because it may have loaded the previous code. If that process belongs to an earlier request, they wait
+// for it, so that repeated requests cannot keep a slow program from ever becoming ready.
+func (m *machine) serveRequests() {
+	if len(m.requests) == 0 || m.replace != nil && len(m.replace.requests) > 0 {
 		return
 	}
-	m.cancelReplacement(errRequestCancelled)
+	o := cmp.Or(m.requests[0].opts, m.opts)
+	if o.StopFirst && !m.stopForRequests() {
+		return
+	}
+	m.cancelReplacement(nil) // it is automatic, so it has no caller
+	m.do(effOutdate{})
+	if m.current != nil {
+		m.startNext(o, m.takeRequests()...)
+		return
+	}
+	m.replace = &replacement{m.takeRequests()}
+	m.startCurrent(o)
+}
+
+// takeRequests removes the waiting requests that one process can serve: the first, and those after it with the
+// same options.
+func (m *machine) takeRequests() []*request {
+	n := 1
+	for n < len(m.requests) && m.requests[n].opts == m.requests[0].opts {
+		n++
+	}
+	taken := slices.Clone(m.requests[:n])
+	m.requests = slices.Delete(m.requests, 0, n)
+	return taken
+}
+
+// refuseRequests returns err to the requests whose process has not been started.
+func (m *machine) refuseRequests(err error) {
+	m.reply(m.requests, err)
+	m.requests = nil
+}
+
+// onRequestCancelled forgets a request whose caller has stopped waiting. A process that is starting only for
+// that request is stopped, unless the slot has no other.
+func (m *machine) onRequestCancelled(r *request) {
+	if i := slices.Index(m.requests, r); i >= 0 {
+		m.requests = slices.Delete(m.requests, i, i+1)
+		m.do(effReply{r, errRequestCancelled})
+	}
+	if m.next != nil && slices.Equal(m.replace.requests, []*request{r}) {
+		m.cancelReplacement(errRequestCancelled)
+	}
 }
 
 // cancelReplacement cancels the replacement in progress, if any. The current worker keeps running.
@@ -78,7 +125,7 @@ func (m *machine) cancelReplacement(err error) {
 		w.leave()
 	}
 	if r != nil {
-		m.reply(r, err)
+		m.reply(r.requests, err)
 	}
 }
 
@@ -95,6 +142,8 @@ func (m *machine) takeOver() {
 
 // completed finishes the replacement in progress, if any, once the current worker w is ready.
 func (m *machine) completed(w *worker) {
+	m.stoppedFirst = false
+	m.failures = 0
 	r := m.replace
 	if r == nil || m.next != nil { // there is no replacement, or its worker is still starting
 		return
@@ -105,20 +154,36 @@ func (m *machine) completed(w *worker) {
 		m.opts = w.opts
 		m.do(effCommit{w.opts})
 	}
-	m.reply(r, nil)
+	m.reply(r.requests, nil)
 }
 
-// failed ends a replacement whose new worker has died. The current worker keeps running.
-func (m *machine) failed(err error) {
-	r := m.replace
+// failed ends a replacement whose new worker w has died.
+func (m *machine) failed(w *worker, err error) {
+	var requests []*request
+	if m.replace != nil {
+		requests = m.replace.requests
+	}
 	m.replace = nil
 	m.retryAt = m.now.Add(recycleRetryDelay)
-	m.reply(r, fmt.Errorf("the new worker did not become ready, so the old one keeps running: %w", err))
+	if len(requests) == 0 {
+		m.failures++
+	}
+	switch {
+	case m.current == nil && w.opts != m.opts:
+		m.retryAt = m.now // the old options may still work
+	case m.current == nil, len(requests) == 0 && m.failures >= reportedFailures:
+		m.do(effNotStarting{err})
+	}
+	if m.current != nil && m.current.takesTasks() {
+		m.reply(requests, fmt.Errorf("the new worker did not become ready, so the old one keeps running: %w", err))
+		return
+	}
+	m.reply(requests, fmt.Errorf("the new worker did not become ready, and the old one takes no more jobs: %w", err))
 }
 
-func (m *machine) reply(r *replacement, err error) {
-	for _, req := range r.requests {
-		m.do(effReply{req, err})
+func (m *machine) reply(requests []*request, err error) {
+	for _, r := range requests {
+		m.do(effReply{r, err})
 	}
 }
 
@@ -136,6 +201,15 @@ func (m *machine) onBye(w *worker) {
 		return
 	}
 	if w == m.current && m.next == nil && !m.ending {
-		m.startNext(m.opts)
+		m.startSuccessor()
 	}
+}
+
+// startSuccessor replaces a current worker that is already leaving.
+func (m *machine) startSuccessor() {
+	if m.opts.StopFirst {
+		m.stopFirst()
+		return
+	}
+	m.startNext(m.opts)
 }

@@ -21,14 +21,15 @@ import (
 
 // Slot manages one worker process and replaces it when necessary. The slot's actor keeps a process
 // running for as long as the actor lives, and Run sends a task to that process. All methods except
-// Available, WatchCapacity and WatchCrashes are safe for concurrent use, whatever the state of the
-// actor.
+// Available, WatchCapacity, WatchCrashes and TakeTurns are safe for concurrent use, whatever the state
+// of the actor.
 type Slot struct {
 	id         string
 	available  func(bool)     // callback, set before the first actor starts; may be nil
 	watcher    func(Capacity) // callback, set before the first actor starts; may be nil
 	crashed    func(Crash)    // callback, set before the first actor starts; may be nil
 	neverFatal bool           // see NeverFatal
+	turns      *Turns         // see TakeTurns; may be nil
 
 	opts        atomic.Pointer[Options]     // options for the next process, with the defaults filled in
 	incarnation atomic.Pointer[incarnation] // the running actor, or nil
@@ -42,6 +43,7 @@ type Slot struct {
 	capacity    atomic.Pointer[Capacity]  // see Capacity
 	lateFrames  atomic.Int64              // frames that came too late or had an unknown type
 	lastError   atomic.Pointer[string]    // the last unrequested exit, unless the supervisor has a newer error
+	startError  atomic.Pointer[error]     // see StartError
 	exits       atomic.Pointer[[]Autopsy] // the last maxExits exits, newest last; copied on write
 }
 
@@ -94,6 +96,19 @@ func (s *Slot) WatchCapacity(f func(Capacity)) { s.watcher = f }
 // once, and stops its other processes. Call NeverFatal before the actor is started.
 func (s *Slot) NeverFatal() { s.neverFatal = true }
 
+// TakeTurns makes the slot stop its process under Options.StopFirst only while all other slots with the same
+// Turns take tasks. Call TakeTurns before the actor is started.
+func (s *Slot) TakeTurns(t *Turns) { s.turns = t }
+
+// StartError returns why the slot cannot replace its process, or nil. It is set when recycling has failed
+// twice in a row, or when a failed start has left the slot without a process. It lasts until a process is ready.
+func (s *Slot) StartError() error {
+	if err := s.startError.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 func (s *Slot) forSupervisor(err error) error {
 	if _, fatal := errors.AsType[*supervisor.FatalError](err); fatal && s.neverFatal {
 		return errors.New(err.Error())
@@ -129,8 +144,11 @@ func (s *Slot) Capacity() Capacity { return *s.capacity.Load() }
 
 func (s *Slot) setCapacity(c Capacity) {
 	old := *s.capacity.Swap(&c)
-	if able := c.Running > 0; s.available != nil && able != (old.Running > 0) {
-		s.available(able)
+	if able := c.Running > 0; able != (old.Running > 0) {
+		s.turns.setUnable(s, !able)
+		if s.available != nil {
+			s.available(able)
+		}
 	}
 	if s.watcher != nil && c != old {
 		s.watcher(c)
@@ -229,15 +247,17 @@ func newCall(ctx context.Context, m *task.Message, maxLost int) *call {
 }
 
 // Recycle replaces the worker process. It starts a new process and, once that is ready, lets the old
-// one finish its tasks and exit. It blocks until the new process is ready or has failed to start, or
-// until ctx ends.
+// one finish its tasks and exit; Options.StopFirst reverses that order. It blocks until the new process is
+// ready or has failed to start, or until ctx ends. The new process is always started after the call, so
+// Recycle first waits for one that an earlier call has started.
 func (s *Slot) Recycle(ctx context.Context) error {
 	return s.request(ctx, &request{done: make(chan error, 1)})
 }
 
 // Replace is like Recycle, but starts the new process with the given options, which the slot then
-// keeps. If the new process does not become ready, or ctx ends first, the old process and the old
-// options remain. If the slot has no running actor, Replace only stores the options.
+// keeps. If the new process does not become ready, the old options remain. They also remain if ctx ends
+// first, unless the new process is already the only one. If the slot has no running actor, Replace only
+// stores the options.
 func (s *Slot) Replace(ctx context.Context, o Options) error {
 	with := withDefaults(o)
 	if s.incarnation.Load() == nil {
@@ -258,11 +278,6 @@ func (s *Slot) request(ctx context.Context, r *request) error {
 	in := s.incarnation.Load()
 	if in == nil {
 		return fmt.Errorf("worker %s: %w", s.id, errNoProcess)
-	}
-	if c := s.current.Load(); c != nil { // an operator expects the new process to load the current code, not to be forked from the old template
-		if p := c.proc.Load(); p != nil {
-			p.Outdate()
-		}
 	}
 	in.notify(evRequest{r})
 	var err error

@@ -22,6 +22,7 @@ type worker struct {
 	phase           phase
 	wantsStopSignal bool   // it wants a signal when its pool shuts down, and has not had it yet
 	leaving         bool   // it is being drained and gets no more tasks
+	wornOut         bool   // it has reached a recycling limit
 	asked           bool   // it was asked to exit, so its exit is not a failure
 	hearsCancel     bool   // it can read a cancel frame before the task has ended, unlike a shell worker
 	marksPartial    bool   // it says which results of steps may be partial
@@ -112,7 +113,7 @@ func (w *worker) tooOld() bool {
 	if !w.due(w.expires) {
 		return false
 	}
-	w.expires = w.now.Add(recycleRetryDelay) // try again then, in case the replacement fails to start
+	w.expires = time.Time{}
 	return true
 }
 

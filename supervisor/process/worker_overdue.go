@@ -158,7 +158,7 @@ func (m *machine) replaceOverdue() {
 		w.leave()
 	}
 	if w.overdue.drained && m.next == nil && !m.ending && !m.stopping && !m.now.Before(m.retryAt) {
-		m.startNext(m.opts)
+		m.startSuccessor()
 	}
 }
 
