@@ -99,7 +99,7 @@ func (g *sharedProcesses) children() []supervisor.Child {
 	return []supervisor.Child{
 		{
 			ID: g.id, Kind: treenode.Supervisor, Supervisor: &spec, Size: g.least(), Template: g.slotChild,
-			Inspect: func(n *supervisor.Node) { g.added.inspect(g.id, n) },
+			Inspect: g.inspectStarts,
 		},
 		{ID: "size:" + g.id, Kind: treenode.Control, Producer: supervisor.Service(g.system.log, g.autoscale)},
 	}

@@ -293,6 +293,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	p.outcomes.interruptions.inspect(p.Name, n)
 	p.outcomes.unreached.inspect(n)
 	p.scaling.added.inspect(p.Name, n)
+	inspectReplacements(p.Name, p.ownSlots(), n)
 	p.inspectIntake(n, paused)
 	n.Warnings = mergeWarnings(n.Warnings)
 }

@@ -21,6 +21,7 @@ type poolProcesses struct {
 	options   atomic.Pointer[process.Options] // for the next worker process
 	companion atomic.Pointer[process.Slot]    // the sidecar process, or nil
 	shared    *sharedProcesses                // nil unless some of its workers use shared processes; set before the pool starts
+	turns     process.Turns                   // of its own workers
 	since     time.Time                       // when the pool was created
 
 	// What the processes have announced.
@@ -90,6 +91,7 @@ func (p *pool) freshWorker(i int) *workerRow {
 	switch p.Mode {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.processes.options.Load())
+		s.slot.TakeTurns(&p.processes.turns)
 		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
 		s.slot.WatchCrashes(func(c process.Crash) {
 			if !s.optional.Load() { // otherwise Scale or the warning program_not_starting reports it

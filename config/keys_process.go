@@ -55,15 +55,16 @@ func workerKeys() []key {
 	rows = append(rows, recycleKeys()...)
 	rows = append(rows, logKeys()...)
 	rows = append(rows,
-		key{path: "pools.<pool>.reload", kind: section, reload: ActionRoll, modes: process, doc: "How a reload replaces processes."},
+		key{path: "pools.<pool>.reload", kind: section, reload: ActionRoll, modes: process, doc: "How processes are replaced by a reload, `worker restart`, `--watch` and recycling."},
 		key{
-			path: "pools.<pool>.reload.surge", kind: whole, def: "1", lo: "1", hi: "1",
+			path: "pools.<pool>.reload.surge", kind: whole, def: "1", lo: "0", hi: "1",
 			beyond: "processes are replaced one after the other in this version",
-			doc:    "How many new processes are started before the same number of old ones are stopped.",
+			doc: "1: a new process is ready before the old one is stopped. " +
+				"0: one worker at a time finishes its jobs and exits before its replacement starts, for a program that cannot run twice, such as one that fills a GPU.",
 		},
 		key{
 			path: "pools.<pool>.reload.max_unready", kind: whole, def: "2", lo: "1", hi: "1000",
-			doc: "After this many new processes have failed to become ready in time, the reload gives up and keeps the old ones.",
+			doc: "After this many new processes have failed to become ready in time, a reload gives up and keeps the old ones. With surge 0, it stops at the first failure.",
 		})
 	return onlyFor("resize", rows)
 }
