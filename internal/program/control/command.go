@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -24,7 +25,7 @@ type Command struct {
 	High, Low int    // for limit: the watermarks; a negative Low means half of High
 	Signal    string // for signal: its name or number
 	YAML      []byte // for diff: the configuration to compare with
-	Wait      bool   // for reload: respond when it has ended, however long that takes
+	Wait      bool   // respond when it has ended, however long that takes
 }
 
 // Result is the outcome of a Command.
@@ -108,6 +109,7 @@ func badRequest(format string, args ...any) error {
 func commandOf(verb string, r *http.Request) (Command, error) {
 	o := Command{Verb: verb, On: cmp.Or(r.PathValue("id"), r.PathValue("pool"))}
 	q := r.URL.Query()
+	o.Wait = q.Get("wait") == "true"
 	number := func(name string) int {
 		if n, err := strconv.Atoi(q.Get(name)); err == nil {
 			return n
@@ -139,8 +141,6 @@ func commandOf(verb string, r *http.Request) (Command, error) {
 		if _, err := ParseSignal(o.Signal); err != nil {
 			return o, badRequest("%w", err)
 		}
-	case "reload":
-		o.Wait = q.Get("wait") == "true"
 	case "diff":
 		var err error
 		if o.YAML, err = io.ReadAll(http.MaxBytesReader(nil, r.Body, maxYAML)); err != nil {
@@ -192,7 +192,11 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 			ctx = r.Context()
 			_ = deadlines.SetWriteDeadline(time.Time{})
 		}
-		if err == nil {
+		switch {
+		case err != nil:
+		case verb == "recycle" && !command.Wait:
+			err = doPastDeadline(ctx, s.Operator, command)
+		default:
 			result, err = s.Operator.Do(ctx, command)
 		}
 		result.Changes = append([]Change{}, result.Changes...) // encode as [], never as null
@@ -204,6 +208,32 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 			return
 		}
 		write(w, http.StatusOK, result.body(verb))
+	}
+}
+
+// doPastDeadline carries out a command that would be cancelled with its context. It returns at the deadline of ctx,
+// and lets the command continue. Only a caller who leaves earlier cancels it.
+func doPastDeadline(ctx context.Context, o Operator, c Command) error {
+	c.Wait = true // a replica must not apply its own time limit
+	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan error, 1)
+	end := func(err error) {
+		cancel()
+		done <- err
+	}
+	// Goroutines: ends with the command.
+	guard.Go(func() {
+		_, err := o.Do(running, c)
+		end(err)
+	}, end)
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+		return context.Cause(ctx)
 	}
 }
 

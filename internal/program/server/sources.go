@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/sources"
 	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -122,11 +123,17 @@ func (w *sourceWatch) replaceBelow(ctx context.Context, root *supervisor.Node, i
 	for _, n := range treeview.FindAll(root, id) {
 		workers = append(workers, n.Children...)
 	}
-	if len(workers) == 0 || slices.ContainsFunc(workers, func(n *supervisor.Node) bool { return control.NodeHealth(n) != control.Healthy }) {
+	if len(workers) == 0 || slices.ContainsFunc(workers, needsRestart) {
 		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: id})
 		return err
 	}
 	return w.recycle(ctx, slices.DeleteFunc(workers, func(n *supervisor.Node) bool { return n.Shares != "" }))
+}
+
+// needsRestart reports whether a worker has failed. One that stops first also starts while it is being replaced.
+func needsRestart(n *supervisor.Node) bool {
+	mayBeReplaced := n.StopsFirst && n.State == treenode.Starting
+	return control.NodeHealth(n) != control.Healthy && !mayBeReplaced
 }
 
 // replaceWorkersAt starts to replace the worker processes of all pools after each request, as `worker
@@ -153,7 +160,7 @@ func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct
 
 // recycle gives the workers new processes, one at a time.
 func (in *instance) recycle(ctx context.Context, slots []*supervisor.Node) error {
-	for _, n := range slots {
+	for _, n := range treeview.InOrderOfReplacement(slots) {
 		_, err := in.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID})
 		if err != nil && !errors.Is(err, supervisor.ErrNotFound) { // autoscaling may have removed the worker
 			return err

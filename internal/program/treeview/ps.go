@@ -81,6 +81,20 @@ func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 	return slots
 }
 
+// InOrderOfReplacement moves the workers that stop first and are not up to the front. If the program still does not
+// start, that shows before a running worker is stopped.
+func InOrderOfReplacement(workers []*supervisor.Node) []*supervisor.Node {
+	var down, others []*supervisor.Node
+	for _, n := range workers {
+		if n.StopsFirst && n.State != treenode.Up {
+			down = append(down, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	return append(down, others...)
+}
+
 // SharingWith returns the other pools that use the shared processes of a pool.
 func SharingWith(root *supervisor.Node, pool string) (others []string) {
 	groups := map[string]string{}

@@ -110,6 +110,9 @@ func partly(did string, n int, all, others string) (string, error) {
 	return text, nil
 }
 
+// errContinues is the cause of a command's timeout. A command that has not begun by then returns another error.
+var errContinues = errors.New("the action has not finished after a minute; it continues in the background")
+
 // command sends an operator command to the instance, once for each target in the form.
 func (p *Page) command(_ http.ResponseWriter, r *http.Request) (string, error) {
 	o := control.Command{Verb: r.PostFormValue("verb")}
@@ -127,14 +130,14 @@ func (p *Page) command(_ http.ResponseWriter, r *http.Request) (string, error) {
 	case o.Verb == "scale" && o.Workers < 1:
 		return "", errors.New("a pool needs at least one worker; to stop it, pause it")
 	}
-	ctx, cancel := context.WithTimeout(detached(r), commandTimeout)
+	ctx, cancel := context.WithTimeoutCause(detached(r), commandTimeout, errContinues)
 	defer cancel()
 	for _, o.On = range r.PostForm["on"] {
 		switch _, err := p.o.Source.Operator.Do(ctx, o); {
 		case o.Verb == "cancel" && errors.Is(err, supervisor.ErrNotFound):
 			return "", errors.New("this job is no longer running")
-		case errors.Is(err, context.DeadlineExceeded):
-			return "", errors.New("the action has not finished after a minute; it continues in the background")
+		case errors.Is(err, errContinues):
+			return "", errContinues
 		case err != nil:
 			return "", err
 		}

@@ -41,7 +41,12 @@ func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 			return err
 		}
 		o.On = poolName(args[0])
-		if _, err := l.client.Do(ctx, o); err != nil {
+		if o.Verb == "scale" {
+			err = l.doAndWait(ctx, o, "pool:"+o.On, l.note)
+		} else {
+			_, err = l.client.Do(ctx, o)
+		}
+		if err != nil {
 			return l.poolError(ctx, err, o.On)
 		}
 		done.Pool = o.On
@@ -69,7 +74,7 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "scale POOL WORKERS",
 		Short: "Change the number of workers in a pool of a running instance",
-		Long: "scale starts workers and waits until they are up, or removes workers. It interrupts no job: idle\n" +
+		Long: "scale starts workers and waits for as long as their start_timeout allows, or removes workers. It interrupts no job: idle\n" +
 			"worker processes stop at once, and busy ones after their jobs, for which scale does not wait.\n" +
 			"The change lasts until a reload changes the pool or the instance restarts.\n" +
 			"For an autoscaled pool, scale sets the maximum.\n\n" + poolStatus,

@@ -26,14 +26,15 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 		Short: "Restart one node of a running instance",
 		Long: "restart stops a node as its supervisor would and starts it again, with the siblings that its failure\n" +
 			"would restart; one that is down, failed, parked or in backoff is started at once, alone. It waits until\n" +
-			"the node is up. This is not counted as a restart. The unsettled deliveries of a router return to its queue.\n\n" +
+			"the node and its worker processes are up, for as long as their start_timeout allows. This is not counted as\n" +
+			"a restart. The unsettled deliveries of a router return to its queue.\n\n" +
 			"Exit status: 0 it is up, 1 it is not, 2 no such node, 3 no instance answers.",
 		Example: "  magne-actors restart pool:mail\n  magne-actors restart mail/3",
 		Args:    oneNode,
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
-		_, err := l.client.Do(ctx, control.Command{Verb: "restart", On: id})
+		err := l.doAndWait(ctx, control.Command{Verb: "restart", On: id}, id, l.note)
 		switch {
 		case errors.Is(err, control.ErrNotFound):
 			return l.notFound(ctx, err, id)
@@ -43,7 +44,7 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 			return exit.Failed(exit.CodeError, err, "magne-actors why %s says more", id)
 		}
 		text := display.Printable(id) + " is up\n"
-		if !l.becomesHealthy(ctx, id) {
+		if l.awaitFirstStarts(ctx, id, l.note) != nil || !l.becomesHealthy(ctx, id) {
 			text = fmt.Sprintf("%[1]s is up, but not all of it is healthy yet: `magne-actors why %[1]s` says more\n", display.Printable(id))
 		}
 		return l.Print(restarted{id, true}, text)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/treeview"
@@ -37,6 +39,7 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 			"finishes its jobs and exits, which is not counted as a restart. With the name of a pool it does so for each of its\n" +
 			"workers, one after the other, and stops at the first one whose new process does not get ready: the old\n" +
 			"ones stay. This is how a pool gets a new version of its program. Pools that share processes are restarted together.\n" +
+			"With reload.surge: 0, the old process finishes its jobs and exits first, so a failure leaves that worker without one.\n" +
 			"For a worker that is down, or whose process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" +
 			"Without an argument it deploys new code to all pools, four pools at a time once the first process has started.\n" +
 			"After `run PROGRAM`, that includes new and removed queues.\n\n" + workerStatus,
@@ -57,7 +60,10 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		if pools := treeview.FindAll(root, "pool:"+poolName(args[0])); slices.ContainsFunc(pools, hasOneshot) {
 			return l.restartOneshot(ctx, poolName(args[0]), pools)
 		}
-		if _, err := l.client.Do(ctx, control.Command{Verb: "recycle", On: args[0]}); err != nil {
+		if err := refuseOwnWorker(treeview.FindAll(root, args[0])); err != nil {
+			return err
+		}
+		if err := l.doAndWait(ctx, control.Command{Verb: "recycle", On: args[0]}, args[0], l.note); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
 		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has a new process\n")
@@ -117,7 +123,7 @@ func (l *runner) restartOneshot(ctx context.Context, name string, pools []*super
 // reloadProgram adds and removes the pools of `run PROGRAM`.
 func (l *runner) reloadProgram(ctx context.Context) error {
 	fmt.Fprintln(l.Stderr, "loading the program to find its queues")
-	r, err := l.client.Do(ctx, control.Command{Verb: "reload"})
+	r, err := l.client.Do(ctx, control.Command{Verb: "reload", Wait: true})
 	if len(r.Changes) > 0 {
 		fmt.Fprint(l.Stderr, treeview.Changes(r.Changes, l.options()))
 	}
@@ -167,10 +173,19 @@ func (l *runner) roll(ctx context.Context, root *supervisor.Node, pool string) e
 
 // replace sends a command to each node, and returns the ids of those that it has replaced.
 func (l *runner) replace(ctx context.Context, nodes []*supervisor.Node, verb func(*supervisor.Node) string) ([]string, error) {
-	r := &replacement{nodes: nodes, progress: term.NewProgress(l.Stderr, "replacing processes")}
+	if err := refuseOwnWorker(nodes); err != nil {
+		return nil, err
+	}
+	r := &replacement{nodes: treeview.InOrderOfReplacement(nodes), progress: term.NewProgress(l.Stderr, "replacing processes")}
 	r.replace = func(ctx context.Context, n *supervisor.Node) error {
-		_, err := l.client.Do(ctx, control.Command{Verb: verb(n), On: n.ID})
-		return err
+		err := l.doAndWait(ctx, control.Command{Verb: verb(n), On: n.ID}, n.ID, r.report)
+		if err != nil || n.Kind != treenode.Pool {
+			return err
+		}
+		if failed := l.awaitFirstStarts(ctx, n.ID, r.report); failed != nil { // a parked pool is up before its workers are
+			return fmt.Errorf("worker %s did not start: %s", failed.ID, cmp.Or(failed.LastError, failed.LastExit))
+		}
+		return ctx.Err()
 	}
 	r.run(ctx)
 	r.progress.End()
@@ -182,6 +197,18 @@ func (l *runner) replace(ctx context.Context, nodes []*supervisor.Node, verb fun
 		return nil, err
 	}
 	return nil, exit.Failed(exit.CodeError, err, "magne-actors why %s says more. %s", r.failed, restoreProgram)
+}
+
+// refuseOwnWorker returns an error if the command runs in a job of one of the workers, and would wait for that job.
+func refuseOwnWorker(workers []*supervisor.Node) error {
+	own := os.Getenv(mwp.EnvSlot)
+	for _, n := range workers {
+		if id, _ := control.CutReplica(n.ID); id == own && n.StopsFirst {
+			return exit.Failed(exit.CodeError, fmt.Errorf("this command runs in a job of %s, which must end before that worker is replaced (reload.surge is 0)", display.Printable(own)),
+				"nothing was changed; run the command outside of that pool")
+		}
+	}
+	return nil
 }
 
 // byPool groups nodes with ids such as mail/3 by the part before the number. The largest group comes first,
@@ -236,6 +263,13 @@ func (r *replacement) inOrder(ctx context.Context, nodes []*supervisor.Node) {
 		}
 		r.note(n, r.replace(ctx, n))
 	}
+}
+
+// report prints a line between the steps of the progress.
+func (r *replacement) report(text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress.Note(text)
 }
 
 func (r *replacement) hasFailed() bool {

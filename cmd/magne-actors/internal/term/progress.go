@@ -50,6 +50,14 @@ func (p *Progress) Step(n, of int, text string, args ...any) {
 	}
 }
 
+// Note prints a line that stays. The next step draws the bar again.
+func (p *Progress) Note(text string) {
+	if p.bar != nil {
+		_ = p.bar.Clear()
+	}
+	fmt.Fprintln(p.out, text)
+}
+
 // End removes the bar from the terminal.
 func (p *Progress) End() {
 	if p.bar != nil {
