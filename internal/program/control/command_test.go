@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -37,7 +41,8 @@ func TestOrders(t *testing.T) {
 			{Verb: "limit", On: id, High: 1, Low: -1},
 			{Verb: "limit", On: id, High: 9},
 			{Verb: "signal", On: id + "/1", Signal: "sigterm"},
-			{Verb: "recycle", On: id + "/1"},
+			{Verb: "recycle", On: id + "/1", Wait: true},
+			{Verb: "scale", On: id, Workers: 3, Wait: true},
 			{Verb: "kill", On: id + "/1"},
 		} {
 			_, err := c.Do(t.Context(), command)
@@ -115,5 +120,38 @@ func TestParseSignal(t *testing.T) {
 		if got, err := ParseSignal(text); got != want || (err == nil) != (want != 0) {
 			t.Errorf("%q: got %v, %v, want %v", text, got, err, want)
 		}
+	}
+}
+
+func TestAReplacementThatTakesMinutes(t *testing.T) {
+	for _, c := range []struct {
+		name, query string
+		patience    time.Duration // of the caller
+		status      int
+		completes   bool
+	}{
+		{"is awaited with wait=true", "?wait=true", time.Hour, http.StatusOK, true},
+		{"continues after the time limit, as the response says", "", time.Hour, http.StatusConflict, true},
+		{"is cancelled if its caller leaves", "", time.Second, http.StatusConflict, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			completed := make(chan bool, 1)
+			s := Source{Operator: OperatorFunc(func(ctx context.Context, _ Command) (Result, error) {
+				select {
+				case <-time.After(3 * time.Minute):
+				case <-ctx.Done():
+				}
+				completed <- ctx.Err() == nil
+				return Result{}, context.Cause(ctx)
+			})}
+			ctx, leave := context.WithCancel(t.Context())
+			defer time.AfterFunc(c.patience, leave).Stop()
+			w := httptest.NewRecorder()
+			s.carryOut("recycle")(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/"+c.query, nil))
+			saysContinues := strings.Contains(w.Body.String(), "continues")
+			if got := <-completed; w.Code != c.status || got != c.completes || saysContinues && !got {
+				t.Errorf("%s: got status %d with %s, and completed %v", c.name, w.Code, w.Body, got)
+			}
+		})
 	}
 }
