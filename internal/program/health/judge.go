@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
 const (
@@ -131,6 +132,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 	}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
 	v.noWorkersLeft = hasNoWorkersLeft(s, nodes["pool:"+s.Pool])
+	v.starting = isStarting(nodes["pool:"+s.Pool])
 	p := aboutPool(s, nodes["router:"+s.Pool], v)
 	w := figures(&p, s, h, &in.Answer)
 	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile, brokerError: v.brokerError}
@@ -174,6 +176,22 @@ func hasNoWorkersLeft(s *actors.PoolStats, workers *supervisor.Node) bool {
 	isEmpty := workers != nil && workers.State == treenode.Up && len(workers.Children) == 0
 	growsWithTheNextJob := s.Size < s.MaxSize && s.Consuming && s.Queued == 0
 	return isEmpty && s.Workers == 0 && s.Size > 0 && !growsWithTheNextJob
+}
+
+// isStarting reports whether a worker process is loading or must exit before its replacement loads, and none has
+// failed to start. Its start timeout limits how long that lasts. workers is the node of their supervisor, or nil.
+func isStarting(workers *supervisor.Node) (starting bool) {
+	if workers == nil {
+		return false
+	}
+	for _, n := range workers.Children {
+		if n.LastExitWhy == process.WhyStart || n.State == treenode.Backoff {
+			return false
+		}
+		isLeaving := n.StopsFirst && n.State == treenode.Up
+		starting = starting || n.Kind == treenode.Slot && (n.State == treenode.Starting || isLeaving)
+	}
+	return starting
 }
 
 // index maps the id of each node in a tree to the node.
@@ -265,6 +283,7 @@ type view struct {
 	failure       string // how the tasks are failing, or ""
 	resubscribing bool   // whether the pool had a consumer until a moment ago, and there was no error
 	noWorkersLeft bool
+	starting      bool // see isStarting
 }
 
 // unconfirmed returns how long a full pool with no running task has waited for the broker to confirm

@@ -85,6 +85,8 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 		return control.Stuck, control.AtBroker, "The broker does not answer."
 	case v.noWorkersLeft:
 		return control.Stuck, control.AtWorkers, "It " + p.Text + "."
+	case !p.Ready && s.Workers == 0 && v.starting && p.State != Failed:
+		return control.Stopped, control.AtWorkers, "It takes no jobs until a worker has started."
 	case !p.Ready && s.Workers == 0 && s.Size > 0 && p.State != Failed:
 		return control.Stuck, control.AtWorkers, "None of its workers is up."
 	case p.State == Hung:

@@ -22,7 +22,8 @@ type day struct {
 	dead            int           // messages in the dead-letter queue
 	delayed         *int          // messages in the delay queues
 	oldest          time.Duration // for how long one task has been running
-	alive           time.Time     // the last sign of life of its running tasks
+	worker          supervisor.Node
+	alive           time.Time // the last sign of life of its running tasks
 }
 
 func (d *day) finish(n int64, each time.Duration) {
@@ -80,7 +81,7 @@ func live(minutes int, each func(*day)) (r health.Report) {
 		}
 		r = judge.Judge(health.Input{
 			Now: now, Pools: []actors.PoolStats{d.PoolStats}, Answer: health.Answer{At: now, Queues: queues},
-			Tree:       &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}, {ID: "router:p", Queued: new(d.Queued + d.leased)}}},
+			Tree:       &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}, {ID: "router:p", Queued: new(d.Queued + d.leased)}, {ID: "pool:p", Children: []*supervisor.Node{&d.worker}}}},
 			AliveUntil: func(string) time.Time { return d.alive },
 			Overdue: func(_ string, limit time.Duration) (int, actors.Task) {
 				if d.oldest <= limit {
@@ -190,6 +191,12 @@ func TestConditions(t *testing.T) {
 			d.Running, d.Queued, d.Throttle = 1, 3, &supervisor.Throttle{Name: "api", Rate: 0.001, Waiting: 3}
 		}, "Busy. Jobs wait for the throttle api."},
 		{"no worker", 2, func(d *day) { d.Running, d.Workers, d.Queued = 0, 0, 4 }, "Stuck. None of its workers is up."},
+		{"a worker is loading", 2, func(d *day) {
+			d.Running, d.Workers, d.Consuming, d.waiting, d.worker = 0, 0, false, 4, supervisor.Node{Kind: "slot", State: "starting"}
+		}, "Stopped. It takes no jobs until a worker has started."},
+		{"a worker has failed to load", 2, func(d *day) {
+			d.Running, d.Workers, d.Consuming, d.waiting, d.worker = 0, 0, false, 4, supervisor.Node{Kind: "slot", State: "starting", LastExitWhy: "start"}
+		}, "Stuck. None of its workers is up."},
 		{"no broker", 0, func(d *day) { d.broker, d.Consuming = "connecting", false }, "Stuck. The broker does not answer."},
 		{"paused", 9, func(d *day) { d.waiting, d.Suspended, d.Liveness.Since = 5, true, noon }, "Paused. By an operator, since 12:00."},
 		{"purged", 9, func(d *day) { d.Purging, d.Suspended, d.Liveness.Since = true, true, noon }, "Paused. For a purge of its queue, since 12:00."},
