@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/internal/wildcard"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -109,7 +110,7 @@ func (p *pool) judgeCrash(v disposition, policy *Retry, earlier int, reportsCras
 		most++ // on the last delivery the worker only records the failure
 	}
 	crashedTooOften := alone && v.deaths >= most
-	if crashedTooOften || matches(policy.DiscardOn, v.kind) {
+	if crashedTooOften || wildcard.Matches(policy.DiscardOn, v.kind) {
 		v.deadLetter(reasonLost)
 		return v
 	}

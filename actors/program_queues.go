@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -101,6 +102,18 @@ func (f *Fleet) warnOfUniqueTasks(p *pool, program *declarations) {
 				"do", "name the queue of one of the pools in the task's definition")
 		}
 	}
+}
+
+// ProgramSettings returns what the newest worker process of each pool has reported about its code. Only the runtime can
+// call it.
+func (s *System) ProgramSettings(private.Access) map[string]mwp.Settings {
+	all := map[string]mwp.Settings{}
+	for _, p := range s.pools.all() {
+		if program := p.processes.program.Load(); program != nil {
+			all[p.Name] = program.Settings
+		}
+	}
+	return all
 }
 
 // TaskQueues returns the queue of each task that worker processes have announced. It leaves out a task that

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -15,7 +16,7 @@ import (
 // This file warns about child jobs that reach no queue. Their parents succeed, so the pool would look healthy.
 
 const (
-	// unreachedLasts is how long the warning lasts if no later job is sent to the queue.
+	// unreachedLasts is how long the warning lasts if no later job is sent to the queue, and dead letters remain.
 	unreachedLasts = 10 * time.Minute
 	// maxUnreached is how many queues the warning names. The sender of a chain can name any number.
 	maxUnreached = 5
@@ -41,16 +42,41 @@ type unreachedQueue struct {
 
 // unreachedQueues holds the latest such destinations of a pool. The router writes it, and any goroutine may read it.
 type unreachedQueues struct {
-	list atomic.Pointer[[]unreachedQueue]
+	list    atomic.Pointer[[]unreachedQueue]
+	stored  atomic.Pointer[time.Time] // when the broker last confirmed such a dead letter
+	emptied atomic.Pointer[time.Time] // when the dead-letter queue was last seen empty; written by NoteEmptyQueue
 }
 
-// recent returns a copy of the entries that have not expired.
+// NoteEmptyQueue records that a queue had no messages at some moment after asked. Only the runtime can call it.
+func (s *System) NoteEmptyQueue(_ private.Access, queue string, asked time.Time) {
+	for _, p := range s.pools.all() {
+		if p.Queue.Dead != nil && p.Queue.Dead.Name == queue {
+			p.outcomes.unreached.emptied.Store(&asked)
+		}
+	}
+}
+
+// noteStored records that the broker has confirmed the dead letter of a child job.
+func (u *unreachedQueues) noteStored() {
+	list := u.recent() // entries that have ended must not return with the new time
+	u.list.Store(&list)
+	u.stored.Store(new(time.Now()))
+}
+
+// isRemoved reports whether the dead letters of q have left the dead-letter queue.
+func (u *unreachedQueues) isRemoved(q unreachedQueue) bool {
+	stored := u.stored.Load()
+	emptied := u.emptied.Load()
+	return stored != nil && emptied != nil && !q.at.After(*stored) && emptied.After(*stored)
+}
+
+// recent returns a copy of the entries that have not ended.
 func (u *unreachedQueues) recent() []unreachedQueue {
 	list := u.list.Load()
 	if list == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(*list), func(q unreachedQueue) bool { return time.Since(q.at) >= unreachedLasts })
+	return slices.DeleteFunc(slices.Clone(*list), func(q unreachedQueue) bool { return time.Since(q.at) >= unreachedLasts || u.isRemoved(q) })
 }
 
 // noteFailure raises or prolongs the warning about the destination of j.

@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/treenode"
+	"github.com/magne-actors/magne-actors/internal/wildcard"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -71,7 +72,7 @@ func (s *System) relayChild(o Outbox) supervisor.Child {
 	relay := outbox.New(outbox.Options{
 		Name: o.Name, DB: o.DB, Logger: s.log, Ready: s.status.accepts, Publish: s.status.publish,
 		Encode: func(j *task.Job, at time.Time) (*broker.Publication, error) {
-			if s.pools.reader(j.Queue) == nil && !matches(o.SendTo, j.Queue) {
+			if s.pools.reader(j.Queue) == nil && !wildcard.Matches(o.SendTo, j.Queue) {
 				return nil, fmt.Errorf("no pool of this instance has the queue %q, and send_to of the outbox %q does not name it (in a Go program, pass the job to Start or Run)", j.Queue, o.Name)
 			}
 			return s.pools.encode(j, j.Queue, at, time.Now())

@@ -380,6 +380,7 @@ components:
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         troubles: {type: array, items: {type: string}, description: What is wrong with the instance as a whole.}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Of all pools, schedules and throttles."}
+        notices: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Like warnings, but their cause may be intended."}
         connected: {type: string, format: date-time, description: Since when there is a session with the broker.}
         asked: {type: string, format: date-time, description: When the broker last said what waits.}
     PoolWork:
@@ -767,6 +768,7 @@ components:
             dead_lettered: {type: integer}
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: They do not change health.}
+        notices: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Like warnings, but their cause may be intended."}
         problems: {type: array, items: {$ref: "#/components/schemas/Unhealthy"}, description: All nodes that are not healthy.}
         suspended: {type: array, description: Routers that take nothing because somebody wants it so., items: {$ref: "#/components/schemas/Unhealthy"}}
     Unhealthy:

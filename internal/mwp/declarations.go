@@ -20,6 +20,8 @@ type Declarations struct {
 	Queues       map[string]string `json:"queues,omitempty"`        // of the tasks that name one; nil if the SDK does not say
 	DefaultQueue string            `json:"default_queue,omitempty"` // where the application sends the other tasks' jobs
 
+	Settings Settings `json:"settings,omitzero"` // only if the worker has EnvReportSettings
+
 	SDK string `json:"-"` // Frame.SDK, which is not part of the body
 }
 

@@ -65,6 +65,8 @@ const (
 	OtherBroker       = "other_broker"        // the program of `run PROGRAM` sends to another broker than the instance uses
 	DecoratorMetadata = "decorator_metadata"  // a TypeScript program needs emitDecoratorMetadata, and runs without the compiler
 	PolicyTaskUnknown = "policy_task_unknown" // a setting or a failure hook names a task that does not exist
+	SettingMissing    = "setting_missing"     // a pool with the key program lacks the priorities or the body limit of its code
+	OutboxMissing     = "outbox_missing"      // only a notice: the file lacks an outbox of the code, which another instance may relay
 	ConfigDiffers     = "config_differs"      // the configuration file has changes that are not in force, or is invalid
 	PoolOverridden    = "pool_overridden"     // `scale` or `limit` has changed a pool
 )

@@ -3,6 +3,7 @@ package clienttest_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -89,5 +90,37 @@ func TestDjangoTasksAndTheOutboxNeedNoConfigurationFile(t *testing.T) {
 	if n := strings.Count(tree, "outbox:"); n != 2 {
 		t.Errorf("got %d relays, want 2:\n%s", n, tree)
 	}
+	p.Stop()
+	checkDjangoWithAFile(t, dir, append(env, "DJANGO_SETTINGS_MODULE=settings"))
+}
+
+// checkDjangoWithAFile moves the project to a magne.yaml, and adds the lines that the instance names.
+func checkDjangoWithAFile(t *testing.T, dir string, env []string) {
+	t.Helper()
+	configure := func(text string) {
+		if err := os.WriteFile(filepath.Join(dir, "magne.yaml"), []byte("version: 1\n"+text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	configure("pools: {other: {program: '--settings settings'}}")
+	p := instance.Spawn(t, dir, env, nil, "run")
+	p.Says(`"kind":"outbox_missing","name":"default"`)
+	p.Says("control socket open")
+	status := instance.CommandIn(t, dir, env, nil, "status").Stdout
+	instance.Contains(t, status, "`priorities: 4`")
+	var entries []string
+	for _, found := range regexp.MustCompile("Add `(.*?)` under the key outboxes").FindAllStringSubmatch(status, -1) {
+		entries = append(entries, found[1])
+	}
+	if len(entries) != 2 || regexp.MustCompile(`p(@|%40)ss`).MatchString(status+p.Stderr.String()) {
+		t.Fatalf("got\n%swant the outboxes default and archive, and no password there or in the log", status)
+	}
+
+	configure("pools: {urgent: {program: '--settings settings', priorities: 4}}\noutboxes: {" + strings.Join(entries, ", ") + "}")
+	instance.CommandIn(t, dir, env, nil, "reload").Want(t, 0)
+	testenv.Eventually(t, "status names nothing that is missing", func() (bool, any) {
+		r := instance.CommandIn(t, dir, env, nil, "status", "--strict")
+		return r.Code == 0 && !strings.Contains(r.Stdout, "_missing"), r.Stdout
+	})
 	p.Stop()
 }

@@ -57,6 +57,10 @@ var healthyWorkloads = map[string]func(*scene){
 		s.attempted("quick", "succeeded", 4)
 		s.staysHealthy(time.Second)
 	},
+	"the file has the body limit of the code": func(s *scene) {
+		s.runProgramWithLargeJobs("max_body: 2MiB, ")
+		s.staysHealthy(2 * time.Second)
+	},
 	"a debounced task": func(s *scene) {
 		s.run(watchful, "timeout: 0s")
 		for range 7 {

@@ -55,6 +55,18 @@ func (s *scene) launch(setup instance.Setup, options string) {
 	s.Listening()
 }
 
+// runProgramWithLargeJobs starts a pool with the key program, whose Jobs has a body limit of 2 MiB.
+func (s *scene) runProgramWithLargeJobs(options string) {
+	dir := s.t.TempDir()
+	const program = "from magne_actors import *\nworker = Worker(jobs=Jobs(max_body=2 << 20))\nworker.add(lambda: None, 'quick')\n"
+	if err := os.WriteFile(filepath.Join(dir, "tasks.py"), []byte(program), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	s.launch(instance.Setup{}, fmt.Sprintf("%sprogram: 'tasks:worker', process: {cwd: %q, env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: '1'}}",
+		options, dir, testenv.File(s.t, "sdk/python")))
+	s.Healthy()
+}
+
 // rabbitMQ has the instance use a queue of its own on the shared RabbitMQ. An incident that
 // leaves messages in the delay queues must not use it, because other tests read those.
 func (s *scene) rabbitMQ() instance.Setup {
@@ -284,6 +296,23 @@ var incidents = []incident{
 		s.cleared()
 		s.Look(0, "dlq", "replay", "work", "--reason", "undelivered")
 		s.Settled("push", 5)
+	}},
+	{"the dead letters of child jobs are dropped", func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.send(2, "forward", "push")
+		s.Settled("work", 2)
+	}, "jobs_undelivered", []string{`the queue "push"`}, func(s *scene) {
+		s.Look(0, "dlq", "list", "work")
+		instance.Contains(s.t, s.command("status").Stdout, "jobs_undelivered")
+		s.Look(0, "dlq", "drop", "work", "--all", "--yes")
+		s.cleared()
+	}},
+	{"the file lacks the body limit of the code", func(s *scene) {
+		s.runProgramWithLargeJobs("")
+	}, "setting_missing", []string{"up to 2.0 MiB", "above 1.0 MiB"}, func(s *scene) {
+		s.Rewrite("work: {", "work: {max_body: 2MiB, ")
+		s.Look(0, "reload")
+		s.cleared()
 	}},
 	{"a replica keeps crashing", func(s *scene) {
 		s.launch(instance.Setup{Top: "processes: 2"}, "tasks: {quick: {builtin: echo}}")

@@ -100,6 +100,6 @@ func (n *notified) flush() {
 		n.t.Fatal(err)
 	}
 	defer conn.Close()
-	go conn.Write([]byte(last)) //nolint:errcheck // it blocks while the socket is full, and until reports a failure
+	go conn.Write([]byte(last)) // it blocks while the socket is full; n.until reports a failure
 	n.until(last)
 }

@@ -8,7 +8,8 @@ import (
 
 // URL is the part of a database's URL that is safe to show.
 type URL struct {
-	Path string // the SQLite file; empty for PostgreSQL
+	Path     string // the SQLite file; empty for PostgreSQL
+	Database string // the name of the PostgreSQL database, as the URL's path has it
 
 	text string
 }
@@ -67,5 +68,6 @@ func parsePostgres(scheme, rest string) (URL, error) {
 			separator = "&"
 		}
 	}
-	return URL{text: text}, nil
+	_, database, _ := strings.Cut(place, "/")
+	return URL{Database: database, text: text}, nil
 }

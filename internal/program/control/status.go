@@ -33,6 +33,8 @@ type Status struct {
 	Pools []PoolWork `json:"pools,omitempty"`
 	// Warnings do not change Health, because restarting the instance would not help.
 	Warnings []supervisor.Warning `json:"warnings,omitempty"`
+	// Notices are as in Work.
+	Notices []supervisor.Warning `json:"notices,omitempty"`
 	// Problems are the nodes that are not healthy, in the order of the tree.
 	Problems []Problem `json:"problems"`
 	// Suspended lists the routers that an operator has paused. They do not affect Health. Their
@@ -66,9 +68,9 @@ type Problem struct {
 // status summarizes the instance. It runs the pools' health check before it reads the tree, because
 // the tree includes the results of that check.
 func (src Source) status() (Status, error) {
-	var pools []PoolWork
+	var work Work
 	if src.Work != nil {
-		pools = src.Work().Pools
+		work = src.Work()
 	}
 	root := src.Tree()
 	if root == nil {
@@ -77,7 +79,8 @@ func (src Source) status() (Status, error) {
 	s := summary(src.Version, os.Getpid(), root)
 	s.Origin = src.Origin
 	s.Stopping = src.Stopping != nil && src.Stopping()
-	for _, p := range pools {
+	s.Notices = work.Notices
+	for _, p := range work.Pools {
 		p.Hour = nil
 		s.Pools = append(s.Pools, p)
 	}

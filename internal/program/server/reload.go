@@ -352,12 +352,19 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 
 // queueOf returns how a running pool declares its queue. Any goroutine may call it.
 func (r *reloader) queueOf(pool string) (broker.Queue, bool) {
-	if f := (*r.running.Load())[pool]; f != nil {
-		for i := range f.Pools {
-			if f.Pools[i].Name == pool {
-				return f.Pools[i].BrokerQueue(), true
-			}
-		}
+	if p := poolIn((*r.running.Load())[pool], pool); p != nil {
+		return p.BrokerQueue(), true
 	}
 	return broker.Queue{}, false
+}
+
+// poolIn returns the pool with that name, or nil. f may be nil.
+func poolIn(f *config.File, name string) *config.Pool {
+	if f == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(f.Pools, func(p config.Pool) bool { return p.Name == name }); i >= 0 {
+		return &f.Pools[i]
+	}
+	return nil
 }

@@ -70,6 +70,10 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
         worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes()
         if not target and worker._tasks:
             worker._described.update(importlib.import_module("magne_actors.django._run").description(worker))
+    if settings and "MAGNE_REPORT_SETTINGS" in os.environ:
+        worker._settings["outboxes"] = importlib.import_module("magne_actors.django._outboxes").reported_outboxes()
+        if not target and worker._tasks:
+            worker._settings.update(importlib.import_module("magne_actors.django._run").reported_settings())
     if not worker._tasks and not worker._schedules:
         if not target:
             raise Unusable(

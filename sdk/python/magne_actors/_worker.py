@@ -102,6 +102,12 @@ class Worker(magne_worker.Worker):
         own = None if self.jobs is None else self.jobs._options.queue or self.jobs._queue
         return own or super()._default_queue()
 
+    def _reported_settings(self) -> Dict[str, Any]:
+        if self.jobs is None:
+            return self._settings
+        limits = {"priorities": self.jobs._priorities, "max_body": self.jobs._max_body}
+        return {**self._settings, **{key: value for key, value in limits.items() if isinstance(value, int)}}
+
     def _description(self) -> Dict[str, Any]:
         jobs = self.jobs
         if jobs is None:

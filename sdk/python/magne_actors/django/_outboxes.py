@@ -1,10 +1,10 @@
-"""Tells `magne-actors run` which of a Django project's databases have an outbox."""
+"""Tells magne-actors which of a Django project's databases have an outbox."""
 
 from __future__ import annotations
 
 import os
 import sys
-from typing import Any, Dict
+from typing import Any, Callable, Dict
 from urllib.parse import quote, urlencode
 
 from django.apps import apps
@@ -30,6 +30,24 @@ _OPTIONS = (
 
 def outboxes() -> Dict[str, str]:
     """Return the URLs of the databases that need a relay, by their alias."""
+    return _find(_may_have_own_table)
+
+
+def reported_outboxes() -> Dict[str, str]:
+    """Like outboxes, but for the hello frame: without passwords, and without the databases that do not answer."""
+    try:
+        return {alias: _public_url(connections[alias]) for alias in _find(_is_known_to_have_own_table)}
+    except Exception:  # such as the missing driver of an unused database; the report must not stop a worker
+        return {}
+
+
+def _public_url(connection: Any) -> str:
+    settings = connection.settings_dict
+    options = {key: value for key, value in settings["OPTIONS"].items() if key in ("host", "port", "user")}
+    return url_of(connection.vendor, {**settings, "PASSWORD": "", "OPTIONS": options})
+
+
+def _find(has_table: Callable[[Any], bool]) -> Dict[str, str]:
     urls: Dict[str, str] = {}
     if not apps.is_installed("magne_actors.django"):
         return urls
@@ -37,7 +55,7 @@ def outboxes() -> Dict[str, str]:
         url = url_of(connection.vendor, connection.settings_dict)
         if not url or url in urls.values() or not router.allow_migrate(connection.alias, "magne_actors"):
             continue
-        if connection.alias == DEFAULT_DB_ALIAS or _has_own_table(connection):
+        if connection.alias == DEFAULT_DB_ALIAS or has_table(connection):
             urls[connection.alias] = url
     return urls
 
@@ -77,19 +95,35 @@ def _has_own_table(connection: Any) -> bool:
         return False  # connecting would create it
     if connection.vendor == "postgresql":
         connection.settings_dict["OPTIONS"].setdefault("connect_timeout", 5)
+    with connection.cursor() as cursor:
+        if "magne_outbox" not in connection.introspection.table_names(cursor):
+            return False
+        if connection.vendor == "sqlite":
+            return True
+        cursor.execute(
+            "SELECT current_setting('transaction_read_only') = 'off' AND has_table_privilege('magne_outbox', 'DELETE')"
+        )
+        return bool(cursor.fetchone()[0])
+
+
+def _may_have_own_table(connection: Any) -> bool:
     try:
-        with connection.cursor() as cursor:
-            if "magne_outbox" not in connection.introspection.table_names(cursor):
-                return False
-            if connection.vendor == "sqlite":
-                return True
-            cursor.execute(
-                "SELECT current_setting('transaction_read_only') = 'off' AND has_table_privilege('magne_outbox', 'DELETE')"
-            )
-            return bool(cursor.fetchone()[0])
+        return _has_own_table(connection)
     except Error as e:
         print(
             f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay: {type(e).__name__} (warning)",
             file=sys.stderr,
         )
         return True
+
+
+def _is_known_to_have_own_table(connection: Any) -> bool:
+    """Ask on a connection of its own, so that those of the tasks keep their options and stay closed."""
+    own = connection.copy()
+    own.settings_dict["OPTIONS"].pop("pool", None)  # Django shares a pool between all connections of an alias
+    try:
+        return _has_own_table(own)
+    except Error:
+        return False
+    finally:
+        own.close()

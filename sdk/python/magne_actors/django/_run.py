@@ -70,6 +70,12 @@ def description(worker: Worker) -> Dict[str, Any]:
     }
 
 
+def reported_settings() -> Dict[str, Any]:
+    """Return the limits of the first backend, for the hello frame of a project that has no Worker of its own."""
+    backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
+    return JobsWorker(jobs=backends[0].jobs)._reported_settings() if backends else {}
+
+
 class _DjangoTask(_Task):
     def encode_result(self, result: Any) -> bytes:
         return super().encode_result(normalize_json(result))
