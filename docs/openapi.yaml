@@ -137,7 +137,7 @@ paths:
   /v1/restart/{id}:
     post:
       summary: Restart a node, and answer when it is up.
-      parameters: [{$ref: "#/components/parameters/id"}]
+      parameters: [{$ref: "#/components/parameters/id"}, {$ref: "#/components/parameters/untilDone"}]
       responses:
         "200": {description: It is up., content: {application/json: {schema: {type: object}}}}
         "404": {$ref: "#/components/responses/Problem"}
@@ -146,7 +146,7 @@ paths:
   /v1/scale/{pool}:
     post:
       summary: Give a pool a number of workers, and answer when they are up or gone.
-      parameters: [{$ref: "#/components/parameters/pool"}, {name: workers, in: query, required: true, schema: {type: integer, minimum: 1}}]
+      parameters: [{$ref: "#/components/parameters/pool"}, {name: workers, in: query, required: true, schema: {type: integer, minimum: 1}}, {$ref: "#/components/parameters/untilDone"}]
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "400": {$ref: "#/components/responses/Problem"}
@@ -194,7 +194,7 @@ paths:
   /v1/recycle/{id}:
     post:
       summary: Put another process in the place of that of a slot, once its jobs have ended.
-      parameters: [{$ref: "#/components/parameters/id"}]
+      parameters: [{$ref: "#/components/parameters/id"}, {$ref: "#/components/parameters/untilDone"}]
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "404": {$ref: "#/components/responses/Problem"}
@@ -306,6 +306,7 @@ components:
     pool: {name: pool, in: path, required: true, description: The name of a pool., schema: {type: string}}
     after: {name: after, in: query, description: Only those with higher numbers., schema: {type: integer, minimum: 0}}
     wait: {name: wait, in: query, description: "How long to wait for one, as 30s; at most 1m.", schema: {type: string}}
+    untilDone: {name: wait, in: query, description: "Respond when the change has ended, without the limit of 59 seconds.", schema: {type: boolean}}
     tail: {name: tail, in: query, description: "Only so many, the newest.", schema: {type: integer, minimum: 1}}
     node: {name: node, in: query, description: Only those of this node and of those below it., schema: {type: string}}
     id: {name: id, in: path, required: true, description: "The id of a node; its slashes may stand as they are.", schema: {type: string}}
@@ -548,6 +549,7 @@ components:
         blocked: {type: string, description: The broker's reason for blocking publishers.}
         tls_failed: {type: boolean, description: The instance cannot connect to the broker because of a certificate or the TLS settings.}
         held_by: {enum: [operator, fleet, parked, no_workers], description: "Why a router must not consume: its pool is paused on this instance, paused on all instances, parked, or has no worker up yet."}
+        stops_first: {type: boolean, description: "The slot's process exits before its replacement starts (reload.surge is 0)."}
         oneshot: {type: boolean, description: "The worker starts a new process for each job."}
         crash_signal: {type: string, description: "For a router, the signal that caused the last crash of a worker process of its pool, such as SIGKILL. Absent if magne-actors sent it, or the process is known to have run out of memory."}
         fleet_pause: {type: string, description: "Who paused the pool on all instances, until when and why."}
