@@ -48,7 +48,8 @@ func callLimitedAPI(ctx context.Context, m *task.Message) error {
 	if err != nil {
 		return err
 	}
-	response, err := http.DefaultClient.Do(request)
+	client := http.Client{Timeout: testenv.Timeout}
+	response, err := client.Do(request)
 	if err != nil {
 		return err
 	}
@@ -127,7 +128,8 @@ func (a *limitedAPI) join(name string, program release) *instance.App {
 	}
 	s := instance.Setup{URL: a.url, Top: fmt.Sprintf("fleet: {name: %s}\nstore: {url: %q}\n", name, a.store)}
 	for _, each := range a.tasks {
-		switch pool := each[0]; each[1] {
+		pool := each[0]
+		switch each[1] {
 		case "hook":
 			s.Top += `throttles: {"task:hook": {running: 1, per: "arg:0"}}`
 			s.Pools += fmt.Sprintf("http: {store: true, tasks: {hook: {http: {url: %q, rate_limited: true}}}}\n", a.endpoint.URL)

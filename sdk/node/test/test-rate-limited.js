@@ -3,6 +3,9 @@ const assert = require('node:assert/strict')
 const { test } = require('node:test')
 const { Jobs, RateLimited, Retry, Worker } = require('..')
 
+/** Hides a mistake from the type checker. @param {any} value */
+const untyped = (value) => value
+
 process.env.TZ = 'Asia/Tokyo' // a date without a zone must not be read as local time
 
 test('after takes a Retry-After header', (t) => {
@@ -20,21 +23,24 @@ test('after takes a Retry-After header', (t) => {
     ['', 0],
     ['soon', 0],
   ]) {
-    assert.equal(new RateLimited('429', { after }).after, want, after)
+    assert.equal(new RateLimited('429', { after }).after, want, `${after}`)
   }
 })
 
 test('RateLimited keeps its cause, and refuses a delay as the message and an unknown option', () => {
   assert.equal(new RateLimited('429', { cause: 'closed' }).cause, 'closed')
-  assert.throws(() => new RateLimited(30), /after: SECONDS/)
-  assert.throws(() => new RateLimited('429', { delay: 30 }), /no option delay/)
+  assert.throws(() => new RateLimited(untyped(30)), /after: SECONDS/)
+  assert.throws(() => new RateLimited('429', untyped({ delay: 30 })), /no option delay/)
 })
 
 test('Retry accepts a delay as the message, and warns once', (t) => {
   const warn = t.mock.method(process, 'emitWarning', () => {})
-  assert.deepEqual([new Retry('busy').after, new Retry(429, { after: 30 }).after, warn.mock.callCount()], [0, 30, 0])
-  assert.deepEqual([new Retry(30).after, new Retry(30).message, warn.mock.callCount()], [0, '30', 1])
-  assert.match(warn.mock.calls[0].arguments[0], /after: SECONDS/)
+  assert.deepEqual(
+    [new Retry('busy').after, new Retry(untyped(429), { after: 30 }).after, warn.mock.callCount()],
+    [0, 30, 0],
+  )
+  assert.deepEqual([new Retry(untyped(30)).after, new Retry(untyped(30)).message, warn.mock.callCount()], [0, '30', 1])
+  assert.match(`${warn.mock.calls[0].arguments[0]}`, /after: SECONDS/)
 })
 
 test('the fake treats RateLimited as Retry, and holds nothing', async () => {
