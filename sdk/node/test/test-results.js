@@ -31,9 +31,6 @@ test('typed arrays become arrays, and other usable results stay as they are', ()
     [new Int16Array([1, 2, 3]).subarray(1), '[2,3]'],
     [{ rows: [new Float64Array(0), new Uint8Array([7])] }, '{"rows":[[],[7]]}'],
     [{ toJSON: () => new Uint8ClampedArray([1]) }, '[1]'],
-    [new Uint8Array([1, 2]).buffer, '[1,2]'],
-    [{ shared: new SharedArrayBuffer(2) }, '{"shared":[0,0]}'],
-    [new DataView(new Uint8Array([1, 2, 3, 4]).buffer, 1, 2), '[2,3]'],
     [Buffer.from('{"a":1}'), '{"a":1}'],
     [new TextEncoder().encode('text'), 'text'],
     [{ b: Buffer.from([1]) }, '{"b":{"type":"Buffer","data":[1]}}'],
@@ -47,6 +44,9 @@ test('typed arrays become arrays, and other usable results stay as they are', ()
 
 test('a part that JSON empties is reported, and the rest arrives', () => {
   for (const [value, text, type] of [
+    [new ArrayBuffer(2), '{}', 'ArrayBuffer'],
+    [new SharedArrayBuffer(2), '{}', 'SharedArrayBuffer'],
+    [new DataView(new ArrayBuffer(2)), '{}', 'DataView'],
     [Object.assign(new RangeError('no'), { code: 1 }), '{"code":1}', 'RangeError'],
     [/a/, '{}', 'RegExp'],
     [Promise.resolve(1), '{}', 'Promise'],

@@ -58,14 +58,8 @@ function missing(original, v, inArray) {
   return ''
 }
 
-/**
- * Converts a typed array, which JSON would turn into an object without a length. An ArrayBuffer or a DataView, which
- * it would turn into {}, becomes an array of bytes.
- * @param {any} v
- */
+/** Converts a typed array, which JSON would turn into an object without a length. @param {any} v */
 function asArray(v) {
-  if (util.types.isAnyArrayBuffer(v)) return Array.from(new Uint8Array(v))
-  if (util.types.isDataView(v)) return Array.from(new Uint8Array(v.buffer, v.byteOffset, v.byteLength))
   return util.types.isTypedArray(v) ? Array.from(/** @type {ArrayLike<unknown>} */ (v)) : v
 }
 
@@ -92,7 +86,7 @@ function encode(result, onLoss) {
       throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
     }
     if (typeof v !== 'object' || Array.isArray(v)) return v // most values need none of the slower checks below
-    if (ArrayBuffer.isView(v) || util.types.isAnyArrayBuffer(v)) return asArray(v)
+    if (util.types.isTypedArray(v)) return asArray(v)
     if (util.types.isMap(v) || util.types.isSet(v)) {
       throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
     }
