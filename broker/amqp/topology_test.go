@@ -105,7 +105,7 @@ func TestTopologyErrorsAdvise(t *testing.T) {
 	}{
 		{"other arguments", other, []string{q.Name, "PRECONDITION_FAILED", "declare: existing"}},
 		{"added priorities", amqp.PriorityQueue(quorum.Name, 5), []string{"undo that"}},
-		{"changed priorities", amqp.PriorityQueue(classic.Name, 5), []string{"undo that"}},
+		{"changed priorities", amqp.PriorityQueue(classic.Name, 5), []string{"priorities: 3", "a new queue"}},
 		{"invalid arguments", invalid, []string{"x-message-ttl", "correct the pool's queue_arguments"}},
 		{"missing", missing, []string{missing.Name, "NOT_FOUND", "start that application", "topology apply"}},
 	} {
