@@ -59,6 +59,13 @@ class Results(unittest.TestCase):
         ]:
             self.assertEqual(repr(call(value)), repr(want))
 
+    def test_large_arrays_are_dropped_before_they_are_converted(self) -> None:
+        self.assertEqual(len(call(np.zeros(1_000_000, bool))), 1_000_000)
+        for expression in "np.broadcast_to(0, (10**6, 10**6))", "[np.zeros(600_000, bool)] * 2":
+            head, _ = reply_to(expression)
+            self.assertEqual(head["t"], "ok")
+            self.assertIn("more than 1,000,000 elements", head["msg"])
+
     def test_values_that_would_lose_their_meaning_are_dropped_with_a_reason(self) -> None:
         for value in [
             np.datetime64("2030-01-31T00:00:00", "ns"),
