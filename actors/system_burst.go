@@ -69,11 +69,14 @@ func (s *System) burstState() burstState {
 	b := burstState{idle: len(s.changes) == 0}
 	for _, p := range without(s.pools.all(), s.pools.requestPool()) {
 		consumer := p.health.consumer.Load()
+		startError := p.startError()
 		switch gaveUp := p.gaveUp.Load(); {
 		case gaveUp != nil:
 			b.failures = errors.Join(b.failures, *gaveUp)
 		case p.holdsJobs():
 			b.idle = false
+		case startError != nil:
+			b.failures = errors.Join(b.failures, fmt.Errorf("pool %s has no worker left: %w", p.Name, startError))
 		case consumer.state == LiveFailed && time.Since(consumer.since) > burstPatience:
 			b.failures = errors.Join(b.failures, fmt.Errorf("pool %s: its queue %q cannot be consumed: %s", p.Name, p.Queue.Name, consumer.cause))
 		case consumer.state != LiveConsuming, p.backlog.hasJobs.Load():

@@ -12,8 +12,8 @@ type taskLosses struct {
 	progressLogged bool
 }
 
-// renewMinute sets last to now and returns true, if a minute has passed since last.
-func renewMinute(last *time.Time, now time.Time) bool {
+// isLogDue sets last to now and returns true, if a minute has passed since last.
+func isLogDue(last *time.Time, now time.Time) bool {
 	if now.Sub(*last) < time.Minute {
 		return false
 	}
@@ -27,14 +27,14 @@ func (t *taskHistories) noteDroppedResult(name string, now time.Time) (total int
 	defer t.mu.Unlock()
 	l := &t.historyOf(name).losses
 	l.droppedResults++
-	return l.droppedResults, renewMinute(&l.resultsLogged, now)
+	return l.droppedResults, isLogDue(&l.resultsLogged, now)
 }
 
 // noteDroppedMembers reports whether to log that a gather of the task lacks results.
 func (t *taskHistories) noteDroppedMembers(name string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return renewMinute(&t.historyOf(name).losses.membersLogged, now)
+	return isLogDue(&t.historyOf(name).losses.membersLogged, now)
 }
 
 // noteCutProgress reports whether this is the task's first progress message that is cut.

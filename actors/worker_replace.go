@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/internal/warning"
@@ -40,6 +41,18 @@ func (p *pool) workersLeft() string {
 		}
 	}
 	return fmt.Sprintf("pool %s has %d of %d workers left", p.Name, left, p.size.Load())
+}
+
+// startError returns an error if failed starts have left the pool without a process. Its slots keep trying, so
+// its supervisor does not give up.
+func (p *pool) startError() (err error) {
+	for _, s := range p.ownSlots() {
+		if takesJobs(s) {
+			return nil
+		}
+		err = cmp.Or(err, s.StartError())
+	}
+	return err
 }
 
 // inspectStarts adds the warnings about shared processes that do not start.

@@ -194,8 +194,12 @@ paths:
   /v1/recycle/{id}:
     post:
       summary: Put another process in the place of that of a slot, once its jobs have ended.
-      parameters: [{$ref: "#/components/parameters/id"}, {$ref: "#/components/parameters/untilDone"}]
+      parameters:
+        - {$ref: "#/components/parameters/id"}
+        - {$ref: "#/components/parameters/untilDone"}
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: "The new process is not forked from one that has loaded the code before this time."}
       responses:
+        "400": {$ref: "#/components/responses/Problem"}
         "200": {$ref: "#/components/responses/Done"}
         "404": {$ref: "#/components/responses/Problem"}
         "409": {$ref: "#/components/responses/Problem"}

@@ -26,6 +26,7 @@ import (
 // it.
 type template struct {
 	kind     string
+	created  time.Time
 	control  *net.UnixConn // socket on which forks are requested
 	theirs   *os.File      // the other end of control, until the template process has inherited it
 	ready    chan struct{} // closed once proc has its final value
@@ -66,7 +67,7 @@ func (h *Host) startShared(ctx context.Context, s Spec) (*Proc, error) {
 				return p, err
 			}
 		}
-		p, err := h.startFrom(ctx, t, s)
+		p, err := h.startFrom(ctx, t, s, !first && t.created.Before(CodeSince(ctx)))
 		if err == nil {
 			return p, nil
 		}
@@ -103,7 +104,7 @@ func (h *Host) templateOf(kind string) (t *template, first bool, err error) {
 	t = h.templates[kind]
 	if t == nil || t.retired {
 		first = true
-		t = &template{kind: kind, ready: make(chan struct{}), previous: t}
+		t = &template{kind: kind, created: time.Now(), ready: make(chan struct{}), previous: t}
 		if t.control, t.theirs, err = socketPair(); err != nil {
 			return nil, false, err
 		}
@@ -225,8 +226,9 @@ func (t *template) await(ctx context.Context) error {
 	}
 }
 
-// startFrom waits until the template is ready, and asks it for the process that s describes.
-func (h *Host) startFrom(ctx context.Context, t *template, s Spec) (*Proc, error) {
+// startFrom waits until the template is ready, and asks it for the process that s describes. It also
+// waits for one that is too old, because retiring a template that is loading would fail another worker's start.
+func (h *Host) startFrom(ctx context.Context, t *template, s Spec, isTooOld bool) (*Proc, error) {
 	select {
 	case <-t.ready:
 	default:
@@ -237,7 +239,7 @@ func (h *Host) startFrom(ctx context.Context, t *template, s Spec) (*Proc, error
 	if err := t.await(ctx); err != nil {
 		return nil, err
 	}
-	if t.proc == nil {
+	if t.proc == nil || isTooOld {
 		return nil, errNoTemplate
 	}
 	if s.Main {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -144,6 +145,27 @@ func TestTemplateIsReplaced(t *testing.T) {
 		if loader = printed(t, l, "loader"); loader == old {
 			t.Fatalf("%s: got a fork of the old template", how)
 		}
+	}
+}
+
+func TestADeploymentUsesNoEarlierTemplate(t *testing.T) {
+	h := newHost(t, osproc.Options{ReapStrays: true})
+	s := sharingSpec(t)
+	s.Own = []string{"OWN=stay"}
+	loader := func(since time.Time) int {
+		l := newLog()
+		s.Log = osproc.Log{Func: l.add}
+		p, err := h.Start(osproc.WithCodeSince(t.Context(), since), s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { p.Kill(); <-p.Done() })
+		return printed(t, l, "loader")
+	}
+	old := loader(time.Time{})
+	began := time.Now()
+	if first, second := loader(began), loader(began); first == old || second != first {
+		t.Errorf("got the templates %d and %d after %d, want one new template for both", first, second, old)
 	}
 }
 

@@ -175,8 +175,8 @@ type (
 	}
 	effCurrent     struct{ key int } // this worker now gets the new tasks; 0 if none does
 	effReady       struct{}
-	effOutdate     struct{}            // the next process must load its program from disk, and not be forked from the old template
-	effNotStarting struct{ err error } // report that replacements fail, until the next effReady
+	effOutdate     struct{ since time.Time } // fork no further process from the slot's template, or one from before since
+	effNotStarting struct{ err error }       // report that replacements fail, until the next effReady
 	effCapacity    struct{ capacity Capacity }
 	effCommit      struct{ opts *Options } // keep these options for later incarnations of the actor
 	effQuit        struct{ err error }

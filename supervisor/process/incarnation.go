@@ -24,13 +24,14 @@ type incarnation struct {
 	gone   chan struct{} // closed when the actor has exited and will send no more replies
 	calls  callSet
 
-	ctx     actor.Context // context of the current message
-	pending []event       // event queue of handle; a field so that its memory is reused
-	fatal   string        // description of the process exit that makes the slot fail
-	release func()        // releases the template of the last ready process, which is kept so that a replacement can be forked from it
-	latest  *osproc.Proc  // the last ready process, or nil
-	timer   *time.Timer
-	armed   time.Time // when timer fires; zero if it is not set
+	ctx       actor.Context // context of the current message
+	pending   []event       // event queue of handle; a field so that its memory is reused
+	fatal     string        // description of the process exit that makes the slot fail
+	release   func()        // releases the template of the last ready process, which is kept so that a replacement can be forked from it
+	latest    *osproc.Proc  // the last ready process, or nil
+	codeSince time.Time     // for the start of its next processes; see osproc.WithCodeSince
+	timer     *time.Timer
+	armed     time.Time // when timer fires; zero if it is not set
 }
 
 // Starts implements supervisor.Starter: the actor is up when its process has sent its hello frame.
@@ -81,7 +82,7 @@ func (in *incarnation) started() {
 	in.m.enablePackets = func(key int) bool { return in.kids[key].enablePackets() }
 	in.m.waited = func(key int) time.Duration { return in.kids[key].waited() }
 	if turns := in.slot.turns; turns != nil {
-		turns.setUnable(in.slot, true)
+		turns.setUnavailable(in.slot, true)
 		in.m.takeTurn = func() error { return turns.take(in.slot) }
 	}
 	in.handle(evStart{})
@@ -164,6 +165,7 @@ func (in *incarnation) actChild(e effect) {
 		in.slot.ahead.Store(int64(e.ahead))
 		in.kids[e.key].welcome(e)
 	case effOutdate:
+		in.codeSince = e.since
 		in.outdateTemplates()
 	case effCancel:
 		in.kids[e.key].sendCancel(e)
@@ -306,7 +308,7 @@ func (in *incarnation) stopping() {
 		c.abandon()
 	}
 	s.setCapacity(Capacity{})
-	s.turns.setUnable(s, false)
+	s.turns.setUnavailable(s, false)
 	s.startError.Store(nil)
 	for _, c := range in.m.calls() {
 		in.finishCall(effResult{call: c, err: &LostError{Why: WhyExit, Err: errActorFailed}})

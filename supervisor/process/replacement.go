@@ -15,8 +15,9 @@ type replacement struct {
 
 // request is a call to Slot.Recycle or, if opts is set, to Slot.Replace.
 type request struct {
-	opts *Options
-	done chan error // buffered; receives exactly one result
+	opts  *Options
+	since time.Time  // see osproc.WithCodeSince
+	done  chan error // buffered; receives exactly one result
 }
 
 var (
@@ -76,12 +77,14 @@ func (m *machine) serveRequests() {
 		return
 	}
 	m.cancelReplacement(nil) // it is automatic, so it has no caller
-	m.do(effOutdate{})
+	requests := m.takeRequests()
+	latest := slices.MaxFunc(requests, func(a, b *request) int { return a.since.Compare(b.since) })
+	m.do(effOutdate{latest.since})
 	if m.current != nil {
-		m.startNext(o, m.takeRequests()...)
+		m.startNext(o, requests...)
 		return
 	}
-	m.replace = &replacement{m.takeRequests()}
+	m.replace = &replacement{requests}
 	m.startCurrent(o)
 }
 

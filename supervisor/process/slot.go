@@ -145,7 +145,7 @@ func (s *Slot) Capacity() Capacity { return *s.capacity.Load() }
 func (s *Slot) setCapacity(c Capacity) {
 	old := *s.capacity.Swap(&c)
 	if able := c.Running > 0; able != (old.Running > 0) {
-		s.turns.setUnable(s, !able)
+		s.turns.setUnavailable(s, !able)
 		if s.available != nil {
 			s.available(able)
 		}
@@ -279,6 +279,7 @@ func (s *Slot) request(ctx context.Context, r *request) error {
 	if in == nil {
 		return fmt.Errorf("worker %s: %w", s.id, errNoProcess)
 	}
+	r.since = osproc.CodeSince(ctx)
 	in.notify(evRequest{r})
 	var err error
 	select {

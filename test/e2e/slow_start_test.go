@@ -184,3 +184,14 @@ func TestWorkerRestartFailsIfAParkedPoolStillDoesNotStart(t *testing.T) {
 	m.runsOnly("2")
 	m.Stop()
 }
+
+func TestABurstEndsIfItsOnlyWorkerCannotBeReplaced(t *testing.T) {
+	t.Parallel()
+	m := startModel(t, instance.Setup{}, "workers: 1, reload: {surge: 0}, recycle: {max_tasks: 1}", "")
+	m.Look(0, "pause", "p")
+	m.PublishTo("p", 20, "version")
+	m.Stop()
+	m.write("model.py", "import os\nVERSION = 2\nos.mkdir('starts only once')")
+	burst := instance.CommandIn(t, m.Dir, nil, nil, "run", "--burst", "-c", m.Config).Want(t, 1)
+	instance.Contains(t, burst.Stderr, "pool p has no worker left")
+}

@@ -26,6 +26,9 @@ type Command struct {
 	Signal    string // for signal: its name or number
 	YAML      []byte // for diff: the configuration to compare with
 	Wait      bool   // respond when it has ended, however long that takes
+
+	// Since is for recycle: when the deployment began. The new process runs no code that was loaded earlier.
+	Since time.Time
 }
 
 // Result is the outcome of a Command.
@@ -77,6 +80,10 @@ func (o *Command) path() string {
 		v.Set("high", strconv.Itoa(o.High))
 		if o.Low >= 0 {
 			v.Set("low", strconv.Itoa(o.Low))
+		}
+	case "recycle":
+		if !o.Since.IsZero() {
+			v.Set("since", o.Since.Format(time.RFC3339Nano))
 		}
 	case "signal":
 		v.Set("signal", o.Signal)
@@ -131,6 +138,11 @@ func commandOf(verb string, r *http.Request) (Command, error) {
 		}
 		if o.Low < 0 || o.Low >= o.High {
 			return o, badRequest("low must be a number of at least 0 and below high")
+		}
+	case "recycle":
+		var err error
+		if o.Since, err = time.Parse(time.RFC3339Nano, q.Get("since")); err != nil && q.Has("since") {
+			return o, badRequest("since must be a time such as 2027-01-05T09:30:00Z")
 		}
 	case "cancel":
 		if o.On = q.Get("task"); o.On == "" {

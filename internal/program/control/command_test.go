@@ -41,7 +41,7 @@ func TestOrders(t *testing.T) {
 			{Verb: "limit", On: id, High: 1, Low: -1},
 			{Verb: "limit", On: id, High: 9},
 			{Verb: "signal", On: id + "/1", Signal: "sigterm"},
-			{Verb: "recycle", On: id + "/1", Wait: true},
+			{Verb: "recycle", On: id + "/1", Wait: true, Since: time.Unix(1800000000, 5)},
 			{Verb: "scale", On: id, Workers: 3, Wait: true},
 			{Verb: "kill", On: id + "/1"},
 		} {

@@ -22,6 +22,7 @@ const sourcesPoll = 300 * time.Millisecond
 type sourceWatch struct {
 	*instance
 	watchers map[watchedPool]*sources.Watcher
+	polled   time.Time // when the files were last compared
 }
 
 // watchedPool identifies a pool's program, so that a reload that changes it starts a new watcher.
@@ -82,6 +83,7 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 			changed[key.name] = file
 		}
 	}
+	w.polled = time.Now()
 	pause := max(sourcesPoll, 20*time.Since(began))
 	started := false
 	replaced := map[string]bool{} // pools may share processes
@@ -127,7 +129,7 @@ func (w *sourceWatch) replaceBelow(ctx context.Context, root *supervisor.Node, i
 		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: id})
 		return err
 	}
-	return w.recycle(ctx, slices.DeleteFunc(workers, func(n *supervisor.Node) bool { return n.Shares != "" }))
+	return w.recycle(ctx, w.polled, slices.DeleteFunc(workers, func(n *supervisor.Node) bool { return n.Shares != "" }))
 }
 
 // needsRestart reports whether a worker has failed. One that stops first also starts while it is being replaced.
@@ -148,9 +150,10 @@ func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct
 				return
 			}
 			in.log.Info("replacing the worker processes", "signal", syscall.SIGHUP.String())
+			began := time.Now()
 			for i := range in.config.Pools {
 				pool := in.config.Pools[i].Name
-				if err := in.recycle(ctx, treeview.Slots(in.source.Tree(), pool)); err != nil && ctx.Err() == nil {
+				if err := in.recycle(ctx, began, treeview.Slots(in.source.Tree(), pool)); err != nil && ctx.Err() == nil {
 					in.log.Error("a worker process could not be replaced; the remaining ones keep the old code", "pool", pool, "err", err)
 				}
 			}
@@ -158,10 +161,10 @@ func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct
 	}()
 }
 
-// recycle gives the workers new processes, one at a time.
-func (in *instance) recycle(ctx context.Context, slots []*supervisor.Node) error {
+// recycle gives the workers new processes, one at a time. They run no code that was loaded before since.
+func (in *instance) recycle(ctx context.Context, since time.Time, slots []*supervisor.Node) error {
 	for _, n := range treeview.InOrderOfReplacement(slots) {
-		_, err := in.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID})
+		_, err := in.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID, Since: since})
 		if err != nil && !errors.Is(err, supervisor.ErrNotFound) { // autoscaling may have removed the worker
 			return err
 		}

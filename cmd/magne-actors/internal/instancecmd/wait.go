@@ -103,16 +103,21 @@ func (l *runner) awaitFirstStarts(ctx context.Context, id string, report func(st
 	return nil
 }
 
-// firstStarts has the generation with which each worker was first seen starting.
+// firstStarts has the generation with which each worker was first seen starting, or hasStarted.
 type firstStarts map[string]int64
+
+const hasStarted = -1
 
 // judge reports whether a worker is still in its first start, and returns one whose start has failed.
 func (f firstStarts) judge(slots []*supervisor.Node) (pending bool, failed *supervisor.Node) {
 	for _, n := range slots {
 		first, seen := f[n.ID]
+		isLater := seen && n.Generation > first
 		switch {
-		case n.Scaling:
-		case n.State == treenode.Backoff, n.State == treenode.Failed, n.State == treenode.Starting && seen && n.Generation > first:
+		case n.Scaling, first == hasStarted:
+		case n.State == treenode.Up, isLater && n.LastExitWhy == "": // its first process has exited as asked
+			f[n.ID] = hasStarted
+		case n.State == treenode.Backoff, n.State == treenode.Failed, isLater:
 			return false, n
 		case n.State == treenode.Starting:
 			pending = true

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -63,7 +64,7 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		if err := refuseOwnWorker(treeview.FindAll(root, args[0])); err != nil {
 			return err
 		}
-		if err := l.doAndWait(ctx, control.Command{Verb: "recycle", On: args[0]}, args[0], l.note); err != nil {
+		if err := l.doAndWait(ctx, control.Command{Verb: "recycle", On: args[0], Since: time.Now()}, args[0], l.note); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
 		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has a new process\n")
@@ -177,8 +178,9 @@ func (l *runner) replace(ctx context.Context, nodes []*supervisor.Node, verb fun
 		return nil, err
 	}
 	r := &replacement{nodes: treeview.InOrderOfReplacement(nodes), progress: term.NewProgress(l.Stderr, "replacing processes")}
+	began := time.Now()
 	r.replace = func(ctx context.Context, n *supervisor.Node) error {
-		err := l.doAndWait(ctx, control.Command{Verb: verb(n), On: n.ID}, n.ID, r.report)
+		err := l.doAndWait(ctx, control.Command{Verb: verb(n), On: n.ID, Since: began}, n.ID, r.report)
 		if err != nil || n.Kind != treenode.Pool {
 			return err
 		}

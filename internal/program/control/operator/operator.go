@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -45,7 +46,7 @@ func Do(ctx context.Context, s *actors.System, o control.Command) (r control.Res
 			err = s.Signal(o.On, sig)
 		}
 	case "recycle":
-		err = s.Recycle(ctx, o.On)
+		err = s.Recycle(osproc.WithCodeSince(ctx, o.Since), o.On)
 	case "kill":
 		err = s.Kill(o.On)
 	default:
