@@ -1,6 +1,9 @@
 package filesys
 
-import "io"
+import (
+	"errors"
+	"io"
+)
 
 // FS is a file system. A file's contents are durable after File.Sync, and a directory's entries after Dir.Sync.
 type FS interface {
@@ -23,7 +26,8 @@ type File interface {
 	Size() (int64, error)
 	HasPath(name string) bool // reports whether the path name still refers to this file
 	Sync() error
-	Allocate(size int64) error // reserves disk space as writing zeros would, or fails
+	DropCache(offset, length int64) error // syncs the file, and removes that range from the page cache
+	Allocate(size int64) error            // reserves disk space as writing zeros would, or fails
 }
 
 // Dir is an open directory.
@@ -40,4 +44,32 @@ func SyncDir(fs FS, dir string) error {
 	}
 	defer d.Close()
 	return d.Sync()
+}
+
+// cacheUnit is the largest unit in which Linux caches a file. It drops only whole units.
+const cacheUnit = 2 << 20
+
+// WriteAgain overwrites a part of a file with what it reads there, so that the next Sync stores it even if an
+// earlier one has failed. It drops the cached pages first. Otherwise ext4 would keep new blocks marked as unwritten
+// after that failure, and read them as zeros after a reboot.
+func WriteAgain(f File, from, to int64) error {
+	buffer := make([]byte, min(max(to-from, 0), cacheUnit))
+	for from < to {
+		unit := from - from%cacheUnit
+		n, err := f.ReadAt(buffer[:min(to, unit+cacheUnit)-from], from)
+		if n == 0 && errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if err := f.DropCache(unit, cacheUnit); err != nil {
+			return errors.New(err.Error()) // a failed fsync must not count as a disk that is only full
+		}
+		if _, err := f.WriteAt(buffer[:n], from); err != nil {
+			return err
+		}
+		from += int64(n)
+	}
+	return nil
 }

@@ -97,6 +97,9 @@ func (f OSFile) HasPath(name string) bool {
 // Sync implements File.
 func (f OSFile) Sync() error { return datasync(f.File) }
 
+// DropCache implements File.
+func (f OSFile) DropCache(offset, length int64) error { return dropCache(f.File, offset, length) }
+
 // Allocate implements File.
 func (f OSFile) Allocate(size int64) error { return allocate(f.File, size) }
 

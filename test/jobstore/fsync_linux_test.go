@@ -2,13 +2,17 @@ package jobstore
 
 import (
 	"database/sql"
+	"fmt"
 	"os"
 	osexec "os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -40,7 +44,21 @@ func newThinVolume(t *testing.T, root string) thinVolume {
 	v.run("fallocate", "-o", "128m", "-l", "8m", image)
 	v.run("mount", "-o", "loop", image, v.dir)
 	v.run("fstrim", v.dir)
+	v.writeSingleBlocks()
 	return v
+}
+
+// writeSingleBlocks makes each write succeed or fail as a whole. The loop driver of Linux 6.18 reports success for
+// a write of which only the first blocks have fitted.
+func (v thinVolume) writeSingleBlocks() {
+	info := must(os.Stat(v.dir))(v.t)
+	device := info.Sys().(*syscall.Stat_t).Dev
+	setting := fmt.Sprintf("/sys/dev/block/%d:%d/queue/max_sectors_kb", unix.Major(device), unix.Minor(device))
+	old, err := os.ReadFile(setting)
+	if err != nil || os.WriteFile(setting, []byte("4"), 0) != nil {
+		v.t.Skip("not applicable: it needs to limit the size of a loop device's requests")
+	}
+	v.t.Cleanup(func() { _ = os.WriteFile(setting, old, 0) }) // the setting outlasts this use of the device
 }
 
 func (v thinVolume) fail() {

@@ -3,7 +3,8 @@
 // After a failed fsync, Linux keeps the unwritten pages readable, but never writes them. SQLite writes again only the
 // commit that has failed, and not the earlier ones that did not wait for the disk. After a reboot the log would end at
 // that gap, and all later commits would be lost. A checkpoint would close the gap, but has to wait for every reader.
-// This package writes the same bytes again instead, which readers do not notice.
+// This package writes the same bytes again instead, which needs no such wait. It has to drop the cached pages first,
+// so after a failure, a reader can see a gap for the moment between those two calls.
 //
 // SQLite locks the database and its -shm file, but not the log, so closing the log releases no lock.
 //

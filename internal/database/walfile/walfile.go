@@ -3,9 +3,10 @@ package walfile
 import (
 	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // Rewrite writes the whole log at path again, and waits for the disk. The caller must hold the database's write lock.
@@ -18,8 +19,11 @@ func Rewrite(path string) (err error) {
 		return err
 	}
 	defer func() { err = cmp.Or(err, file.Close()) }()
-	n, err := io.Copy(io.NewOffsetWriter(file, 0), file)
-	if err != nil || n == 0 {
+	info, err := file.Stat()
+	if err != nil || info.Size() == 0 {
+		return err
+	}
+	if err := filesys.WriteAgain(filesys.OSFile{File: file}, 0, info.Size()); err != nil {
 		return err
 	}
 	return file.Sync()

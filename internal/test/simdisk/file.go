@@ -137,4 +137,7 @@ func (f *file) Allocate(size int64) error {
 	return nil
 }
 
+// DropCache does nothing, because this disk stores a page whenever it is written again.
+func (f *file) DropCache(int64, int64) error { return nil }
+
 func (f *file) Close() error { return nil }

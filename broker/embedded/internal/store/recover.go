@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/filesys"
 )
 
 // Open creates the directory if necessary, locks it, replays its contents into index and starts the
@@ -174,10 +176,10 @@ func (w *writer) prepareFiles() error {
 //
 // On a copy-on-write file system that needs space. A full disk must not prevent the start, or it would never drain.
 func (w *writer) syncAgain(f file, name string, from, to int64) error {
-	err := writeAgain(f, from, to)
+	err := filesys.WriteAgain(f, from, to)
 	if isFull(err) {
 		if err = removeFile(w.opts.FS, w.opts.Dir, reserveName); err == nil {
-			err = writeAgain(f, from, to)
+			err = filesys.WriteAgain(f, from, to)
 		}
 	}
 	if isFull(err) {
@@ -187,12 +189,6 @@ func (w *writer) syncAgain(f file, name string, from, to int64) error {
 		return fmt.Errorf("store: write the end of %s again: %w", name, err)
 	}
 	return syncFile(f, name)
-}
-
-// writeAgain overwrites a part of a file with what it reads there.
-func writeAgain(f file, from, to int64) error {
-	_, err := io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(f, from, max(0, to-from)))
-	return err
 }
 
 func (w *writer) makeFiles() error {

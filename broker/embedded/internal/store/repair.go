@@ -54,6 +54,13 @@ func (c *checker) walk(w *walker, f file, name string) error {
 	return syncFile(f, name)
 }
 
+// writeAgain overwrites a part of a file with what it reads there. Unlike filesys.WriteAgain it keeps the cache,
+// whose other pages the repair has yet to read.
+func writeAgain(f file, from, to int64) error {
+	_, err := io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(f, from, max(0, to-from)))
+	return err
+}
+
 // markLost turns a damaged part of a file into a single recLost record, which readers skip. It
 // truncates the file instead if the part is too short for a record or follows the segment's end
 // record.
