@@ -111,7 +111,7 @@ func TestRateLimitedHoldsItsKeyOnAllInstances(t *testing.T) {
 				a.put("closed", 1, 40)
 				a.put("open", 1, 10)
 				a.callsAfter(5*time.Second, 4, 10)
-				if got := a.system.Stats()[0].Throttle; got == nil || !strings.Contains(got.Problem, "rate limited by its API, so no job of 1 key starts") {
+				if got := a.system.Stats()[0].Throttle; got == nil || !strings.Contains(got.Problem, "rate limited by its API, so 1 key is held") {
 					t.Errorf("got the throttle %+v, want it to explain the hold", got)
 				}
 				if got := a.warning(warning.ThrottleExhausted); got != "" {
@@ -150,7 +150,7 @@ func TestLongHoldsWarnAndEndWithAReset(t *testing.T) {
 			a.put(fmt.Sprint("closed", key, "-"), 1, 3)
 		}
 		a.callsAfter(20*time.Second, keys, 0)
-		if got, want := a.warning(warning.ThrottleExhausted), "so no job of 100 keys starts before 2000-01-01T00:30:00Z"; !strings.Contains(got, want) {
+		if got, want := a.warning(warning.ThrottleExhausted), "so 100 keys are held, the first until 2000-01-01T00:30:00Z"; !strings.Contains(got, want) {
 			t.Errorf("got the warning %q, want %q", got, want)
 		}
 		a.open()
@@ -204,11 +204,11 @@ func TestRetryHoldsNoOtherJob(t *testing.T) {
 }
 
 func TestRateLimitedWithoutADelayHoldsForTheBackoff(t *testing.T) {
-	withBacklog(t, task.Policy{MaxRunning: 1, Retry: &task.RetryPolicy{Initial: 20 * time.Second, Jitter: new(0.0)}}, 0, func(r *backlogRig) {
+	withBacklog(t, task.Policy{MaxRunning: 1, Retry: &task.RetryPolicy{Initial: 3 * time.Second, Jitter: new(0.0)}}, 0, func(r *backlogRig) {
 		r.err = task.RateLimited(nil, 0)
 		r.start()
 		r.put("a", 1, 5)
-		r.runsAfter(19*time.Second, 1)
+		r.runsAfter(2900*time.Millisecond, 1)
 		r.runsAfter(6*time.Second, 6)
 	})
 }
@@ -254,5 +254,22 @@ func TestARateLimitedStepWaitsForTheWholeHold(t *testing.T) {
 		a.put("closed", 1, 2)
 		a.callsAfter(time.Until(a.opens)-time.Millisecond, 2, 0)
 		a.callsAfter(5*time.Second, 2, 2)
+	})
+}
+
+func TestAJobThatIsAlwaysRefusedWithoutADelayHoldsItsKeyOnlyBriefly(t *testing.T) {
+	policy := task.Policy{MaxRunning: 1, Retry: &task.RetryPolicy{Initial: time.Hour}}
+	withLimitedAPI(t, policy, time.Hour, func(a *limitedAPI) {
+		a.handler = func(ctx context.Context, m *task.Message) error {
+			if a.call(ctx, m) != nil {
+				return task.RateLimited(errors.New("429"), 0)
+			}
+			return nil
+		}
+		a.start(a.install)
+		a.put("closed", 1, 1)
+		a.callsAfter(3*time.Second, 1, 0)
+		a.put("open", 1, 5)
+		a.callsAfter(10*time.Second, 1, 5)
 	})
 }

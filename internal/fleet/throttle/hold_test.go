@@ -55,7 +55,7 @@ func TestAHoldLeavesOtherKeysAloneAndIsExplained(t *testing.T) {
 		if byKey, exhausted := b.Refused("closed"); !byKey || !exhausted {
 			t.Errorf("got %t and %t, want that only this key waits, until a known time", byKey, exhausted)
 		}
-		const want = "no job of 1 key starts before 2000-01-01T00:01:10Z"
+		const want = "1 key is held until 2000-01-01T00:01:10Z"
 		if problem, long := b.Inspect().Problem, b.Delay().Hold; !strings.HasSuffix(problem, want) || long != problem {
 			t.Errorf("got %q and %q, want both to end with %q", problem, long, want)
 		}
