@@ -21,18 +21,17 @@ class Model:
 
 
 worker = Worker()
-model: Model
+models: dict[str, Model] = {}
 
 
 @worker.lifespan
 def load() -> Iterator[None]:
-    global model
     devices = os.environ["DEVICES"].split(",")
     number = int(os.environ["MAGNE_SLOT"].rpartition("/")[2])  # work/1, work/2
-    model = Model(devices[number - 1])
+    models["text"] = Model(devices[number - 1])
     yield
 
 
 @worker.task
 def embed(text: str) -> list[int]:
-    return model.embed(text)
+    return models["text"].embed(text)
