@@ -110,7 +110,9 @@ func (s *System) ProgramSettings(private.Access) map[string]mwp.Settings {
 	all := map[string]mwp.Settings{}
 	for _, p := range s.pools.all() {
 		if program := p.processes.program.Load(); program != nil {
-			all[p.Name] = program.Settings
+			settings := program.Settings
+			settings.DefaultQueue = program.DefaultQueue
+			all[p.Name] = settings
 		}
 	}
 	return all

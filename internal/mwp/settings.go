@@ -11,6 +11,8 @@ type Settings struct {
 	Priorities int               `json:"priorities,omitempty"`
 	MaxBody    int               `json:"max_body,omitempty"` // in bytes
 	Outboxes   map[string]string `json:"outboxes,omitempty"` // the URLs of databases, without passwords, by their alias
+
+	DefaultQueue string `json:"-"` // the instance copies it from Declarations
 }
 
 // UnmarshalJSON leaves out invalid values. Settings only lead to warnings, so they must not keep a worker from starting.

@@ -31,8 +31,9 @@ type RunningPool struct {
 }
 
 // MissingSettings returns a warning for each pool that lacks the priorities or the body limit of its code. One pool
-// of a program that has the setting is enough, because the jobs of its other pools may not need it.
-func MissingSettings(pools []RunningPool) (all []supervisor.Warning) {
+// of a program that has the setting is enough, because the jobs of its other pools may not need it. If the pool of
+// the program's default queue is on another instance, that one may have it, so the pools here get only notices.
+func MissingSettings(pools []RunningPool) (warnings, notices []supervisor.Warning) {
 	for _, p := range pools {
 		priorities := min(p.Code.Priorities, math.MaxUint8)
 		maxBody := min(p.Code.MaxBody, largestMaxBody)
@@ -41,22 +42,27 @@ func MissingSettings(pools []RunningPool) (all []supervisor.Warning) {
 		if !p.anyOfItsProgram(pools, func(o *config.Pool) bool { return allowsPriority(o, priorities) }) {
 			causes = append(causes, fmt.Sprintf("The program's Jobs has priorities up to %d, but the pool does not, so urgent jobs may not run first.", priorities))
 			lines = append(lines, fmt.Sprintf("`priorities: %d`", priorities))
-			advice += fmt.Sprintf(" The priorities of a queue cannot change: if it was created with others, let it drain before the reload, "+
-				"and run `magne-actors queue delete %s` afterwards.", p.Queue)
+			advice += fmt.Sprintf(" The existing queue %[1]s cannot get other priorities, so also give the pool and the code a new queue. "+
+				"To keep the name, stop the senders and wait until no job is left, then reload and run `magne-actors queue delete %[1]s`.", p.Queue)
 		}
 		if !p.anyOfItsProgram(pools, func(o *config.Pool) bool { return o.MaxBody >= maxBody }) {
 			causes = append(causes, fmt.Sprintf("The program's Jobs sends jobs of up to %s, but those above %s become dead letters.",
 				display.BytesText(int64(maxBody)), display.BytesText(int64(p.MaxBody))))
 			lines = append(lines, fmt.Sprintf("`max_body: %dB`", maxBody))
 		}
-		if lines != nil {
-			all = append(all, supervisor.Warning{
-				Kind: warning.SettingMissing, Name: p.Name, Cause: strings.Join(causes, " "),
-				Remedy: fmt.Sprintf("Write %s under pools.%s in the configuration file, %s", strings.Join(lines, " and "), p.Name, advice),
-			})
+		w := supervisor.Warning{
+			Kind: warning.SettingMissing, Name: p.Name, Cause: strings.Join(causes, " "),
+			Remedy: fmt.Sprintf("Write %s under pools.%s in the configuration file, %s", strings.Join(lines, " and "), p.Name, advice),
+		}
+		switch {
+		case lines == nil:
+		case p.anyOfItsProgram(pools, func(o *config.Pool) bool { return o.Queue == p.Code.DefaultQueue }):
+			warnings = append(warnings, w)
+		default:
+			notices = append(notices, w)
 		}
 	}
-	return all
+	return warnings, notices
 }
 
 func (p RunningPool) anyOfItsProgram(pools []RunningPool, has func(*config.Pool) bool) bool {

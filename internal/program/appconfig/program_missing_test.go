@@ -57,9 +57,18 @@ func TestMissingSettings(t *testing.T) {
 		{"a: {PROGRAM}", mwp.Settings{MaxBody: 1000}, nil},
 		{"a: {PROGRAM, priorities: 255, max_body: 128MiB}", mwp.Settings{Priorities: 300, MaxBody: 1 << 30}, nil},
 	} {
-		if diff := cmp.Diff(c.want, linesToAdd(MissingSettings(runningPools(t, c.pools, c.code)))); diff != "" {
-			t.Errorf("%s with %+v (-want +got):\n%s", c.pools, c.code, diff)
+		c.code.DefaultQueue = "a"
+		warnings, notices := MissingSettings(runningPools(t, c.pools, c.code))
+		if diff := cmp.Diff(c.want, linesToAdd(warnings)); diff != "" || notices != nil {
+			t.Errorf("%s with %+v: got the notices %v, and (-want +got):\n%s", c.pools, c.code, notices, diff)
 		}
+	}
+}
+
+func TestAnInstanceWithoutTheDefaultQueueGetsOnlyANotice(t *testing.T) {
+	warnings, notices := MissingSettings(runningPools(t, "bulk: {PROGRAM}", mwp.Settings{Priorities: 5, DefaultQueue: "mail"}))
+	if len(warnings) > 0 || len(notices) != 1 {
+		t.Errorf("got the warnings %v and the notices %v, want one notice", warnings, notices)
 	}
 }
 

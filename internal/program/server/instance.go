@@ -90,7 +90,7 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	in.reloads = newReloader(in)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	subject := monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running), Notices: in.missingOutboxes, File: in.file}
+	subject := monitor.Subject{System: in.system, QueueOf: in.reloads.queueOf, Drift: in.warnings(running), Notices: in.notices, File: in.file}
 	defer in.watch.Attach(subject, &in.source)()
 	in.source.Operator = in.operator(in.reloads.diff, in.do)
 	in.source.AddTaskQueues(func() map[string]string { return in.system.TaskQueues(private.Access{}) })
@@ -105,7 +105,8 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 func (in *instance) warnings(ctx context.Context) func() []supervisor.Warning {
 	leftBehind := in.watchLeftBehind(ctx)
 	return func() []supervisor.Warning {
-		all := slices.Concat(in.reloads.drift.warnings(), leftBehind(), appconfig.MissingSettings(in.programPools()))
+		missing, _ := appconfig.MissingSettings(in.programPools())
+		all := slices.Concat(in.reloads.drift.warnings(), leftBehind(), missing)
 		if in.ofProgram != nil {
 			all = append(all, in.ofProgram()...)
 		}

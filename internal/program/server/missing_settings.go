@@ -31,3 +31,9 @@ func (in *instance) missingOutboxes() []supervisor.Warning {
 	}
 	return appconfig.MissingOutboxes(in.programPools(), os.Getenv(appconfig.OutboxVariable), in.outboxes.current())
 }
+
+// notices returns what the configuration lacks, but another instance may have. Any goroutine may call it.
+func (in *instance) notices() []supervisor.Warning {
+	_, settings := appconfig.MissingSettings(in.programPools())
+	return append(settings, in.missingOutboxes()...)
+}

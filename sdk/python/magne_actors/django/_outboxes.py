@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
-from typing import Any, Callable, Dict
+import threading
+import time
+from typing import Any, Callable, Dict, List
 from urllib.parse import quote, urlencode
 
 from django.apps import apps
@@ -26,6 +29,7 @@ _OPTIONS = (
     "sslrootcert",
     "sslpassword",
 )
+_REPORT_TIME = 2  # seconds for which a starting worker waits for all databases together
 
 
 def outboxes() -> Dict[str, str]:
@@ -35,8 +39,10 @@ def outboxes() -> Dict[str, str]:
 
 def reported_outboxes() -> Dict[str, str]:
     """Like outboxes, but for the hello frame: without passwords, and without the databases that do not answer."""
+    deadline = time.monotonic() + _REPORT_TIME
     try:
-        return {alias: _public_url(connections[alias]) for alias in _find(_is_known_to_have_own_table)}
+        found = _find(lambda connection: _is_known_to_have_own_table(connection, deadline))
+        return {alias: _public_url(connections[alias]) for alias in found}
     except Exception:  # such as the missing driver of an unused database; the report must not stop a worker
         return {}
 
@@ -117,13 +123,18 @@ def _may_have_own_table(connection: Any) -> bool:
         return True
 
 
-def _is_known_to_have_own_table(connection: Any) -> bool:
-    """Ask on a connection of its own, so that those of the tasks keep their options and stay closed."""
-    own = connection.copy()
-    own.settings_dict["OPTIONS"].pop("pool", None)  # Django shares a pool between all connections of an alias
-    try:
+def _is_known_to_have_own_table(connection: Any, deadline: float) -> bool:
+    """Ask in a thread, so that a database which the tasks may never use cannot delay the worker's start for long."""
+    answers: List[bool] = []
+    thread = threading.Thread(target=lambda: answers.append(_ask_on_new_connection(connection)), daemon=True)
+    thread.start()
+    thread.join(max(0, deadline - time.monotonic()))
+    return any(answers)
+
+
+def _ask_on_new_connection(connection: Any) -> bool:
+    """The connections of the tasks keep their options, and stay closed."""
+    with contextlib.suppress(Exception), contextlib.closing(connection.copy()) as own:
+        own.settings_dict["OPTIONS"].pop("pool", None)  # Django shares a pool between all connections of an alias
         return _has_own_table(own)
-    except Error:
-        return False
-    finally:
-        own.close()
+    return False
