@@ -94,7 +94,7 @@ type method struct {
 // is reports whether m has the given class id and method id from the AMQP specification.
 func (m method) is(class, id uint16) bool { return m.class == class && m.id == id }
 
-// tag decodes the delivery tag of an ack, nack or reject, and the flag after it: multiple for ack and
+// tag decodes the delivery tag of an ack, nack, reject or get-ok, and the flag after it: multiple for ack and
 // nack, requeue for reject.
 func (m method) tag() (tag uint64, flag bool, ok bool) {
 	if len(m.args) < 9 {

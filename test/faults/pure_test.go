@@ -177,3 +177,13 @@ func TestJudge(t *testing.T) {
 		t.Errorf("late, with slack: got %q", row.Problems)
 	}
 }
+
+func TestAMessageFromBasicGetMayBeSettled(t *testing.T) {
+	c := &tapConn{t: new(tap), channels: map[uint16]*tags{}}
+	firstTag := []byte{0, 0, 0, 0, 0, 0, 0, 1, 0}
+	c.received(1, method{60, 71, firstTag})
+	c.sent(1, method{60, 120, firstTag})
+	if got, want := c.t.wire, (Wire{Delivered: 1, Settled: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

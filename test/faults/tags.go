@@ -3,7 +3,7 @@ package faults
 // Wire counts the deliveries and settlements that the proxy saw on all connections of an instance. A
 // delivery tag is valid only on the AMQP channel that it was delivered on.
 type Wire struct {
-	Delivered int `json:"delivered"` // basic.deliver frames
+	Delivered int `json:"delivered"` // basic.deliver and basic.get-ok frames
 	Settled   int `json:"settled"`   // deliveries that were acked, nacked or rejected
 	// Twice counts deliveries that were settled again on their channel.
 	Twice int `json:"settled_twice"`

@@ -208,6 +208,10 @@ func (c *tapConn) received(channel uint16, m method) {
 			c.channel(channel).deliver(tag, &c.t.wire)
 			c.t.arrived()
 		}
+	case m.is(60, 71): // basic.get-ok, with which an instance reads its dead-letter queue
+		if tag, _, ok := m.tag(); ok {
+			c.channel(channel).deliver(tag, &c.t.wire)
+		}
 	case m.is(20, 40) && m.reply() == 406: // channel.close
 		c.t.wire.Refused++
 	}
