@@ -119,7 +119,13 @@ func quota(c *trial) {
 	c.forbid("ran c")
 	mayLoseStart := c.plan.target.name == "INSERT INTO magne_start" && (c.plan.fault.arrives || c.plan.fault.late())
 	c.send(limited, "a", "a", 0)
-	c.checkpoint(c.returned("a", "a"))
+	c.checkpoint(func() string {
+		// An outage can also cut off the answer to the repeated count, which uses the other start.
+		if mayLoseStart && c.plan.fault.outage && c.waitsFor("a", "limit")() == "" {
+			return ""
+		}
+		return c.returned("a", "a")()
+	})
 	c.send(limited, "b", "b", 0)
 	c.checkpoint(func() string {
 		if (mayLoseStart || c.mayHaveLostLease()) && c.waitsFor("b", "limit")() == "" {
