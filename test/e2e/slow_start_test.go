@@ -120,7 +120,9 @@ func TestAModelThatFillsItsDeviceIsDeployedUnderLoad(t *testing.T) {
 		m.PublishTo(queue, jobs, "version")
 		m.write("model.py", "VERSION = 2")
 		m.Look(0, "worker", "restart")
-		m.Settled("p", jobs)
+		m.UntilNode("router:p", "all jobs have run", func(n *supervisor.Node) bool {
+			return instance.Number(n.Settled) >= jobs && instance.Number(n.InFlight) == 0 && r.Ready(queue) == 0
+		})
 		m.runsOnly("2")
 
 		m.write("model.py", "VERSION = (")
