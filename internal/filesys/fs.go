@@ -1,6 +1,7 @@
 package filesys
 
 import (
+	"bytes"
 	"errors"
 	"io"
 )
@@ -50,8 +51,7 @@ func SyncDir(fs FS, dir string) error {
 const cacheUnit = 2 << 20
 
 // WriteAgain overwrites a part of a file with what it reads there, so that the next Sync stores it even if an
-// earlier one has failed. It drops the cached pages first. Otherwise ext4 would keep new blocks marked as unwritten
-// after that failure, and read them as zeros after a reboot.
+// earlier one has failed. If its error says that the disk is full, the file still reads as before.
 func WriteAgain(f File, from, to int64) error {
 	buffer := make([]byte, min(max(to-from, 0), cacheUnit))
 	for from < to {
@@ -63,13 +63,33 @@ func WriteAgain(f File, from, to int64) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if err := f.DropCache(unit, cacheUnit); err != nil {
-			return errors.New(err.Error()) // a failed fsync must not count as a disk that is only full
-		}
 		if _, err := f.WriteAt(buffer[:n], from); err != nil {
 			return err
+		}
+		if err := writeUncached(f, buffer[:n], from); err != nil {
+			return errors.New(err.Error()) // the data may be gone, so this must not count as a disk that is only full
 		}
 		from += int64(n)
 	}
 	return nil
+}
+
+// writeUncached syncs data, which has just been written at offset, drops it from the page cache, and writes it once
+// more. After a failed fsync, ext4 keeps new blocks marked as unwritten until then, and reads them as zeros
+// after a reboot. Other file systems have stored the data at that sync, so a failure of this write harms nothing there.
+func writeUncached(f File, data []byte, offset int64) error {
+	if err := f.DropCache(offset-offset%cacheUnit, cacheUnit); err != nil {
+		return err
+	}
+	_, err := f.WriteAt(data, offset)
+	if err != nil && holds(f, data, offset) {
+		return nil
+	}
+	return err
+}
+
+func holds(f File, data []byte, offset int64) bool {
+	stored := make([]byte, len(data))
+	n, _ := f.ReadAt(stored, offset)
+	return bytes.Equal(stored[:n], data)
 }
