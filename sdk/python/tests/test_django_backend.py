@@ -25,9 +25,35 @@ moved = backend.to_result(invoice, Status(result.id, "running", queue="other"))
 print(fake.sent[0].task, result.task == invoice, moved.task.queue_name, invoice.queue_name)
 """
 
+# The database "slow" answers only after "last" has been asked.
+UNREACHABLE = """
+import threading, django
+from django.conf import settings
+
+names = "default", "down", "slow", "last"
+databases = {name: {"ENGINE": "django.db.backends.sqlite3", "NAME": name + ".db"} for name in names}
+settings.configure(INSTALLED_APPS=["magne_actors.django"], DATABASES=databases)
+django.setup()
+from magne_actors.django import _outboxes
+
+answers = {name: threading.Event() for name in names}
+def has_own_table(connection):
+    if connection.alias == "last":
+        answers["last"].set()
+        answers["slow"].set()
+    return answers[connection.alias].wait()
+_outboxes._has_own_table = has_own_table
+print(list(_outboxes.reported_outboxes()))
+"""
+
 
 class Backend(unittest.TestCase):
     def test_a_task_can_have_another_name_than_its_function(self) -> None:
         python = python_with("django.tasks", needed=False)
         run = subprocess.run([python, "-B", "-c", WITHOUT_DECORATOR], cwd=SDK_DIR, capture_output=True, text=True)
         self.assertEqual(run.stdout, "__main__.send_invoice True other default\n", run.stderr)
+
+    def test_a_database_that_does_not_answer_hides_no_other_outbox(self) -> None:
+        python = python_with("django.tasks", needed=False)
+        run = subprocess.run([python, "-B", "-c", UNREACHABLE], cwd=SDK_DIR, capture_output=True, text=True)
+        self.assertEqual(run.stdout, "['default', 'slow', 'last']\n", run.stderr)

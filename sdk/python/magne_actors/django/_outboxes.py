@@ -7,7 +7,7 @@ import os
 import sys
 import threading
 import time
-from typing import Any, Callable, Dict, List
+from typing import Any, Callable, Dict, List, Set
 from urllib.parse import quote, urlencode
 
 from django.apps import apps
@@ -39,9 +39,9 @@ def outboxes() -> Dict[str, str]:
 
 def reported_outboxes() -> Dict[str, str]:
     """Like outboxes, but for the hello frame: without passwords, and without the databases that do not answer."""
-    deadline = time.monotonic() + _REPORT_TIME
     try:
-        found = _find(lambda connection: _is_known_to_have_own_table(connection, deadline))
+        known = _known_to_have_own_table([c for c in _candidates() if c.alias != DEFAULT_DB_ALIAS])
+        found = _find(lambda connection: connection.alias in known)
         return {alias: _public_url(connections[alias]) for alias in found}
     except Exception:  # such as the missing driver of an unused database; the report must not stop a worker
         return {}
@@ -53,13 +53,19 @@ def _public_url(connection: Any) -> str:
     return url_of(connection.vendor, {**settings, "PASSWORD": "", "OPTIONS": options})
 
 
+def _candidates() -> List[Any]:
+    """Return the connections whose databases a relay can read, and which may have the outbox's table."""
+    if not apps.is_installed("magne_actors.django"):
+        return []
+    readable = [c for c in connections.all() if url_of(c.vendor, c.settings_dict)]
+    return [c for c in readable if router.allow_migrate(c.alias, "magne_actors")]
+
+
 def _find(has_table: Callable[[Any], bool]) -> Dict[str, str]:
     urls: Dict[str, str] = {}
-    if not apps.is_installed("magne_actors.django"):
-        return urls
-    for connection in connections.all():
+    for connection in _candidates():
         url = url_of(connection.vendor, connection.settings_dict)
-        if not url or url in urls.values() or not router.allow_migrate(connection.alias, "magne_actors"):
+        if url in urls.values():
             continue
         if connection.alias == DEFAULT_DB_ALIAS or has_table(connection):
             urls[connection.alias] = url
@@ -123,13 +129,21 @@ def _may_have_own_table(connection: Any) -> bool:
         return True
 
 
-def _is_known_to_have_own_table(connection: Any, deadline: float) -> bool:
-    """Ask in a thread, so that a database which the tasks may never use cannot delay the worker's start for long."""
-    answers: List[bool] = []
-    thread = threading.Thread(target=lambda: answers.append(_ask_on_new_connection(connection)), daemon=True)
-    thread.start()
-    thread.join(max(0, deadline - time.monotonic()))
-    return any(answers)
+def _known_to_have_own_table(candidates: List[Any]) -> Set[str]:
+    """Ask all databases at once, so that an unreachable one neither delays the worker for long nor hides the others."""
+    deadline = time.monotonic() + _REPORT_TIME
+    aliases: List[str] = []
+
+    def ask(connection: Any) -> None:
+        if _ask_on_new_connection(connection):
+            aliases.append(connection.alias)
+
+    threads = [threading.Thread(target=ask, args=(connection,), daemon=True) for connection in candidates]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(max(0, deadline - time.monotonic()))
+    return set(aliases)
 
 
 def _ask_on_new_connection(connection: Any) -> bool:
