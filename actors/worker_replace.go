@@ -45,14 +45,28 @@ func (p *pool) workersLeft() string {
 
 // startError returns an error if failed starts have left the pool without a process. Its slots keep trying, so
 // its supervisor does not give up.
-func (p *pool) startError() (err error) {
+func (p *pool) startError() error {
+	var starts []slotStart
 	for _, s := range p.ownSlots() {
-		if takesJobs(s) {
+		starts = append(starts, slotStart{takesJobs: takesJobs(s), err: s.StartError()})
+	}
+	return errorIfAllFailed(starts)
+}
+
+// slotStart says how the start of a slot's process has gone. With neither field set, the process is still loading.
+type slotStart struct {
+	takesJobs bool
+	err       error
+}
+
+func errorIfAllFailed(starts []slotStart) (first error) {
+	for _, s := range starts {
+		if s.takesJobs || s.err == nil {
 			return nil
 		}
-		err = cmp.Or(err, s.StartError())
+		first = cmp.Or(first, s.err)
 	}
-	return err
+	return first
 }
 
 // inspectStarts adds the warnings about shared processes that do not start.

@@ -127,3 +127,22 @@ func TestRecyclingThatFailsNamesTheSettingForExclusiveDevices(t *testing.T) {
 		t.Errorf("got %+v", w)
 	}
 }
+
+func TestAPoolHasAStartErrorOnlyIfAllSlotsHaveFailed(t *testing.T) {
+	broken := errors.New("broken")
+	failed := slotStart{err: broken}
+	for name, c := range map[string]struct {
+		starts []slotStart
+		want   error
+	}{
+		"no slots":                  {},
+		"all have failed":           {[]slotStart{failed, failed}, broken},
+		"one is loading":            {[]slotStart{failed, {}}, nil},
+		"one works":                 {[]slotStart{failed, {takesJobs: true}}, nil},
+		"one keeps its old process": {[]slotStart{failed, {takesJobs: true, err: broken}}, nil},
+	} {
+		if got := errorIfAllFailed(c.starts); !errors.Is(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -175,7 +175,7 @@ type (
 	}
 	effCurrent     struct{ key int } // this worker now gets the new tasks; 0 if none does
 	effReady       struct{}
-	effOutdate     struct{ since time.Time } // fork no further process from the slot's template, or one from before since
+	effOutdate     struct{ since time.Time } // stop using the slot's template, and any shared one that started before since
 	effNotStarting struct{ err error }       // report that replacements fail, until the next effReady
 	effCapacity    struct{ capacity Capacity }
 	effCommit      struct{ opts *Options } // keep these options for later incarnations of the actor
