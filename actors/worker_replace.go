@@ -53,7 +53,7 @@ func (p *pool) startError() error {
 	return errorIfAllFailed(starts)
 }
 
-// slotStart says how the start of a slot's process has gone. With neither field set, the process is still loading.
+// slotStart says how the start of a slot's process has gone. Neither field is set while a process loads or restarts.
 type slotStart struct {
 	takesJobs bool
 	err       error

@@ -75,20 +75,20 @@ func WriteAgain(f File, from, to int64) error {
 }
 
 // writeUncached syncs data, which has just been written at offset, drops it from the page cache, and writes it once
-// more. After a failed fsync, ext4 keeps new blocks marked as unwritten until then, and reads them as zeros
-// after a reboot. Other file systems have stored the data at that sync, so a failure of this write harms nothing there.
+// more. After a failed fsync, ext4 keeps new blocks marked as unwritten until their pages are dropped and written
+// again. On other file systems the sync has already stored the data, so the second write may fail without loss.
 func writeUncached(f File, data []byte, offset int64) error {
 	if err := f.DropCache(offset-offset%cacheUnit, cacheUnit); err != nil {
 		return err
 	}
 	_, err := f.WriteAt(data, offset)
-	if err != nil && holds(f, data, offset) {
+	if err != nil && readsBack(f, data, offset) {
 		return nil
 	}
 	return err
 }
 
-func holds(f File, data []byte, offset int64) bool {
+func readsBack(f File, data []byte, offset int64) bool {
 	stored := make([]byte, len(data))
 	n, _ := f.ReadAt(stored, offset)
 	return bytes.Equal(stored[:n], data)

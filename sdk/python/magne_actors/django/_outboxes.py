@@ -130,20 +130,29 @@ def _may_have_own_table(connection: Any) -> bool:
 
 
 def _known_to_have_own_table(candidates: List[Any]) -> Set[str]:
-    """Ask all databases at once, so that an unreachable one neither delays the worker for long nor hides the others."""
+    """Ask all servers at once, so that an unreachable one neither delays the worker for long nor hides the others."""
     deadline = time.monotonic() + _REPORT_TIME
     aliases: List[str] = []
 
-    def ask(connection: Any) -> None:
-        if _ask_on_new_connection(connection):
-            aliases.append(connection.alias)
+    def ask_in_turn(server: str) -> None:  # a server with many databases must not run out of connections
+        for connection in candidates:
+            if _server_of(connection) == server and time.monotonic() < deadline and _ask_on_new_connection(connection):
+                aliases.append(connection.alias)
 
-    threads = [threading.Thread(target=ask, args=(connection,), daemon=True) for connection in candidates]
+    servers = {_server_of(connection) for connection in candidates}
+    threads = [threading.Thread(target=ask_in_turn, args=(server,), daemon=True) for server in servers]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join(max(0, deadline - time.monotonic()))
     return set(aliases)
+
+
+def _server_of(connection: Any) -> str:
+    settings = connection.settings_dict
+    if connection.vendor == "sqlite":
+        return str(settings["NAME"])
+    return str([settings[key.upper()] or settings["OPTIONS"].get(key) for key in ("host", "port")])
 
 
 def _ask_on_new_connection(connection: Any) -> bool:
