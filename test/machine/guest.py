@@ -5,6 +5,8 @@ import hashlib
 import os
 import socket
 import subprocess
+import sys
+import threading
 import time
 from pathlib import Path
 from typing import Optional
@@ -18,6 +20,9 @@ KERNEL_OPTIONS = (
     "mitigations=off cryptomgr.notests init_on_alloc=0 norandmaps"
 )
 
+# After one of these messages, qemu pauses the guest for good, but does not exit.
+KVM_FAILURES = (b"KVM internal error", b"KVM: entry failed", b"error: kvm run failed")
+
 
 class Failure(Exception):
     """A step has failed."""
@@ -25,6 +30,10 @@ class Failure(Exception):
 
 class GuestLost(Failure):
     """The guest no longer answers, so no further step can run."""
+
+
+class QemuExited(GuestLost):
+    """qemu has exited, or was killed because KVM had failed."""
 
 
 def build_image(log: Path) -> Path:
@@ -49,8 +58,15 @@ def build_image(log: Path) -> Path:
     return CACHE
 
 
-def has_kvm() -> bool:
-    return os.access("/dev/kvm", os.R_OK | os.W_OK)
+def kill_if_kvm_fails(qemu: "subprocess.Popen[bytes]") -> None:
+    """Copies qemu's stderr to ours, until qemu exits or reports that KVM has failed."""
+    assert qemu.stderr
+    with qemu.stderr:
+        for line in qemu.stderr:
+            print(line.decode(errors="replace"), end="", file=sys.stderr, flush=True)
+            if line.startswith(KVM_FAILURES):
+                qemu.kill()
+                return
 
 
 class Guest:
@@ -61,6 +77,7 @@ class Guest:
         self._work = work
         self._deadline = deadline
         self._qemu: Optional[subprocess.Popen[bytes]] = None
+        self._use_kvm = os.access("/dev/kvm", os.R_OK | os.W_OK)
         subprocess.run(["cp", "--sparse=always", image / "disk.img", work / "disk.img"], check=True)
         # The files go behind the file system, because the kernel names two disks in a random order.
         self._image_size = (work / "disk.img").stat().st_size
@@ -68,16 +85,33 @@ class Guest:
             disk.write((work / "files.tar").read_bytes())
 
     def boot(self) -> None:
-        """Starts qemu, and waits until the guest takes commands."""
+        """Starts qemu, and waits until the guest takes commands. If KVM does not work, it boots again without KVM."""
+        try:
+            self._boot_once()
+        except QemuExited:
+            if not self._use_kvm:
+                raise
+            print("the guest could not boot with KVM", flush=True)
+            self.cut_power()
+            self._use_kvm = False
+            self._boot_once()
+
+    def _boot_once(self) -> None:
+        print("booting the guest", "with KVM" if self._use_kvm else "without KVM", flush=True)
         self._serial, theirs = socket.socketpair()
         with theirs:
             self._qemu = subprocess.Popen(
-                self._command(theirs.fileno()), cwd=self._work, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()]
+                self._command(theirs.fileno()),
+                cwd=self._work,
+                stdin=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                pass_fds=[theirs.fileno()],
             )
+        threading.Thread(target=kill_if_kvm_fails, args=[self._qemu]).start()
         self._answer()
 
     def _command(self, serial: int) -> list[str]:
-        accelerator = "-accel kvm -cpu host" if has_kvm() else "-accel tcg -cpu qemu64,+rdrand"
+        accelerator = "-accel kvm -cpu host" if self._use_kvm else "-accel tcg -cpu qemu64,+rdrand"
         # With cache=writeback, qemu passes on the guest's flushes. Killing it loses what is only in the guest's memory.
         options = f"""
             {accelerator} -m 1536 -nodefaults -nic none -display none -no-reboot
@@ -125,7 +159,7 @@ class Guest:
             except socket.timeout:
                 raise GuestLost(f"the trial's time limit has passed\n{received.decode(errors='replace')}") from None
             if not more:
-                raise GuestLost("qemu has exited")
+                raise QemuExited("qemu has exited")
             received += more
         output, _, status = received.decode(errors="replace").partition("\0")
         return int(status), output.strip()

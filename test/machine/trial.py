@@ -10,7 +10,7 @@ import textwrap
 import time
 from pathlib import Path
 
-from guest import HERE, Failure, Guest, GuestLost, build_image, has_kvm
+from guest import HERE, Failure, Guest, GuestLost, build_image
 from steps import STEPS
 
 ROOT = HERE.parent.parent
@@ -80,7 +80,6 @@ def main() -> int:
     WORK.mkdir(parents=True)
     pack_files()
     image = build_image(WORK / "build.log")
-    print("booting the guest", "with KVM" if has_kvm() else "without KVM", flush=True)
     guest = Guest(image, WORK, time.monotonic() + 60 * options.minutes)
     try:
         passed, failed = run_steps(guest, options.fail_fast)
