@@ -317,7 +317,10 @@ func TestCompareFillsTheQueueOfAProgramThatContainsTheBroker(t *testing.T) {
 	testenv.Extended(t)
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work io -n 20 -runs 1 -only io-go")
 	if len(runs) != 1 || runs[0].Done != 20 || runs[0].Utilization <= 0 || runs[0].TotalMiB <= 0 {
-		t.Errorf("want one run with all figures, got %#v", runs)
+		t.Fatalf("want one run with all figures, got %#v", runs)
+	}
+	if r := runs[0]; r.AnonymousMiB <= 0 || r.AnonymousMiB >= r.TotalMiB {
+		t.Errorf("got %v MiB of anonymous memory, want a part of the total of %v MiB", r.AnonymousMiB, r.TotalMiB)
 	}
 }
 

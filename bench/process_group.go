@@ -126,6 +126,16 @@ func (f processGroup) pss() (int64, error) {
 	return kib << 10, err
 }
 
+// anonymousMemory returns the part of the processes' proportional set size, in bytes, that is neither pages
+// of files nor shared memory.
+func anonymousMemory(pids []int) (int64, error) {
+	kib, found := sumProcFiles(pids, "smaps_rollup", "\nPss_Anon:")
+	if !found {
+		return 0, errors.New("cannot read Pss_Anon from /proc/PID/smaps_rollup")
+	}
+	return kib << 10, nil
+}
+
 // written returns the bytes that the group has caused to be written to disk so far. The kernel counts
 // whole pages, and counts a page again if it changes after it was written.
 func (f processGroup) written() (int64, error) { return f.sum("io", "\nwrite_bytes:") }
@@ -142,9 +152,16 @@ func (f processGroup) contextSwitches() (int64, error) {
 
 // sum adds up the number that follows label in each /proc/PID file matching pattern, over all
 // processes.
-func (f processGroup) sum(pattern, label string) (sum int64, err error) {
-	found := false
-	for _, pid := range f.pids() {
+func (f processGroup) sum(pattern, label string) (int64, error) {
+	sum, found := sumProcFiles(f.pids(), pattern, label)
+	if !found {
+		return 0, errors.Join(f.check(), fmt.Errorf("cannot read /proc/PID/%s", pattern))
+	}
+	return sum, nil
+}
+
+func sumProcFiles(pids []int, pattern, label string) (sum int64, found bool) {
+	for _, pid := range pids {
 		for _, text := range procFiles(pid, pattern) {
 			_, rest, _ := strings.Cut(text, label)
 			var n int64
@@ -154,10 +171,7 @@ func (f processGroup) sum(pattern, label string) (sum int64, err error) {
 			}
 		}
 	}
-	if !found {
-		return 0, errors.Join(f.check(), fmt.Errorf("cannot read /proc/PID/%s", pattern))
-	}
-	return sum, nil
+	return sum, found
 }
 
 // procFiles returns the contents of the /proc/PID files matching pattern. It skips files of threads

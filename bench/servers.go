@@ -49,6 +49,14 @@ func (s *server) memory() (int64, error) {
 	return 0, nil
 }
 
+// pids returns the processes whose memory counts as the server's.
+func (s *server) pids() []int {
+	if s.fixture != nil && s.fixture.node != nil {
+		return []int{s.fixture.node.PID()}
+	}
+	return s.processes.pids()
+}
+
 // serverProgram is the path of Redis or PostgreSQL; "" when it is not installed.
 func serverProgram(name string) string {
 	if name == serverPostgres {

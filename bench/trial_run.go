@@ -394,15 +394,23 @@ func (l *trialRun) sampleMemory() error {
 	if err != nil || !l.work.measuresServerMemory() {
 		return err
 	}
+	pids := l.workers.pids()
 	for _, s := range l.servers {
 		bytes, err := s.memory()
 		if err != nil {
 			return err
 		}
 		pss += bytes
+		pids = append(pids, s.pids()...)
 	}
-	l.run.TotalMiB = max(l.run.TotalMiB, float64(pss)/(1<<20))
-	return nil
+	total := float64(pss) / (1 << 20)
+	if total <= l.run.TotalMiB {
+		return nil
+	}
+	anonymous, err := anonymousMemory(pids)
+	l.run.TotalMiB = total
+	l.run.AnonymousMiB = float64(anonymous) / (1 << 20)
+	return err
 }
 
 // evaluate computes the run's duration, and its throughput or latency, from the tasks' completion

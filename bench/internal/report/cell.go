@@ -57,6 +57,13 @@ func totalMemory() Metric {
 	return Metric{"memory with servers, MiB", func(r Run) float64 { return r.TotalMiB }, lower}
 }
 
+func anonymousMemory() Metric {
+	return Metric{"anonymous memory with servers, MiB", func(r Run) float64 { return r.AnonymousMiB }, lower}
+}
+
+// isOptional reports whether a finished run can lack the metric.
+func (m Metric) isOptional() bool { return m.name == anonymousMemory().name }
+
 // Written is the amount of data that is written to disk for each job.
 func Written() Metric {
 	return Metric{"written to disk per job, KB", func(r Run) float64 { return r.WrittenKB }, lower}
@@ -102,6 +109,7 @@ func (r *Report) cell(s series, system string) (c cell) {
 	for _, run := range r.Runs {
 		switch {
 		case run.Work != s.work || run.System != system || run.Column() != s.column || run.Missing != "":
+		case s.metric.isOptional() && s.metric.of(run) == 0:
 		case run.Finished():
 			values = append(values, s.metric.of(run))
 			if run.senderBehind() {
@@ -120,6 +128,13 @@ func (r *Report) cell(s series, system string) (c cell) {
 		c.behind = 2*behind >= n
 	}
 	return c
+}
+
+// recorded returns the columns without the optional ones that no run has.
+func (r *Report) recorded(columns []series) []series {
+	return slices.DeleteFunc(slices.Clone(columns), func(s series) bool {
+		return s.metric.isOptional() && len(r.present([]series{s})) == 0
+	})
 }
 
 func (c cell) String() string {

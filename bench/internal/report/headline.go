@@ -8,7 +8,7 @@ import (
 
 const headlineTitle = "Jobs of 5 to 50 ms on magne-actors and other task queues"
 
-// headlineColumns returns the figures of the README's table and its chart.
+// headlineColumns returns the figures that the README's table must have, and that its chart shows.
 func headlineColumns() []series {
 	return []series{
 		{"jobs per second", IO, 0, Rate()},
@@ -54,7 +54,8 @@ func (r *Report) checkHeadline() error {
 // follows the rate without it.
 func (r *Report) headlineTable() string {
 	var b strings.Builder
-	columns := headlineColumns()
+	anonymous := series{"of which anonymous", IO, 0, anonymousMemory()}
+	columns := r.recorded(slices.Insert(headlineColumns(), 2, anonymous))
 	rate := columns[0]
 	fmt.Fprintf(&b, "| | concurrency | %s | %[1]s with `claim_ahead` |", rate.title)
 	for _, s := range columns[1:] {
@@ -68,7 +69,11 @@ func (r *Report) headlineTable() string {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |", r.target(name).rowLabel(), r.concurrency(name), r.cell(rate, name).brief(), claimAhead)
 		for _, s := range columns[1:] {
-			b.WriteString(" " + r.cell(s, name).brief() + " |")
+			text := "–"
+			if c := r.cell(s, name); c.runs >= LeastRuns {
+				text = c.brief()
+			}
+			b.WriteString(" " + text + " |")
 		}
 		b.WriteString("\n")
 	}

@@ -275,3 +275,29 @@ func TestClaimAheadIsPublishedBesideItsTarget(t *testing.T) {
 		t.Errorf("got %v, want an error about the other build of a2", err)
 	}
 }
+
+func TestAnonymousMemoryIsPublishedWhereRunsHaveIt(t *testing.T) {
+	root, read := documents(t, document)
+	r := publishable()
+	if got := r.Tables(); strings.Contains(got, "anonymous") {
+		t.Errorf("got a column that no run has:\n%s", got)
+	}
+	for i, run := range r.Runs {
+		if run.Work == report.IO && run.System == "a" {
+			r.Runs[i].AnonymousMiB = 40
+		}
+	}
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	for name, wants := range map[string][]string{
+		"README.md":                {"| memory with servers, MiB | of which anonymous |", "| 150 | 40.0 | 70.0 |", "| 150 | – | 70.0 |"},
+		"bench/results/compare.md": {"| memory with servers, MiB | anonymous memory with servers, MiB |", "| 150 | 40.0 |", "| 150 | – |"},
+	} {
+		for _, want := range wants {
+			if got := read(name); !strings.Contains(got, want) {
+				t.Errorf("%s: want %q:\n%s", name, want, got)
+			}
+		}
+	}
+}

@@ -69,7 +69,9 @@ type Run struct {
 	// Utilization is the rate of IO or a workload like it, as a share of the rate that the concurrency allows.
 	Utilization float64 `json:"utilization,omitempty"`
 
-	TotalMiB    float64 `json:"total_mib,omitempty"` // for Latency, IO and the workloads like it: PSSMiB plus the broker and the database
+	TotalMiB     float64 `json:"total_mib,omitempty"`     // for Latency, IO and the workloads like it: PSSMiB plus the broker and the database
+	AnonymousMiB float64 `json:"anonymous_mib,omitempty"` // the part of TotalMiB that is anonymous memory; older runs lack it
+
 	WrittenKB   float64 `json:"written_kb_per_task,omitempty"`
 	WakeUpsPerS float64 `json:"wake_ups_per_s,omitempty"`
 

@@ -55,13 +55,14 @@ func (r *Report) sections() []section {
 		for _, m := range metrics {
 			s.columns = append(s.columns, series{m.name, work, column, m})
 		}
+		s.columns = r.recorded(s.columns)
 		s.panels = s.columns[:min(3, len(s.columns))]
 		return s
 	}
 	all := []section{
-		plain("Jobs of 5 to 50 ms, equal concurrency", "Python runs 16 jobs at a time, and Node.js and Go run 100.", IO, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
-		plain("Jobs of 5 to 50 ms, default settings", "", IODefault, 0, Rate(), utilization(), totalMemory(), Memory()),
-		plain("Jobs of 5 to 50 ms, servers 5 ms away", "A proxy adds 5 ms to each round trip between the workers and their broker or database.", Distant, 0, Rate(), utilization(), totalMemory(), Memory(), CPU(), serverCPU()),
+		plain("Jobs of 5 to 50 ms, equal concurrency", "Python runs 16 jobs at a time, and Node.js and Go run 100.", IO, 0, Rate(), utilization(), totalMemory(), anonymousMemory(), Memory(), CPU(), serverCPU()),
+		plain("Jobs of 5 to 50 ms, default settings", "", IODefault, 0, Rate(), utilization(), totalMemory(), anonymousMemory(), Memory()),
+		plain("Jobs of 5 to 50 ms, servers 5 ms away", "A proxy adds 5 ms to each round trip between the workers and their broker or database.", Distant, 0, Rate(), utilization(), totalMemory(), anonymousMemory(), Memory(), CPU(), serverCPU()),
 		plain("Jobs of 5 to 50 ms, beside a busy core", "Another program runs an endless loop meanwhile.", BusyCore, 0, Rate(), utilization(), CPU(), serverCPU()),
 		plain("Empty jobs", "The jobs are in the queue before the workers start.", Empty, 0, Rate(), CPU(), Memory(), serverCPU()),
 		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), CPU(), Memory()),
@@ -69,7 +70,7 @@ func (r *Report) sections() []section {
 		plain("Empty jobs that 64 goroutines send one at a time", "", LiveSingle, 0, Rate(), CPU(), serverCPU(), Memory()),
 		plain("Latency at 500 jobs a second",
 			"A quorum queue, Redis with fsync and the databases write a job to disk before they deliver it. A classic queue, the embedded broker and Redis without persistence do not.",
-			Latency, 0, P50(), P99(), totalMemory(), Memory(), offered()),
+			Latency, 0, P50(), P99(), totalMemory(), anonymousMemory(), Memory(), offered()),
 		plain("One send after another", "", OneSend, 0, Mean(), P50(), P99(), CPU()),
 		plain("Send and then wait for the result", "", Wait, 0, Mean(), P50(), P99()),
 		plain("One call after another", "", Call, 0, Mean(), P50(), P99()),

@@ -262,6 +262,14 @@ func (n *Node) CPU() (time.Duration, error) {
 	return CPUTime(n.run.beam)
 }
 
+// PID returns the ID of the node's process, or 0 if the node is down.
+func (n *Node) PID() int {
+	if n.run == nil {
+		return 0
+	}
+	return n.run.beam
+}
+
 // RSS returns the resident memory of the node, in bytes.
 func (n *Node) RSS() (int64, error) {
 	if n.run == nil {
