@@ -118,6 +118,58 @@ func TestALeaseThatCannotBeRenewedEndsTheHandler(t *testing.T) {
 	})
 }
 
+// lateJob is the context of a job whose end has not reached the derived contexts yet.
+type lateJob struct {
+	context.Context
+	done chan struct{}
+}
+
+func (j lateJob) Done() <-chan struct{} { return j.done }
+
+func (j lateJob) Value(key any) any {
+	if key == (task.StepsKey{}) {
+		return j
+	}
+	return j.Context.Value(key)
+}
+
+func TestHandlerThatReturnsBeforeItsContextHasEnded(t *testing.T) {
+	withTimeout := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeout(ctx, time.Hour)
+	}
+	unchanged := func(ctx context.Context) (context.Context, context.CancelFunc) { return ctx, func() {} }
+	withoutCancel := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithoutCancel(ctx), func() {}
+	}
+	for name, c := range map[string]struct {
+		middleware func(context.Context) (context.Context, context.CancelFunc)
+		cause      error
+		wantRuns   int
+	}{
+		"a shutdown":                        {unchanged, task.StopError("shutdown"), 2},
+		"a shutdown behind a timeout":       {withTimeout, task.StopError("shutdown"), 2},
+		"a shutdown that is not passed on":  {withoutCancel, task.StopError("shutdown"), 1},
+		"a cancellation behind the timeout": {withTimeout, errors.New("cancelled"), 1},
+	} {
+		job, stop := context.WithCancelCause(t.Context())
+		ctx, cancel := c.middleware(lateJob{job, make(chan struct{})})
+		runs := 0
+		x := mux(new(dedup.Memory), dedup.Options{}, func(context.Context, *task.Message) error {
+			runs++
+			stop(c.cause)
+			return nil
+		})
+		m := &task.Message{ID: "1", Name: "t"}
+		if err := x.Run(ctx, m); (err == nil) != (c.wantRuns == 1) {
+			t.Errorf("%s: the first run has returned %v", name, err)
+		}
+		cancel()
+		if err := x.Run(t.Context(), m); err != nil || runs != c.wantRuns {
+			t.Errorf("%s: got %d runs and %v, want %d runs", name, runs, err, c.wantRuns)
+		}
+	}
+}
+
 func TestHandlerThatReturnsNilAfterAStop(t *testing.T) {
 	for cause, wantRuns := range map[error]int{task.StopError("shutdown"): 2, dedup.ErrLostLease: 2, errors.New("cancelled"): 1} {
 		synctest.Test(t, func(t *testing.T) {
