@@ -316,9 +316,9 @@ func aboutPool(s *actors.PoolStats, router *supervisor.Node, v view) Pool {
 		if router.Since != nil {
 			since = *router.Since
 		}
-		if router.Consumer != nil && s.Consuming { // the node's Since is then the router's uptime
-			since = router.Consumer.Since
-		}
+	}
+	if s.Consuming { // the tree was read at another moment, perhaps before the subscription
+		since = s.Liveness.Since
 	}
 	p.State, p.Ready, p.Text = decide(s, v, state, lastError, since)
 	p.Starved = v.stall.stalled()
