@@ -125,6 +125,49 @@ func TestChangesWhileSubscribing(t *testing.T) {
 	}
 }
 
+// On a busy machine, each answer can take longer than the interval at which a request is repeated.
+func TestPauseWithSlowAnswersAndLostRequests(t *testing.T) {
+	const delay = 3 * askAgain / 2
+	for _, lost := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			r := start(t, Pool{Name: "p", Mux: naps(time.Second)})
+			var system atomic.Pointer[actor.ActorSystem]
+			r.adopt(withQueue(Pool{Name: "other", Queue: broker.Queue{Name: "other"}, Mux: naps(time.Second)}), func(w *worker) actorFunc {
+				return func(ctx actor.Context) {
+					system.Store(ctx.ActorSystem())
+					w.Receive(ctx)
+				}
+			})
+			r.until("both pools consume", func() bool { return r.stats().Consuming && r.stats2("other").Consuming })
+			root := system.Load().Root
+			direct := r.system.broker.pid.Load()
+			requests := 0
+			slow := root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+				if m, ok := ctx.Message().(*intakeChanged); ok {
+					requests++
+					if requests > lost {
+						time.AfterFunc(delay, func() { root.Send(direct, m) })
+					}
+				}
+			}))
+			r.system.broker.pid.Store(slow)
+
+			began := time.Now()
+			err := r.system.Pause(t.Context(), "p")
+			if took, want := time.Since(began), time.Duration(lost)*askAgain+delay; err != nil || took != want {
+				t.Errorf("%d requests lost: got %v after %v, want nil after %v", lost, err, took, want)
+			}
+			if r.stats().Consuming {
+				t.Errorf("%d requests lost: the paused pool still consumes", lost)
+			}
+			wait(delay) // the later answers must not block or crash an actor
+			r.system.broker.pid.Store(direct)
+			r.expect(r.system.Resume(t.Context(), "p"))
+			r.expect(r.finish())
+		})
+	}
+}
+
 // missing says that publications reach no queue, as RabbitMQ does when the dead-letter
 // queue was deleted, until the queue is declared again.
 type missing struct {

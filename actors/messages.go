@@ -43,7 +43,7 @@ type (
 	}
 
 	// requeueWaiting follows the last arrivals of a cancelled consumer, which is closed once its
-	// deliveries are settled. from is nil if the pool had no consumer. The router closes done unless
+	// deliveries are settled. from is nil if the pool had no consumer. The router notifies done unless
 	// it is nil.
 	requeueWaiting struct {
 		from *subscription
@@ -141,7 +141,7 @@ type (
 	}
 
 	// intakeChanged asks the broker actor to apply the pool's current settings to its consumer. done
-	// is closed when any unwanted deliveries have been requeued.
+	// is notified when any unwanted deliveries have been requeued. It is nil or has capacity 1.
 	intakeChanged struct {
 		pool *pool
 		done chan<- struct{}

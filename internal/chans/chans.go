@@ -9,3 +9,11 @@ func IsClosed(c <-chan struct{}) bool {
 		return false
 	}
 }
+
+// Notify sends on c unless c is full or nil.
+func Notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
