@@ -407,7 +407,7 @@ func TestOneshotNotStarted(t *testing.T) {
 		t.Errorf("got %v, want one that wraps ErrCannotStart", err)
 	}
 	s, _ = oneshot(t, "exit 0")
-	long := strings.Repeat("x", 128<<10) // more than the kernel takes for a variable
+	long := strings.Repeat("x", 32*os.Getpagesize()) // more than the kernel takes for a variable
 	if err := s.Run(t.Context(), &task.Message{Name: long, Attempt: 1}); task.OutcomeOf(err).Kind != task.KindFailed || errors.Is(err, process.ErrNotStarted) {
 		t.Errorf("got %v, want a failed attempt", err)
 	}

@@ -3,6 +3,7 @@ package process_test
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -39,14 +40,14 @@ func play(role string) error {
 		hello.Concurrency = 3
 	case "no hello":
 		w.say(mwp.Frame{Type: mwp.Step, Message: "loading the model"})
-		select {}
+		hang()
 	case "too old":
 		hello.Proto = 99
 	case "knows nothing":
 		hello.Tasks = []string{"else"}
 	case "talks too early":
 		w.say(mwp.Frame{Type: mwp.Log, Message: "good morning"})
-		select {}
+		hang()
 	case "dies at import":
 		w.say(mwp.Frame{Type: mwp.Step, Message: "import"})
 		fmt.Fprintln(os.Stderr, "ImportError: smtplib2")
@@ -59,7 +60,7 @@ func play(role string) error {
 			hello.Concurrency = 3
 		}
 		w.say(hello)
-		select {}
+		hang()
 	case "early bye":
 		w.say(hello)
 		w.say(mwp.Frame{Type: mwp.Bye, Reason: "memory"})
@@ -172,9 +173,13 @@ func grow() {
 	}
 }
 
+// hang never returns. Without cgo, Go would report an empty select as a deadlock and exit.
+func hang() {
+	<-time.After(math.MaxInt64)
+}
+
 // faults maps task names to ways of misbehaving.
 func faults() map[string]func(w *badWorker, ok mwp.Frame) {
-	hang := func() { select {} }
 	raw := func(text string) func(*badWorker, mwp.Frame) {
 		return func(w *badWorker, _ mwp.Frame) {
 			_, _ = w.out.WriteString(text)
