@@ -6,7 +6,7 @@
 # It also unpacks promtool, which tests the alerting rules, into that folder.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL, and in the
 # user's cache folder the npm packages of bench/apps, such as BullMQ, and Huey from tools/conda/bench.txt.
-# With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, PHP, and from
+# With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, PHP, BusyBox, and from
 # tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, docker-compose, nginx and bubblewrap.
 # With --lint also flake8, mypy, phpcs and shellcheck.
 # With --format only ruff, which formats Python.
@@ -138,6 +138,7 @@ fi
 if [ "${1:-}" = --all ]; then
 	PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null || need+=(pgbouncer)
 	command -v php >/dev/null || need+=(php-cli)
+	command -v busybox >/dev/null || need+=(busybox)
 fi
 
 # Installing the package prometheus would start a service, so only promtool is unpacked from it.

@@ -7,14 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -49,38 +46,13 @@ func wantWarnings(t *testing.T, warnings *strings.Builder, text string, want int
 	}
 }
 
-// blockClone3 makes clone3 fail in this program, as systemd's RestrictNamespaces=yes does. That cannot be undone.
-func blockClone3(t *testing.T) {
-	t.Helper()
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // loads the number of the system call
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_CLONE3, Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
-	}
-	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program))); errno != 0 {
-		t.Fatal(errno)
-	}
-}
-
 func TestProcessesStartWithoutClone3(t *testing.T) {
-	const inside = "OSPROC_TEST_NO_CLONE3"
-	if os.Getenv(inside) == "" {
+	if !inOwnProcess() {
 		cgroupHost(t) // skips the test if there are no cgroups
-		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), inside+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
-		}
+		runInOwnProcess(t)
 		return
 	}
-	blockClone3(t)
+	refuse(t, unix.SYS_CLONE3, unix.ENOSYS) // as systemd's RestrictNamespaces=yes does
 	h, dir, warnings := cgroupHost(t)
 	for range 10 {
 		for _, c := range []struct {

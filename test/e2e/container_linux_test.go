@@ -20,12 +20,13 @@ import (
 type container struct {
 	*testing.T
 	dir, state string
+	shell      string // the program that is /bin/sh, or "" for that of this machine
 }
 
 func newContainer(t *testing.T, config string) *container {
 	t.Helper()
 	dir := instance.Setup{}.Write(t).Dir
-	c := &container{t, dir, filepath.Join(dir, "state")}
+	c := &container{T: t, dir: dir, state: filepath.Join(dir, "state")}
 	config = fmt.Sprintf("version: 1\nbroker: {embedded: {listen: %q}}\n%s", instance.FreeAddress(t), config)
 	for _, err := range []error{os.Mkdir(c.state, 0o700), os.Chmod(c.state, 0o777), os.WriteFile(filepath.Join(dir, "magne.yaml"), []byte(config), 0o600)} {
 		if err != nil {
@@ -38,9 +39,19 @@ func newContainer(t *testing.T, config string) *container {
 // start runs a shell script as PID 1. In the script, $0 is magne-actors.
 func (c *container) start(script string, env ...string) *instance.Process {
 	c.Helper()
-	cmd := instance.Prepare(c.dir, testenv.Conda(c, "kubernetes", "bwrap"),
+	args := []string{
 		"--unshare-user", "--uid", "23456", "--gid", "23456", "--unshare-pid", "--as-pid-1", "--die-with-parent",
-		"--ro-bind", "/", "/", "--proc", "/proc", "--dev", "/dev", "--bind", c.state, c.state, "/bin/sh", "-c", script, instance.Program(c))
+		"--ro-bind", "/", "/", "--proc", "/proc", "--dev", "/dev", "--bind", c.state, c.state,
+	}
+	if c.shell != "" {
+		target, err := filepath.EvalSymlinks("/bin/sh")
+		if err != nil {
+			c.Fatal(err)
+		}
+		args = append(args, "--ro-bind", c.shell, target)
+	}
+	args = append(args, "/bin/sh", "-c", script, instance.Program(c))
+	cmd := instance.Prepare(c.dir, testenv.Conda(c, "kubernetes", "bwrap"), args...)
 	cmd.Env = append([]string{
 		"PATH=/usr/bin:/bin", "HOME=/",
 		"MAGNE_BROKER_SERVICE_HOST=127.0.0.1", "MAGNE_BROKER_SERVICE_PORT=1", "MAGNE_BROKER_PORT=tcp://127.0.0.1:1", // for a Service magne-broker
@@ -146,4 +157,37 @@ func TestContainerWithoutStateDirNamesIt(t *testing.T) {
 			t.Errorf("%s: got exit status %d and %s, want an error that names MAGNE_STATE_DIR", name, code, p.Stderr)
 		}
 	}
+}
+
+// On Alpine, /bin/sh is BusyBox. The job exits with 0 when it is interrupted.
+func TestInterruptedJobRunsAgainWithBusyBox(t *testing.T) {
+	t.Parallel()
+	const task = `trap "exit 0" TERM; sleep 600 & echo began >>~/runs; wait`
+	c := newContainer(t, fmt.Sprintf("pools: {p: {mode: oneshot, process: {command: [/bin/sh, -c, %q]}}}", task))
+	c.shell = testenv.Program(t, "busybox")
+	hasBegun := func(times int) {
+		testenv.Eventually(t, fmt.Sprintf("the job has begun %d times", times), func() (bool, any) {
+			text, _ := os.ReadFile(filepath.Join(c.state, "home/runs"))
+			return strings.Count(string(text), "began") == times, string(text)
+		})
+	}
+	a, pid := c.run("")
+	c.exec(`exec "$0" publish --queue p hello`)
+	hasBegun(1)
+	pids := []int{pid}
+	for i := 0; i < len(pids); i++ {
+		pids = append(pids, childrenOf(t, pids[i])...)
+	}
+	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	a.Says("draining")
+	for _, descendant := range pids[1:] {
+		_ = syscall.Kill(descendant, syscall.SIGTERM) // it may have ended with its parent
+	}
+	if code := a.Wait(); code != 0 {
+		t.Errorf("got exit status %d, want 0", code)
+	}
+	c.run("")
+	hasBegun(2)
 }
