@@ -17,7 +17,7 @@ func backlogWithoutDatabase(t *testing.T, leaseTime time.Duration) *storedBacklo
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newPool(Pool{}, slog.New(slog.DiscardHandler))
+	p := newPool(Pool{}.withDefaults(), slog.New(slog.DiscardHandler))
 	p.records = &jobStore{Store: s}
 	return &storedBacklog{limiter: new(limiter), router: &router{pool: p}, pool: p, index: backlog.NewIndex(), leases: leases{byTag: map[uint64]*lease{}}}
 }

@@ -125,7 +125,8 @@ func (p *pool) routerChild() supervisor.Child {
 		Producer: func() actor.Actor { return &router{pool: p} },
 		Up: func(pid *actor.PID, _ int) {
 			p.router.pid.Store(pid)
-			p.toRouter(&sweep{}) // finds tasks that ended while there was no router
+			p.toRouter(&sweep{})           // finds tasks that ended while there was no router
+			p.toRouter(&watermarksMoved{}) // it has missed the changes since its start
 			p.send(p.broker, &routerUp{p})
 		},
 		Down:    func(supervisor.Exit) { p.send(p.broker, &routerDown{p}) },

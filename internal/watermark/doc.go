@@ -1,0 +1,3 @@
+// Package watermark has the default of the low watermark, which the configuration and the runtime share. Its
+// functions are pure.
+package watermark
