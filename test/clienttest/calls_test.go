@@ -17,7 +17,11 @@ func TestCalls(t *testing.T) {
 	t.Parallel()
 	needModule(t, "pika")
 	env := append(sdks(t), "NODE_PATH="+amqplib(t))
-	clients := map[string][]string{"python": {python, "-B", "testdata/calls.py"}, "node": {"node", "testdata/calls.js"}}
+	clients := map[string][]string{
+		"python":               {python, "-B", "testdata/calls.py"},
+		"python as on Windows": {python, "-B", "testdata/as_on_windows.py", "testdata/calls.py"},
+		"node":                 {"node", "testdata/calls.js"},
+	}
 	pool := "work: {mode: process, workers: 2, queue: QUEUE, process: {command: [" + python + ", -B, " + testenv.File(t, "test/clienttest/testdata/sums.py") +
 		"], env: {PYTHONPATH: " + testenv.File(t, "sdk/python") + "}}}"
 	want := parse(t, `{
