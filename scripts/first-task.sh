@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs from this clone, runs the README's tasks.py, and prints the time of a send. Unlike newcomer.sh,
-# it needs no Linux tools, so the workflow runs it on macOS.
+# it needs no Linux tools, so the workflow runs it on macOS and on arm64.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 top=$(mktemp -d)
