@@ -53,10 +53,12 @@ func TestPublishConnectionLost(t *testing.T) {
 	s := dial(t, amqp.Dialer{URL: n.URL, ConnectionName: name})
 	c := consume(t, s, broker.Queue{Name: name}, 10)
 	p := &broker.Publication{RoutingKey: name}
-	for round := range 2 {
-		if err := broker.PublishAndWait(t.Context(), s, p); err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
+	for range 2 {
+		// The client may not have noticed yet that the broker has closed the connection.
+		testenv.Eventually(t, "a publication is confirmed", func() (bool, any) {
+			err := broker.PublishAndWait(t.Context(), s, p)
+			return err == nil, err
+		})
 		if err := c.Settle(receive(t, c).Tag, broker.Ack); err != nil {
 			t.Fatal(err)
 		}
