@@ -25,6 +25,12 @@ func (l *lockedLog) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
+func (l *lockedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
 // expectWarning checks the warning of that kind on each System. An empty cause means none.
 func (f *throttled) expectWarning(kind, cause string) {
 	f.Helper()
