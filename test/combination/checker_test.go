@@ -63,7 +63,7 @@ func check(s *scenario, r *record) []violation {
 			}
 		}
 	}
-	return found
+	return append(found, a.checkLog()...)
 }
 
 // checkOutcome: a job succeeds, becomes a dead letter or expires, and it does the one that

@@ -50,8 +50,9 @@ type cluster struct {
 	url, queue   string
 	settings     settings
 	members      []*member
-	node         *testenv.Node     // a RabbitMQ node of its own, or nil
-	broker       *instance.Process // the embedded broker, if it has its own process
+	processes    []*instance.Process // of the members, including earlier ones
+	node         *testenv.Node       // a RabbitMQ node of its own, or nil
+	broker       *instance.Process   // the embedded broker, if it has its own process
 	brokerDir    string
 	databases
 }
@@ -250,6 +251,7 @@ func (c *cluster) start(i int) {
 	cmd.Env = append(cmd.Env, "XDG_CACHE_HOME="+m.Dir, "GORACE=atexit_sleep_ms=0")
 	p := instance.Follow(c.t, cmd)
 	m.Process = p
+	c.processes = append(c.processes, p)
 	c.t.Cleanup(func() {
 		name := filepath.Join(c.dir, fmt.Sprintf("instance-%d-%d.log", i, cmd.Process.Pid))
 		if err := os.WriteFile(name, []byte(p.Stderr.String()), 0o600); err != nil {

@@ -25,8 +25,8 @@
 // # The checker
 //
 // The checker is a pure function of the scenario, the journal, the replies, the job store's
-// records and the messages that remain on the broker. It shares no code with the runtime. Its
-// rules are:
+// records, the instances' logs and the messages that remain on the broker. It shares no code with
+// the runtime. Its rules are:
 //
 //   - outcome: each job succeeds, becomes a dead letter or expires, as the scenario planned. A job
 //     whose outbox transaction was rolled back never appears.
@@ -46,10 +46,12 @@
 //   - pause: a paused pool starts no new job.
 //   - order: with one worker and no fault, jobs finish in the order in which they were sent.
 //   - idle: no worker is idle for eight seconds while a job waits.
+//   - log: an instance logs an ERROR only if an earlier fault or a slow machine explains it.
+//     log_test.go lists the errors of each cause.
 //
-// TestDurableSteps has fixed scenarios and its own rules: each job ends as planned, and no step
-// runs again or changes its value once a task has received that value. Five programs with durable
-// tasks run among those jobs.
+// TestDurableSteps has fixed scenarios and its own rules besides log: each job ends as planned, and
+// no step runs again or changes its value once a task has received that value. Five programs with
+// durable tasks run among those jobs.
 //
 // The test measures the machine's load and extends its time limits accordingly. It does not
 // check the order in which priorities and fair queuing start jobs; package actors does.

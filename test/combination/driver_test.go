@@ -84,7 +84,13 @@ func (d *driver) play() *record {
 	if err := d.readRecords(); err != nil {
 		d.t.Fatal(err)
 	}
+	return d.completeRecord()
+}
+
+// completeRecord adds the rest of the journal, the instances' errors and the machine's load.
+func (d *driver) completeRecord() *record {
 	d.readJournal()
+	d.readErrors()
 	d.load = d.monitor.history()
 	return &d.record
 }

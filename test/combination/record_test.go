@@ -14,6 +14,7 @@ type record struct {
 	dead    []deadLetter
 	left    []string          // keys of the messages that are still in the pool's queue or a delay queue
 	states  map[string]string // of the store's records in the end, by key
+	errors  []loggedError
 	load    loadHistory
 }
 
