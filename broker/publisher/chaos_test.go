@@ -71,7 +71,7 @@ func drawChaosStep(rt *rapid.T) chaosStep {
 
 type chaosResults struct{ sent, unsent, unknown int }
 
-// playChaos runs the steps and counts the results. The error describes the first wrong one.
+// playChaos runs the steps in a synctest bubble, and counts the results. The error describes the first wrong one.
 func playChaos(t *testing.T, o publisher.Options, steps []chaosStep) (results chaosResults, _ error) {
 	s := newStage()
 	o.Dialer = s
@@ -80,7 +80,7 @@ func playChaos(t *testing.T, o publisher.Options, steps []chaosStep) (results ch
 	s.Deny(nil)
 	s.Refuse(nil)
 	s.release()
-	time.Sleep(2 * time.Minute)
+	<-time.After(2 * time.Minute)
 	shut(t, p)
 	arrived := s.ids("work")
 	for _, r := range receipts {

@@ -27,7 +27,7 @@ type lateContext struct {
 
 func (c lateContext) Done() <-chan struct{} { return c.done }
 
-// firstReply serves one task, and returns the first frame after hello. It sends no drain before that frame.
+// firstReply serves one task, and returns the first frame about it.
 func firstReply(ctx context.Context, t *testing.T, handler task.HandlerFunc) mwp.Frame {
 	t.Helper()
 	mux := task.NewMux()
@@ -42,6 +42,9 @@ func firstReply(ctx context.Context, t *testing.T, handler task.HandlerFunc) mwp
 	welcomeErr := w.Write(&mwp.Frame{Type: mwp.Welcome, Proto: mwp.Proto, Concurrency: 1, Caps: []string{mwp.CapSteps}})
 	taskErr := w.Write(&mwp.Frame{Type: mwp.Task, ID: 1, Name: "t", Attempt: 1})
 	reply, replyErr := r.Next()
+	if reply.Type == mwp.Bye { // the worker asks for a drain before or after the reply
+		reply, replyErr = r.Next()
+	}
 	if err := errors.Join(helloErr, welcomeErr, taskErr, replyErr); err != nil {
 		t.Fatal(err)
 	}
