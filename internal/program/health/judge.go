@@ -247,7 +247,8 @@ func AboutBroker(root *supervisor.Node) (reasons []string) {
 // 250 ms (rabbit_quorum_queue:stat/2).
 func (s stall) step(p *actors.PoolStats, q Queue, known bool, at time.Time) stall {
 	waits := known && q.Ready > 0 && !q.Shared
-	gone := known && q.Ready == 0 && q.Consumers == 0 // the broker does not list the pool's consumer
+	// The broker does not list the pool's consumer, although it was asked after the subscription.
+	gone := known && q.Ready == 0 && q.Consumers == 0 && !at.Before(p.Liveness.Since)
 	switch {
 	case waits && !p.Consuming && s.delivered == p.Delivered:
 		return s // the pool is resubscribing, and it is too early to tell whether that helps
