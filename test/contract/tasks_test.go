@@ -92,12 +92,20 @@ func tasks() *task.Mux {
 		task.Return(ctx, result)
 		return err
 	})
-	handle("step", func(ctx context.Context, m *task.Message) error {
+	step := func(ctx context.Context, m *task.Message) error {
 		result, err := task.Step(ctx, "work", func(ctx context.Context) (string, error) { return work(ctx, decode(m.Args), m.Attempt) })
 		task.Return(ctx, result)
 		return err
-	})
+	}
+	handle("step", step)
 	mux.SetPolicy("step", task.Policy{Durable: true})
+	handle("second-step", func(ctx context.Context, m *task.Message) error {
+		if _, err := task.Step(ctx, "first", func(context.Context) (int, error) { return 1, nil }); err != nil {
+			return err
+		}
+		return step(ctx, m)
+	})
+	mux.SetPolicy("second-step", task.Policy{Durable: true})
 	handle("step"+task.FailureHookSuffix, func(ctx context.Context, m *task.Message) error {
 		_, found, err := task.Recorded[string](ctx, "work")
 		if err != nil {
