@@ -41,3 +41,26 @@ func TestStepThatStopsAtTheDeadlineIsNotRecorded(t *testing.T) {
 		})
 	}
 }
+
+// detached hides the end of its parent, but not its deadline.
+type detached struct {
+	context.Context
+	done chan struct{}
+}
+
+func (d detached) Done() <-chan struct{} { return d.done }
+func (detached) Err() error              { return nil }
+
+func TestStepReturnsIfItsContextOutlivesItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		expired, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		for _, done := range []chan struct{}{nil, make(chan struct{})} {
+			ctx := context.WithValue(detached{expired, done}, StepsKey{}, strictRunner{t.Context()})
+			got, err := Step(ctx, "read", func(context.Context) (string, error) { return "all rows", nil })
+			if got != "all rows" || err != nil {
+				t.Errorf("got %q and %v, want the result", got, err)
+			}
+		}
+	})
+}

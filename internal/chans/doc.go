@@ -1,2 +1,2 @@
-// Package chans has functions on channels that do not block.
+// Package chans has functions on channels that do not block, or only briefly.
 package chans

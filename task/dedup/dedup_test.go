@@ -141,6 +141,9 @@ func TestHandlerThatReturnsBeforeItsContextHasEnded(t *testing.T) {
 	withoutCancel := func(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithoutCancel(ctx), func() {}
 	}
+	detachedTimeout := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return withTimeout(context.WithoutCancel(ctx))
+	}
 	for name, c := range map[string]struct {
 		middleware func(context.Context) (context.Context, context.CancelFunc)
 		cause      error
@@ -149,24 +152,31 @@ func TestHandlerThatReturnsBeforeItsContextHasEnded(t *testing.T) {
 		"a shutdown":                        {unchanged, task.StopError("shutdown"), 2},
 		"a shutdown behind a timeout":       {withTimeout, task.StopError("shutdown"), 2},
 		"a shutdown that is not passed on":  {withoutCancel, task.StopError("shutdown"), 1},
+		"nor passed on to a new timeout":    {detachedTimeout, task.StopError("shutdown"), 1},
 		"a cancellation behind the timeout": {withTimeout, errors.New("cancelled"), 1},
 	} {
-		job, stop := context.WithCancelCause(t.Context())
-		ctx, cancel := c.middleware(lateJob{job, make(chan struct{})})
-		runs := 0
-		x := mux(new(dedup.Memory), dedup.Options{}, func(context.Context, *task.Message) error {
-			runs++
-			stop(c.cause)
-			return nil
+		synctest.Test(t, func(t *testing.T) {
+			job, stop := context.WithCancelCause(t.Context())
+			done := make(chan struct{})
+			ctx, cancel := c.middleware(lateJob{job, done})
+			runs := 0
+			x := mux(new(dedup.Memory), dedup.Options{}, func(context.Context, *task.Message) error {
+				runs++
+				stop(c.cause)
+				if runs == 1 {
+					time.AfterFunc(time.Millisecond, func() { close(done) })
+				}
+				return nil
+			})
+			m := &task.Message{ID: "1", Name: "t"}
+			if err := x.Run(ctx, m); (err == nil) != (c.wantRuns == 1) {
+				t.Errorf("%s: the first run has returned %v", name, err)
+			}
+			cancel()
+			if err := x.Run(t.Context(), m); err != nil || runs != c.wantRuns {
+				t.Errorf("%s: got %d runs and %v, want %d runs", name, runs, err, c.wantRuns)
+			}
 		})
-		m := &task.Message{ID: "1", Name: "t"}
-		if err := x.Run(ctx, m); (err == nil) != (c.wantRuns == 1) {
-			t.Errorf("%s: the first run has returned %v", name, err)
-		}
-		cancel()
-		if err := x.Run(t.Context(), m); err != nil || runs != c.wantRuns {
-			t.Errorf("%s: got %d runs and %v, want %d runs", name, runs, err, c.wantRuns)
-		}
 	}
 }
 
