@@ -375,3 +375,15 @@ func TestKeysThatNeedARestartDoNotChangeAReloadedPool(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got.Supervise, want.Supervise)
 	}
 }
+
+func TestRemovedWatermarksBecomeTheDefaultOfAScaledPool(t *testing.T) {
+	for keys, want := range map[string]string{"": "unlimit p 50", ", fair: {by: task}": "unlimit p 200"} {
+		first := parsed(t, echo("p", keys+", workers: 4, slots: 1, watermarks: {high: 80, low: 40}"))
+		next := parsed(t, echo("p", keys+", workers: 4, slots: 1"))
+		system := &fakePools{stats: []actors.PoolStats{{Pool: "p", Size: 50}}}
+		o := reloading(t, first, system, &next).once(t.Context())
+		if got := strings.Join(system.done, ", "); o.err != nil || got != want {
+			t.Errorf("%q: got %s and %v, want %s", keys, got, o.err, want)
+		}
+	}
+}
