@@ -145,7 +145,7 @@ func (s drainer) awaitEnd() error {
 	case err := <-s.ended:
 		return err
 	case <-limit.C:
-		s.log.Warn("the forced shutdown has reached its time limit and waits no longer; later errors about lost workers or a closed host or database result from that",
+		s.log.Warn("the forced shutdown has reached its time limit; errors about lost workers or a closed database may follow",
 			"limit", forcedStop)
 		return nil
 	}

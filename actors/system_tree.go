@@ -126,7 +126,7 @@ func (p *pool) routerChild() supervisor.Child {
 		Up: func(pid *actor.PID, _ int) {
 			p.router.pid.Store(pid)
 			p.toRouter(&sweep{})           // finds tasks that ended while there was no router
-			p.toRouter(&watermarksMoved{}) // it has missed the changes since its start
+			p.toRouter(&watermarksMoved{}) // the router got no messages until its address was stored
 			p.send(p.broker, &routerUp{p})
 		},
 		Down:    func(supervisor.Exit) { p.send(p.broker, &routerDown{p}) },
