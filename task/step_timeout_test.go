@@ -42,7 +42,7 @@ func TestStepThatStopsAtTheDeadlineIsNotRecorded(t *testing.T) {
 	}
 }
 
-// detached hides the end of its parent, but not its deadline.
+// detached has its parent's deadline, but is never cancelled.
 type detached struct {
 	context.Context
 	done chan struct{}

@@ -142,18 +142,18 @@ func TestHandlerThatReturnsBeforeItsContextHasEnded(t *testing.T) {
 		return context.WithoutCancel(ctx), func() {}
 	}
 	detachedTimeout := func(ctx context.Context) (context.Context, context.CancelFunc) {
-		return withTimeout(context.WithoutCancel(ctx))
+		return context.WithTimeout(context.WithoutCancel(ctx), 100*time.Millisecond)
 	}
 	for name, c := range map[string]struct {
 		middleware func(context.Context) (context.Context, context.CancelFunc)
 		cause      error
 		wantRuns   int
 	}{
-		"a shutdown":                        {unchanged, task.StopError("shutdown"), 2},
-		"a shutdown behind a timeout":       {withTimeout, task.StopError("shutdown"), 2},
-		"a shutdown that is not passed on":  {withoutCancel, task.StopError("shutdown"), 1},
-		"nor passed on to a new timeout":    {detachedTimeout, task.StopError("shutdown"), 1},
-		"a cancellation behind the timeout": {withTimeout, errors.New("cancelled"), 1},
+		"a shutdown":                           {unchanged, task.StopError("shutdown"), 2},
+		"a shutdown behind a timeout":          {withTimeout, task.StopError("shutdown"), 2},
+		"a shutdown that is not passed on":     {withoutCancel, task.StopError("shutdown"), 1},
+		"a shutdown before a detached timeout": {detachedTimeout, task.StopError("shutdown"), 1},
+		"a cancellation behind the timeout":    {withTimeout, errors.New("cancelled"), 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			job, stop := context.WithCancelCause(t.Context())
