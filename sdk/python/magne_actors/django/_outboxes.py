@@ -152,7 +152,7 @@ def _server_of(connection: Any) -> str:
     settings = connection.settings_dict
     if connection.vendor == "sqlite":
         return str(settings["NAME"])
-    return str([settings[key.upper()] or settings["OPTIONS"].get(key) for key in ("host", "port")])
+    return str([settings.get(key.upper()) or settings["OPTIONS"].get(key) for key in ("host", "port", "service")])
 
 
 def _ask_on_new_connection(connection: Any) -> bool:
