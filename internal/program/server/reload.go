@@ -319,14 +319,6 @@ func (r *reloader) limit(ctx context.Context, pool string, p *actors.Pool) error
 	return r.system.Limit(ctx, pool, p.High, p.Low)
 }
 
-// defaultHighFor converts the default high watermark of a configured pool to another number of workers.
-func defaultHighFor(p *actors.Pool, workers int) int {
-	if p.Fair != "" {
-		return actors.FairHigh(workers * p.Slots)
-	}
-	return min(p.High*workers/p.Workers, actors.MaxHigh)
-}
-
 // apply carries out one change. It tolerates a pool that an earlier, failed reload has left missing.
 func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) error {
 	switch c.Action {
@@ -339,7 +331,7 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 		return nil
 	case config.ActionLimit:
 		if s := r.statsByPool()[c.Pool]; s != nil && p.Rise > 0 { // the pool keeps the size that `scale` has set
-			p.High = defaultHighFor(&p, int(cmp.Or(s.MaxSize, s.Size)))
+			p.High = p.HighFor(private.Access{}, int(cmp.Or(s.MaxSize, s.Size)))
 		}
 		return r.limit(ctx, c.Pool, &p)
 	case config.ActionScale:
