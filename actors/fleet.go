@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/treenode"
@@ -64,7 +65,7 @@ func newFleet(s *System) *Fleet {
 	f.member = fleet.New(fleet.Options{
 		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version, Roles: strings.Join(o.Roles, " ")},
 		Dialer:   s.opts.Dialer, Instance: instance{f}, Operators: o.Operators, Logger: s.log,
-		OnState: func() { wake(s.storeChanged) },
+		OnState: func() { chans.Notify(s.storeChanged) },
 	})
 	if o.Join {
 		f.join()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -183,7 +184,7 @@ func (g *sharedProcesses) report() {
 		}
 	}
 	if g.slotFor(nil) == nil {
-		wake(g.allBusy)
+		chans.Notify(g.allBusy)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -39,7 +40,7 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	}
 	isNewGroup := s.share(p, s.pools.all())
 	s.pools.put(append(slices.Clone(s.pools.all()), p))
-	wake(s.storeChanged)
+	chans.Notify(s.storeChanged)
 	if isNewGroup {
 		err = p.processes.shared.start(ctx)
 	}

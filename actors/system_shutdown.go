@@ -39,7 +39,7 @@ func (s drainer) run() (over bool, err error) {
 	why, err := s.finish(without(s.pools.all(), requests), s.opts.Shutdown)
 	if why != drainOver && requests != nil { // last, because tasks and applications send requests meanwhile
 		requests.leaving.Store(true)
-		wake(s.storeChanged)
+		chans.Notify(s.storeChanged)
 		s.tellBroker(&drainPool{requests})
 		why, err = s.awaitDrained([]*pool{requests}, s.abort, requestDrain)
 	}

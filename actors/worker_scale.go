@@ -170,14 +170,6 @@ func awaitLoadCheck(ctx context.Context, resting bool, woken <-chan struct{}) bo
 	return true
 }
 
-// wake does not block. c has a capacity of 1.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 func (s *scaler) load(size int) load {
 	runs := int(s.waiting.Load() - s.suspects.Load() - s.limits.throttle.waiting.Load())
 	each := s.workerSlots()
