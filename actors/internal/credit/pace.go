@@ -15,6 +15,7 @@ type Pace struct {
 const (
 	paceTasks = 32 // minimum number of tasks in a measurement
 	paceTime  = 10 * time.Millisecond
+	lookTime  = 100 * time.Millisecond // minimum length of a measurement that Look ends
 )
 
 // Done counts a task that finished at the given time, and reports whether PerSecond was updated.
@@ -34,10 +35,15 @@ func (p *Pace) Done(at time.Time) bool {
 	return true
 }
 
-// Look ends the current measurement, however few tasks it has, and updates PerSecond.
+// Look ends the current measurement, however few tasks it has, and updates PerSecond. It ignores a measurement that
+// has only just started, because even a fast pool may have finished no task in it.
 func (p *Pace) Look(now time.Time) {
-	p.PerSecond = 0
-	if took := now.Sub(p.since); !p.since.IsZero() && took > 0 {
+	switch took := now.Sub(p.since); {
+	case p.since.IsZero():
+		p.PerSecond = 0
+	case took < lookTime:
+		return
+	default:
 		p.PerSecond = float64(p.n) / took.Seconds()
 	}
 	p.since = time.Time{}
