@@ -10,12 +10,13 @@ type Pace struct {
 
 	since time.Time // start of the current measurement; zero if none has started
 	n     int
+	fresh bool // Done has set PerSecond, at the start of the current measurement
 }
 
 const (
 	paceTasks = 32 // minimum number of tasks in a measurement
 	paceTime  = 10 * time.Millisecond
-	lookTime  = 100 * time.Millisecond // minimum length of a measurement that Look ends
+	freshTime = 100 * time.Millisecond // how long Look keeps a speed that Done has measured
 )
 
 // Done counts a task that finished at the given time, and reports whether PerSecond was updated.
@@ -32,22 +33,24 @@ func (p *Pace) Done(at time.Time) bool {
 	p.PerSecond = float64(p.n) / took.Seconds()
 	p.since = at
 	p.n = 0
+	p.fresh = true
 	return true
 }
 
-// Look ends the current measurement, however few tasks it has, and updates PerSecond. It ignores a measurement that
-// has only just started, because even a fast pool may have finished no task in it.
+// Look ends the current measurement, however few tasks it has, and updates PerSecond. It changes nothing if Done
+// has just measured the speed, because even a fast pool may have finished no task since then.
 func (p *Pace) Look(now time.Time) {
-	switch took := now.Sub(p.since); {
-	case p.since.IsZero():
-		p.PerSecond = 0
-	case took < lookTime:
+	took := now.Sub(p.since)
+	if p.fresh && took < freshTime {
 		return
-	default:
+	}
+	p.PerSecond = 0
+	if !p.since.IsZero() && took > 0 {
 		p.PerSecond = float64(p.n) / took.Seconds()
 	}
 	p.since = time.Time{}
 	p.n = 0
+	p.fresh = false
 }
 
 // In returns how many tasks finish in d at the measured rate.

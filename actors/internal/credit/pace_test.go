@@ -1,9 +1,20 @@
-package credit
+package credit_test
 
 import (
 	"testing"
 	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/credit"
 )
+
+// fastPace returns a Pace that has measured 2,000 tasks a second, and the time of that measurement.
+func fastPace() (p credit.Pace, at time.Time) {
+	at = time.Unix(1, 0)
+	for !p.Done(at) {
+		at = at.Add(time.Second / 2000)
+	}
+	return p, at
+}
 
 func TestLookAtAPoolThatWasFast(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -18,11 +29,7 @@ func TestLookAtAPoolThatWasFast(t *testing.T) {
 		"the next look sees the change":     {5, []time.Duration{time.Millisecond, time.Second}, 5},
 		"no task has finished since a look": {5, []time.Duration{time.Second, 2 * time.Second}, 0},
 	} {
-		var p Pace
-		at := time.Unix(1, 0)
-		for !p.Done(at) {
-			at = at.Add(time.Second / 2000)
-		}
+		p, at := fastPace()
 		for range c.tasks {
 			p.Done(at)
 		}
@@ -32,5 +39,16 @@ func TestLookAtAPoolThatWasFast(t *testing.T) {
 		if p.PerSecond != c.want {
 			t.Errorf("%s: got %v tasks a second, want %v", name, p.PerSecond, c.want)
 		}
+	}
+}
+
+func TestLookDoesNotKeepTheSpeedOfAnEarlierLook(t *testing.T) {
+	p, at := fastPace()
+	p.Done(at)
+	p.Look(at.Add(time.Second))
+	p.Done(at.Add(1950 * time.Millisecond))
+	p.Look(at.Add(2 * time.Second))
+	if p.PerSecond != 0 {
+		t.Errorf("got %v tasks a second, want 0", p.PerSecond)
 	}
 }
