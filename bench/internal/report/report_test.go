@@ -300,4 +300,7 @@ func TestAnonymousMemoryIsPublishedWhereRunsHaveIt(t *testing.T) {
 			}
 		}
 	}
+	if got := read("bench/results/compare.md"); strings.Contains(got, "5, 0") {
+		t.Errorf("the number of runs counts a figure that was not measured:\n%s", got)
+	}
 }

@@ -162,22 +162,32 @@ func (r *Report) table(columns []series) string {
 	b.WriteString("\n" + alignment + "\n")
 	for _, target := range r.present(columns) {
 		cells := []string{target.rowLabel()}
-		counts := []string{}
+		var counts []int
 		for _, s := range columns {
 			c := r.cell(s, target.Name)
 			cells = append(cells, cmp.Or(c.String(), "–"))
-			counts = append(counts, strconv.Itoa(c.runs))
+			counts = append(counts, c.runs)
 		}
-		if slices.Min(counts) == slices.Max(counts) {
-			counts = counts[:1]
-		}
-		cells = append(cells, strings.Join(counts, ", "))
+		cells = append(cells, runCounts(counts))
 		if mixed {
 			cells = append(cells, r.machineOf(columns[0].work, target))
 		}
 		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
 	return withNotes(b.String()) + r.ahead(columns)
+}
+
+// runCounts returns the number of runs behind a row's figures, or that of each cell if they differ.
+func runCounts(counts []int) string {
+	most := slices.Max(counts)
+	if !slices.ContainsFunc(counts, func(n int) bool { return n != 0 && n != most }) {
+		return strconv.Itoa(most)
+	}
+	var texts []string
+	for _, n := range counts {
+		texts = append(texts, strconv.Itoa(n))
+	}
+	return strings.Join(texts, ", ")
 }
 
 func (r *Report) machineOf(work string, target Target) string {
