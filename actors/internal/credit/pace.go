@@ -10,7 +10,7 @@ type Pace struct {
 
 	since time.Time // start of the current measurement; zero if none has started
 	n     int
-	fresh bool // Done has set PerSecond, at the start of the current measurement
+	fresh bool // PerSecond comes from Done, not from Look
 }
 
 const (
