@@ -13,7 +13,6 @@ from magne_actors import (
     Discard,
     JobFailed,
     Jobs,
-    RateLimited,
     RetryPolicy,
     StepFailed,
     WaitTimeout,
@@ -72,8 +71,12 @@ class Run:
         while "until" in op and not self.count(f"/{op['until']}\n"):
             await self.pause(0.01)
         attempt = self.count(f"attempt {token}\n")
+        if attempt <= op.get("fails", 0) and op.get("limited"):
+            from magne_actors import RateLimited  # the earlier SDKs of TestUpgrade lack it
+
+            raise RateLimited("429", after="0.01")
         if attempt <= op.get("fails", 0):
-            raise RateLimited("429", after="0.01") if op.get("limited") else ValueError(f"attempt {attempt}")
+            raise ValueError(f"attempt {attempt}")
         log(self.case["log"], "effect", token, *trace)
         return token.ljust(op.get("size", 0))
 
