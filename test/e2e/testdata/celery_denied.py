@@ -62,7 +62,8 @@ def main(connection):
 
     monitor = connection.Consumer(adapted(app.events.Receiver(connection).queue), callbacks=[see], no_ack=True)
     monitor.consume()
-    (answer,) = app.control.ping(timeout=30, limit=1, connection=connection)
+    # The ping needs its own connection: kombu counts every message on it towards the limit, also an event.
+    (answer,) = app.control.ping(timeout=30, limit=1)
     found = {"ping": list(answer.values()), "outcome": revoke()}
     deadline = time.monotonic() + 60
     while not {"task-started", "task-revoked", "worker-heartbeat"} <= seen:
