@@ -80,6 +80,10 @@ func (n *Node) waiting() (events []object) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	for id := range n.started {
+		delete(now, id) // the System lists a task as waiting until a moment after beforeStart
+	}
+	clear(n.started)
 	for id, headers := range now {
 		if _, waited := n.scheduled[id]; n.announced[id] == nil && !waited {
 			name, _ := headers["task"].(string)
@@ -88,6 +92,20 @@ func (n *Node) waiting() (events []object) {
 	}
 	n.announced = now
 	return events
+}
+
+// maxStarted limits Node.started while no heartbeats are sent.
+const maxStarted = 10_000
+
+// noteStarted keeps the next heartbeat from announcing a task that is going to a worker. The caller must hold n.mu.
+func (n *Node) noteStarted(id string) {
+	if !n.events.Load() {
+		return
+	}
+	if len(n.started) >= maxStarted {
+		clear(n.started) // only the latest tasks can still be listed as waiting
+	}
+	n.started[id] = true
 }
 
 // isoTime formats a time like Python's datetime.isoformat.

@@ -57,6 +57,7 @@ type Node struct {
 	total     map[string]int64 // the number of started tasks, by task name
 	scheduled map[string]scheduled
 	announced map[string]map[string]any // the headers of waiting tasks whose task-received event was sent, by task id
+	started   map[string]bool           // the ids of the tasks that went to a worker since the last heartbeat
 	limits    map[string][2]any         // the hard and soft time limits set by remote control, by task name
 	rateTexts map[string]string         // the rate limits set by remote control, by task name
 }
@@ -66,6 +67,7 @@ func New(app *appconfig.App, log *slog.Logger) *Node {
 	n := &Node{
 		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), pendingEvents: make(chan object, maxPendingEvents),
 		total: map[string]int64{}, scheduled: map[string]scheduled{}, limits: map[string][2]any{}, rateTexts: map[string]string{},
+		started: map[string]bool{},
 	}
 	n.events.Store(app.Remote.Events)
 	for _, set := range []*revoked{&n.revoked, &n.stamps} {

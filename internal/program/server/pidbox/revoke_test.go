@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -152,5 +153,44 @@ func TestMonitorsHearOnceOfATaskThatWaits(t *testing.T) {
 		if got := decode(t, n, map[string]any{"id": id}).Headers[HeaderReceived]; got != want {
 			t.Errorf("%s: its worker is told %q, want %q", id, got, want)
 		}
+	}
+}
+
+// The System lists b as waiting also after b has been decoded, as it does for a moment before each start.
+func TestAHeartbeatDoesNotAnnounceATaskThatIsStarting(t *testing.T) {
+	for name, hasWaited := range map[string]bool{"at once": false, "after a wait": true} {
+		n, _ := node()
+		n.events.Store(true)
+		if hasWaited {
+			n.waiting()
+		}
+		decode(t, n, map[string]any{"id": "b"})
+		if got := n.waiting(); len(got) != 0 {
+			t.Errorf("%s: got the events %v, want none", name, got)
+		}
+		if got := n.waiting(); len(got) != 1 {
+			t.Errorf("%s: got the events %v, want one for a retry that waits", name, got)
+		}
+	}
+}
+
+func TestAWorkerAnnouncesARetryThatAHeartbeatHasLeftOut(t *testing.T) {
+	n, _ := node()
+	n.events.Store(true)
+	decode(t, n, map[string]any{"id": "b"})
+	n.waiting()
+	if got := decode(t, n, map[string]any{"id": "b"}).Headers[HeaderReceived]; got != "" {
+		t.Errorf("got the header %q, want none", got)
+	}
+}
+
+func TestStartedTasksAreForgottenWithoutHeartbeats(t *testing.T) {
+	n, _ := node()
+	n.events.Store(true)
+	for id := range maxStarted + 1 {
+		decode(t, n, map[string]any{"id": strconv.Itoa(id)})
+	}
+	if len(n.started) > maxStarted {
+		t.Errorf("got %d ids, want at most %d", len(n.started), maxStarted)
 	}
 }

@@ -251,6 +251,7 @@ func (n *Node) beforeStart(m *task.Message, trust trust) {
 		return
 	}
 	delete(n.scheduled, m.ID)
+	n.noteStarted(m.ID)
 	if !revoked {
 		n.total[m.Name]++
 	}
