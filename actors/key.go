@@ -213,12 +213,21 @@ func isJSON(b []byte, open byte) bool {
 	return len(b) > 0 && rawjson.Check(b, open, maxDepth) == nil
 }
 
+// peeker is a codec whose Decode also records that the task starts. Peek decodes without that.
+type peeker interface {
+	Peek(r *task.Raw) (*task.Message, error)
+}
+
 // peek decodes a delivery, or returns nil. It ignores errors, because the worker decodes the message
 // again and reports them.
 func peek(p *pool, d *broker.Delivery) *task.Message {
 	defer func() { _ = recover() }()
 	if len(d.Body) > p.MaxBody {
 		return nil
+	}
+	if c, ok := p.Codec.(peeker); ok {
+		m, _ := c.Peek(rawOf(p, d))
+		return m
 	}
 	m, _ := p.Codec.Decode(rawOf(p, d))
 	return m

@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 func TestAKeyFollowsItsParameter(t *testing.T) {
@@ -78,5 +79,16 @@ func TestWhyAKeyIsMissingFromPositionalArguments(t *testing.T) {
 		if got := Key("kwarg:customer").whyMissing(&task.Message{Args: []byte(args)}); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", args, got, want)
 		}
+	}
+}
+
+type peekingCodec struct{ codec.JSON }
+
+func (peekingCodec) Peek(*task.Raw) (*task.Message, error) { return &task.Message{Name: "peeked"}, nil }
+
+func TestAKeyIsReadWithTheCodecsPeek(t *testing.T) {
+	p := newPool(withQueue(Pool{Codec: peekingCodec{}}).withDefaults(), slog.Default())
+	if got := Key("task").of(p, &broker.Delivery{Body: []byte(`{"task":"decoded"}`)}); got != hashKey("peeked") {
+		t.Errorf("got %q, want the hash of the name from Peek", got)
 	}
 }

@@ -81,7 +81,7 @@ func (n *Node) waiting() (events []object) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id := range n.started {
-		delete(now, id) // the System lists a task as waiting until a moment after beforeStart
+		delete(now, id) // the System lists a task as waiting until its worker process starts it
 	}
 	clear(n.started)
 	for id, headers := range now {
@@ -94,7 +94,7 @@ func (n *Node) waiting() (events []object) {
 	return events
 }
 
-// maxStarted limits Node.started while no heartbeats are sent.
+// maxStarted limits Node.started, which grows until the next call of waiting.
 const maxStarted = 10_000
 
 // noteStarted keeps the next heartbeat from announcing a task that is going to a worker. The caller must hold n.mu.
@@ -103,7 +103,7 @@ func (n *Node) noteStarted(id string) {
 		return
 	}
 	if len(n.started) >= maxStarted {
-		clear(n.started) // only the latest tasks can still be listed as waiting
+		clear(n.started) // at worst, the next heartbeat announces a task again
 	}
 	n.started[id] = true
 }

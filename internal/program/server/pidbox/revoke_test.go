@@ -156,7 +156,7 @@ func TestMonitorsHearOnceOfATaskThatWaits(t *testing.T) {
 	}
 }
 
-// The System lists b as waiting also after b has been decoded, as it does for a moment before each start.
+// The System lists b as waiting also after b has been decoded, as it does until a worker process starts a task.
 func TestAHeartbeatDoesNotAnnounceATaskThatIsStarting(t *testing.T) {
 	for name, hasWaited := range map[string]bool{"at once": false, "after a wait": true} {
 		n, _ := node()
@@ -169,7 +169,7 @@ func TestAHeartbeatDoesNotAnnounceATaskThatIsStarting(t *testing.T) {
 			t.Errorf("%s: got the events %v, want none", name, got)
 		}
 		if got := n.waiting(); len(got) != 1 {
-			t.Errorf("%s: got the events %v, want one for a retry that waits", name, got)
+			t.Errorf("%s: got the events %v, want one, because only one heartbeat leaves the task out", name, got)
 		}
 	}
 }
@@ -181,6 +181,28 @@ func TestAWorkerAnnouncesARetryThatAHeartbeatHasLeftOut(t *testing.T) {
 	n.waiting()
 	if got := decode(t, n, map[string]any{"id": "b"}).Headers[HeaderReceived]; got != "" {
 		t.Errorf("got the header %q, want none", got)
+	}
+}
+
+func TestAPeekIsNotAStart(t *testing.T) {
+	n, _ := node()
+	n.events.Store(true)
+	peek := func() {
+		raw := &task.Raw{ContentType: jsonType, Headers: map[string]any{"task": "proj.add", "id": "b"}}
+		if m, err := (marking{codec.Celery{App: true}, n}).Peek(raw); err != nil || m.ID != "b" {
+			t.Fatalf("got %v and %v, want the task b", m, err)
+		}
+	}
+	peek()
+	if got := n.waiting(); len(got) != 1 {
+		t.Errorf("got the events %v, want one", got)
+	}
+	peek()
+	if got := decode(t, n, map[string]any{"id": "b"}).Headers[HeaderReceived]; got != "true" {
+		t.Errorf("got the header %q, want true", got)
+	}
+	if got := n.total["proj.add"]; got != 1 {
+		t.Errorf("got a total of %d, want 1", got)
 	}
 }
 

@@ -199,14 +199,19 @@ func (c marking) BroadcastRevoke(ctx context.Context, ids []string) error {
 func (c marking) RevokedSince(t time.Time) []string { return c.node.revoked.since(t) }
 
 // Decode implements [task.Codec].
-func (c marking) Decode(r *task.Raw) (*task.Message, error) {
+func (c marking) Decode(r *task.Raw) (*task.Message, error) { return c.decode(r, true) }
+
+// Peek is called by a pool that reads a task which is not starting, for example to find its key for fair queuing.
+func (c marking) Peek(r *task.Raw) (*task.Message, error) { return c.decode(r, false) }
+
+func (c marking) decode(r *task.Raw, starts bool) (*task.Message, error) {
 	m, err := c.Codec.Decode(r)
 	if err != nil || m.Published == nil {
 		return m, err
 	}
 	trust := c.node.trust(r.ContentType)
 	if trust != refused {
-		c.node.beforeStart(m, trust)
+		c.node.beforeStart(m, trust, starts)
 	}
 	if trust != accepted { // a worker reads the message first, and defers it if it is valid
 		m.NotBefore = time.Time{}
@@ -218,8 +223,8 @@ func (c marking) Decode(r *task.Raw) (*task.Message, error) {
 const HeaderRevoked = "magne-revoked"
 
 // beforeStart is called before a task goes to a worker or begins to wait for its ETA. It adds the
-// headers for revokes, events and time limits, and counts the task.
-func (n *Node) beforeStart(m *task.Message, trust trust) {
+// headers for revokes, events and time limits. It counts the task only if starts is true.
+func (n *Node) beforeStart(m *task.Message, trust trust, starts bool) {
 	note := func(header, value string) {
 		if m.Headers == nil {
 			m.Headers = map[string]string{}
@@ -240,7 +245,9 @@ func (n *Node) beforeStart(m *task.Message, trust trust) {
 			note(HeaderReceived, "true")
 		}
 	}
-	delete(n.announced, m.ID)
+	if starts {
+		delete(n.announced, m.ID)
+	}
 	if l, set := n.limits[m.Name]; set {
 		limit(m, l)
 	}
@@ -248,6 +255,9 @@ func (n *Node) beforeStart(m *task.Message, trust trust) {
 		if trust == accepted {
 			n.schedule(m)
 		}
+		return
+	}
+	if !starts {
 		return
 	}
 	delete(n.scheduled, m.ID)
