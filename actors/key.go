@@ -213,7 +213,7 @@ func isJSON(b []byte, open byte) bool {
 	return len(b) > 0 && rawjson.Check(b, open, maxDepth) == nil
 }
 
-// peeker is a codec whose Decode also records that the task starts. Peek decodes without that.
+// peeker is a codec whose Decode also records that the task starts. Peek records no start.
 type peeker interface {
 	Peek(r *task.Raw) (*task.Message, error)
 }

@@ -67,7 +67,7 @@ func New(app *appconfig.App, log *slog.Logger) *Node {
 	n := &Node{
 		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), pendingEvents: make(chan object, maxPendingEvents),
 		total: map[string]int64{}, scheduled: map[string]scheduled{}, limits: map[string][2]any{}, rateTexts: map[string]string{},
-		started: map[string]bool{},
+		announced: map[string]map[string]any{}, started: map[string]bool{},
 	}
 	n.events.Store(app.Remote.Events)
 	for _, set := range []*revoked{&n.revoked, &n.stamps} {

@@ -25,6 +25,14 @@ func decode(t *testing.T, n *Node, headers map[string]any) *task.Message {
 	return m
 }
 
+func peek(t *testing.T, n *Node, headers map[string]any) {
+	t.Helper()
+	headers["task"] = "proj.add"
+	if _, err := (marking{codec.Celery{App: true}, n}).Peek(&task.Raw{ContentType: jsonType, Headers: headers}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestRevokeByStamps(t *testing.T) {
 	n, _ := node()
 	ask(t, n, "revoke_by_stamped_headers", `{"headers": {"batch": ["a", 7]}}`)
@@ -187,22 +195,41 @@ func TestAWorkerAnnouncesARetryThatAHeartbeatHasLeftOut(t *testing.T) {
 func TestAPeekIsNotAStart(t *testing.T) {
 	n, _ := node()
 	n.events.Store(true)
-	peek := func() {
-		raw := &task.Raw{ContentType: jsonType, Headers: map[string]any{"task": "proj.add", "id": "b"}}
-		if m, err := (marking{codec.Celery{App: true}, n}).Peek(raw); err != nil || m.ID != "b" {
-			t.Fatalf("got %v and %v, want the task b", m, err)
-		}
-	}
-	peek()
+	peek(t, n, map[string]any{"id": "b"})
 	if got := n.waiting(); len(got) != 1 {
 		t.Errorf("got the events %v, want one", got)
 	}
-	peek()
+	peek(t, n, map[string]any{"id": "b"})
 	if got := decode(t, n, map[string]any{"id": "b"}).Headers[HeaderReceived]; got != "true" {
 		t.Errorf("got the header %q, want true", got)
 	}
 	if got := n.total["proj.add"]; got != 1 {
 		t.Errorf("got a total of %d, want 1", got)
+	}
+}
+
+func TestATaskThatReturnsAtItsETAIsAnnouncedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		pending int
+		want    string
+	}{"the event was sent": {0, "true"}, "the event was dropped": {maxPendingEvents, ""}} {
+		synctest.Test(t, func(t *testing.T) {
+			n, _ := node()
+			n.events.Store(true)
+			for range c.pending {
+				n.pendingEvents <- object{}
+			}
+			headers := map[string]any{"id": "later", "eta": time.Now().Add(time.Hour).Format(time.RFC3339)}
+			peek(t, n, headers)
+			<-time.After(time.Hour)
+			peek(t, n, headers)
+			if len(n.scheduled) != 0 {
+				t.Errorf("%s: got the scheduled tasks %v, want none", name, n.scheduled)
+			}
+			if got := decode(t, n, headers).Headers[HeaderReceived]; got != c.want {
+				t.Errorf("%s: got the header %q, want %q", name, got, c.want)
+			}
+		})
 	}
 }
 

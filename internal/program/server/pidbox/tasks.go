@@ -144,8 +144,9 @@ func contentOf(d *broker.Delivery) (name string, args, kwargs any) {
 
 // scheduled is a task that waits for its ETA, in this process or on the broker.
 type scheduled struct {
-	at      time.Time
-	message *broker.Delivery
+	at        time.Time
+	message   *broker.Delivery
+	announced bool // its task-received event was sent
 }
 
 const (
@@ -162,7 +163,7 @@ func (n *Node) scheduledTasks() map[string]scheduled {
 	n.each(func(id string, t *actors.Taken) { // add messages that have not been decoded yet, because all workers are busy
 		eta, _ := t.Message.Headers["eta"].(string)
 		if at, err := time.Parse(time.RFC3339Nano, eta); err == nil && time.Now().Before(at) && t.Running == nil {
-			all[id] = scheduled{at, t.Message}
+			all[id] = scheduled{at: at, message: t.Message}
 		}
 	})
 	return all
@@ -199,19 +200,20 @@ func (c marking) BroadcastRevoke(ctx context.Context, ids []string) error {
 func (c marking) RevokedSince(t time.Time) []string { return c.node.revoked.since(t) }
 
 // Decode implements [task.Codec].
-func (c marking) Decode(r *task.Raw) (*task.Message, error) { return c.decode(r, true) }
+func (c marking) Decode(r *task.Raw) (*task.Message, error) { return c.decode(r, false) }
 
 // Peek is called by a pool that reads a task which is not starting, for example to find its key for fair queuing.
-func (c marking) Peek(r *task.Raw) (*task.Message, error) { return c.decode(r, false) }
+// Like Decode, it records and announces a task that waits for its ETA.
+func (c marking) Peek(r *task.Raw) (*task.Message, error) { return c.decode(r, true) }
 
-func (c marking) decode(r *task.Raw, starts bool) (*task.Message, error) {
+func (c marking) decode(r *task.Raw, isPeek bool) (*task.Message, error) {
 	m, err := c.Codec.Decode(r)
 	if err != nil || m.Published == nil {
 		return m, err
 	}
 	trust := c.node.trust(r.ContentType)
 	if trust != refused {
-		c.node.beforeStart(m, trust, starts)
+		c.node.beforeStart(m, trust, isPeek)
 	}
 	if trust != accepted { // a worker reads the message first, and defers it if it is valid
 		m.NotBefore = time.Time{}
@@ -222,9 +224,9 @@ func (c marking) decode(r *task.Raw, starts bool) (*task.Message, error) {
 // HeaderRevoked tells a worker process to record the task as revoked instead of running it.
 const HeaderRevoked = "magne-revoked"
 
-// beforeStart is called before a task goes to a worker or begins to wait for its ETA. It adds the
-// headers for revokes, events and time limits. It counts the task only if starts is true.
-func (n *Node) beforeStart(m *task.Message, trust trust, starts bool) {
+// beforeStart is called before a task goes to a worker or begins to wait for its ETA, and for each Peek. It adds the
+// headers for revokes, events and time limits, and counts a task that goes to a worker.
+func (n *Node) beforeStart(m *task.Message, trust trust, isPeek bool) {
 	note := func(header, value string) {
 		if m.Headers == nil {
 			m.Headers = map[string]string{}
@@ -238,14 +240,14 @@ func (n *Node) beforeStart(m *task.Message, trust trust, starts bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, waited := n.scheduled[m.ID]
+	announced := n.scheduled[m.ID].announced || n.announced[m.ID] != nil
 	if n.events.Load() {
 		note(HeaderEvents, n.Name())
-		if waited || n.announced[m.ID] != nil {
+		if announced {
 			note(HeaderReceived, "true")
 		}
 	}
-	if starts {
+	if !isPeek {
 		delete(n.announced, m.ID)
 	}
 	if l, set := n.limits[m.Name]; set {
@@ -257,10 +259,13 @@ func (n *Node) beforeStart(m *task.Message, trust trust, starts bool) {
 		}
 		return
 	}
-	if !starts {
+	delete(n.scheduled, m.ID)
+	if isPeek {
+		if announced {
+			n.announced[m.ID] = m.Published.Headers
+		}
 		return
 	}
-	delete(n.scheduled, m.ID)
 	n.noteStarted(m.ID)
 	if !revoked {
 		n.total[m.Name]++
@@ -271,11 +276,13 @@ func (n *Node) beforeStart(m *task.Message, trust trust, starts bool) {
 func (n *Node) schedule(m *task.Message) {
 	p := m.Published
 	more := cmp.Or(m.Published.Properties, new(task.Properties))
-	if m.Headers[HeaderEvents] != "" && m.Headers[HeaderReceived] == "" {
+	announced := m.Headers[HeaderReceived] != ""
+	if m.Headers[HeaderEvents] != "" && !announced {
 		e := received(m.ID, m.Name, p.Headers)
 		e["eta"] = isoTime(m.NotBefore) // Celery's protocol 1 has the ETA in the body, not in the headers
 		select {
 		case n.pendingEvents <- e:
+			announced = true
 		default:
 		}
 	}
@@ -288,7 +295,7 @@ func (n *Node) schedule(m *task.Message) {
 	if len(p.Body) <= maxShown {
 		d.Body = p.Body
 	}
-	n.scheduled[m.ID] = scheduled{m.NotBefore, d}
+	n.scheduled[m.ID] = scheduled{m.NotBefore, d, announced}
 }
 
 // registered lists the application's task names, each with the requested attributes.
