@@ -85,7 +85,7 @@ func (n *Node) waiting() (events []object) {
 	}
 	clear(n.started)
 	for id, headers := range now {
-		if n.announced[id] == nil && !n.scheduled[id].announced {
+		if n.announced[id] == nil && !n.scheduled[id].hasAnnounced(headers) {
 			name, _ := headers["task"].(string)
 			events = append(events, received(id, name, headers))
 		}

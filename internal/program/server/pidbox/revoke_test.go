@@ -233,6 +233,17 @@ func TestATaskThatReturnsAtItsETAIsAnnouncedOnce(t *testing.T) {
 	}
 }
 
+func TestARetryIsAnnouncedAfterItsScheduledTaskRanElsewhere(t *testing.T) {
+	n, _ := node()
+	n.events.Store(true)
+	decode(t, n, map[string]any{"id": "later", "retries": 0, "eta": time.Now().Add(time.Hour).Format(time.RFC3339)})
+	retry := map[string]any{"id": "later", "retries": 1}
+	peek(t, n, retry)
+	if got := decode(t, n, retry).Headers[HeaderReceived]; got != "" {
+		t.Errorf("got the header %q, want none", got)
+	}
+}
+
 func TestStartedTasksAreForgottenWithoutHeartbeats(t *testing.T) {
 	n, _ := node()
 	n.events.Store(true)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -149,6 +150,12 @@ type scheduled struct {
 	announced bool // its task-received event was sent
 }
 
+// hasAnnounced reports whether task-received was sent for the attempt with those headers. A retry has the same id,
+// and the entry of an earlier attempt remains if that attempt ran on another instance.
+func (s scheduled) hasAnnounced(headers map[string]any) bool {
+	return s.announced && fmt.Sprint(s.message.Headers["retries"]) == fmt.Sprint(headers["retries"])
+}
+
 const (
 	maxScheduled = 10_000
 	maxShown     = 16 << 10 // the largest body, in bytes, that is kept for `celery inspect scheduled`
@@ -240,7 +247,7 @@ func (n *Node) beforeStart(m *task.Message, trust trust, isPeek bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	announced := n.scheduled[m.ID].announced || n.announced[m.ID] != nil
+	announced := n.scheduled[m.ID].hasAnnounced(m.Published.Headers) || n.announced[m.ID] != nil
 	if n.events.Load() {
 		note(HeaderEvents, n.Name())
 		if announced {
