@@ -213,11 +213,6 @@ func isJSON(b []byte, open byte) bool {
 	return len(b) > 0 && rawjson.Check(b, open, maxDepth) == nil
 }
 
-// peeker is a codec whose Decode also records that the task starts. Peek records no start.
-type peeker interface {
-	Peek(r *task.Raw) (*task.Message, error)
-}
-
 // peek decodes a delivery, or returns nil. It ignores errors, because the worker decodes the message
 // again and reports them.
 func peek(p *pool, d *broker.Delivery) *task.Message {
@@ -225,7 +220,7 @@ func peek(p *pool, d *broker.Delivery) *task.Message {
 	if len(d.Body) > p.MaxBody {
 		return nil
 	}
-	if c, ok := p.Codec.(peeker); ok {
+	if c, ok := p.Codec.(startRecorder); ok {
 		m, _ := c.Peek(rawOf(p, d))
 		return m
 	}

@@ -86,6 +86,8 @@ type peekingCodec struct{ codec.JSON }
 
 func (peekingCodec) Peek(*task.Raw) (*task.Message, error) { return &task.Message{Name: "peeked"}, nil }
 
+func (peekingCodec) Withdraw(*task.Message) {}
+
 func TestAKeyIsReadWithTheCodecsPeek(t *testing.T) {
 	p := newPool(withQueue(Pool{Codec: peekingCodec{}}).withDefaults(), slog.Default())
 	if got := Key("task").of(p, &broker.Delivery{Body: []byte(`{"task":"decoded"}`)}); got != hashKey("peeked") {

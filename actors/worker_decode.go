@@ -62,6 +62,26 @@ func taskOf(p *pool, x *run, v *disposition) *task.Message {
 	return m
 }
 
+// startRecorder is a codec whose Decode also records that the task starts.
+type startRecorder interface {
+	// Peek is like Decode, but records no start.
+	Peek(r *task.Raw) (*task.Message, error)
+	// Withdraw removes the record of a task that did not start after all.
+	Withdraw(m *task.Message)
+}
+
+// withdrawUnstarted tells the codec if x has ended before a worker process started its task. Such a task is
+// decoded again when it goes to the next worker.
+func (p *pool) withdrawUnstarted(x *run) {
+	m := x.task.Load()
+	if m == nil || !x.waits.Load() {
+		return
+	}
+	if c, ok := p.Codec.(startRecorder); ok {
+		c.Withdraw(m)
+	}
+}
+
 // unread returns the disposition for attempt n of a message that is rejected without decoding its body,
 // or the zero disposition.
 func unread(p *pool, d *broker.Delivery, n int) disposition {

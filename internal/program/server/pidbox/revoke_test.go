@@ -254,3 +254,72 @@ func TestStartedTasksAreForgottenWithoutHeartbeats(t *testing.T) {
 		t.Errorf("got %d ids, want at most %d", len(n.started), maxStarted)
 	}
 }
+
+func TestStartedTasksAreNotRememberedWithoutEvents(t *testing.T) {
+	n, _ := node()
+	decode(t, n, map[string]any{"id": "b"})
+	n.events.Store(true)
+	if got := n.waiting(); len(got) != 1 {
+		t.Errorf("got the events %v, want one, because no worker has announced the task", got)
+	}
+}
+
+func TestAWithdrawnTaskIsAnnouncedAndCountedOnce(t *testing.T) {
+	for _, tt := range []struct {
+		name                  string
+		before, during, after bool // whether there is a heartbeat, relative to the time at the first worker
+	}{
+		{name: "no heartbeat"},
+		{name: "a heartbeat before", before: true},
+		{name: "a heartbeat after", after: true},
+		{name: "heartbeats before and after", before: true, after: true},
+		{name: "heartbeats throughout", before: true, during: true, after: true},
+	} {
+		n, _ := node()
+		n.events.Store(true)
+		events := 0
+		beat := func(happens bool) {
+			if happens {
+				events += len(n.waiting())
+			}
+		}
+		beat(tt.before)
+		m := decode(t, n, map[string]any{"id": "b"})
+		beat(tt.during)
+		marking{node: n}.Withdraw(m)
+		beat(tt.after)
+		if tt.after && events != 1 {
+			t.Errorf("%s: got %d events while the task waits, want 1", tt.name, events)
+		}
+		if decode(t, n, map[string]any{"id": "b"}).Headers[HeaderReceived] == "" {
+			events++ // the worker process sends it
+		}
+		if total := n.total["proj.add"]; events != 1 || total != 1 {
+			t.Errorf("%s: got %d events and a total of %d, want 1 of each", tt.name, events, total)
+		}
+	}
+}
+
+func TestWithdrawingATaskThatWasNotCountedKeepsTheTotal(t *testing.T) {
+	later := time.Now().Add(time.Hour).Format(time.RFC3339)
+	for name, r := range map[string]*task.Raw{
+		"revoked": {ContentType: jsonType, Headers: map[string]any{"id": "revoked"}},
+		"refused": {ContentType: "text/plain", Headers: map[string]any{"id": "b"}},
+		"not due": {ContentType: signedType, Headers: map[string]any{"id": "b", "eta": later}},
+	} {
+		n, _ := node()
+		n.App.Remote.CheckedTypes = []string{signedType}
+		ask(t, n, "revoke", `{"task_id": "revoked"}`)
+		decode(t, n, map[string]any{"id": "other"})
+		r.Headers["task"] = "proj.add"
+		c := marking{codec.Celery{App: true}, n}
+		m, err := c.Decode(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Withdraw(m)
+		if got := n.total["proj.add"]; got != 1 {
+			t.Errorf("%s: got a total of %d, want 1", name, got)
+		}
+	}
+}

@@ -168,12 +168,18 @@ func (n *Node) scheduledTasks() map[string]scheduled {
 	all := maps.Clone(n.scheduled)
 	n.mu.Unlock()
 	n.each(func(id string, t *actors.Taken) { // add messages that have not been decoded yet, because all workers are busy
-		eta, _ := t.Message.Headers["eta"].(string)
-		if at, err := time.Parse(time.RFC3339Nano, eta); err == nil && time.Now().Before(at) && t.Running == nil {
+		if at := etaOf(t.Message.Headers); time.Now().Before(at) && t.Running == nil {
 			all[id] = scheduled{at: at, message: t.Message}
 		}
 	})
 	return all
+}
+
+// etaOf returns the time in the "eta" header, or the zero time.
+func etaOf(headers map[string]any) time.Time {
+	eta, _ := headers["eta"].(string)
+	at, _ := time.Parse(time.RFC3339Nano, eta)
+	return at
 }
 
 func (n handler) listScheduled(context.Context, *request) any {
@@ -226,6 +232,25 @@ func (c marking) decode(r *task.Raw, isPeek bool) (*task.Message, error) {
 		m.NotBefore = time.Time{}
 	}
 	return m, nil
+}
+
+// Withdraw is called by a pool for a decoded task that its worker process has not started, for example because the
+// task before it turned out to be slow. The task waits again, so it is no longer counted.
+func (c marking) Withdraw(m *task.Message) {
+	n := c.node
+	if m.Published == nil || n.trust(m.Published.ContentType) == refused {
+		return
+	}
+	isDue := !time.Now().Before(etaOf(m.Published.Headers))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.started, m.ID)
+	if m.Headers[HeaderReceived] != "" {
+		n.announced[m.ID] = m.Published.Headers
+	}
+	if isDue && m.Headers[HeaderRevoked] == "" && n.total[m.Name] > 0 {
+		n.total[m.Name]--
+	}
 }
 
 // HeaderRevoked tells a worker process to record the task as revoked instead of running it.
