@@ -62,7 +62,8 @@ func (c marking) Withdraw(m *task.Message) {
 	if m.Published == nil || n.trust(m.Published.ContentType) == refused {
 		return
 	}
-	isDue := !time.Now().Before(etaOf(m.Published.Headers))
+	original, err := c.Codec.Decode(m.Published) // decode may have removed the ETA from m
+	isDue := err == nil && !time.Now().Before(original.NotBefore)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.started, m.ID)

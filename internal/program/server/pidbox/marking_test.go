@@ -170,7 +170,7 @@ func TestAWithdrawnTaskIsAnnouncedAndCountedOnce(t *testing.T) {
 		beat(tt.before)
 		m := decode(t, n, map[string]any{"id": "b"})
 		beat(tt.during)
-		marking{node: n}.Withdraw(m)
+		marking{codec.Celery{App: true}, n}.Withdraw(m)
 		beat(tt.after)
 		if tt.after && events != 1 {
 			t.Errorf("%s: got %d events while the task waits, want 1", tt.name, events)
@@ -185,7 +185,7 @@ func TestAWithdrawnTaskIsAnnouncedAndCountedOnce(t *testing.T) {
 }
 
 func TestWithdrawingATaskThatWasNotCountedKeepsTheTotal(t *testing.T) {
-	later := time.Now().Add(time.Hour).Format(time.RFC3339)
+	later := time.Now().Add(48 * time.Hour).Format("2006-01-02T15:04:05") // Celery may send no time zone
 	for name, r := range map[string]*task.Raw{
 		"revoked": {ContentType: jsonType, Headers: map[string]any{"id": "revoked"}},
 		"refused": {ContentType: "text/plain", Headers: map[string]any{"id": "b"}},

@@ -167,18 +167,12 @@ func (n *Node) scheduledTasks() map[string]scheduled {
 	all := maps.Clone(n.scheduled)
 	n.mu.Unlock()
 	n.each(func(id string, t *actors.Taken) { // add messages that have not been decoded yet, because all workers are busy
-		if at := etaOf(t.Message.Headers); time.Now().Before(at) && t.Running == nil {
+		eta, _ := t.Message.Headers["eta"].(string)
+		if at, err := time.Parse(time.RFC3339Nano, eta); err == nil && time.Now().Before(at) && t.Running == nil {
 			all[id] = scheduled{at: at, message: t.Message}
 		}
 	})
 	return all
-}
-
-// etaOf returns the time in the "eta" header, or the zero time.
-func etaOf(headers map[string]any) time.Time {
-	eta, _ := headers["eta"].(string)
-	at, _ := time.Parse(time.RFC3339Nano, eta)
-	return at
 }
 
 func (n handler) listScheduled(context.Context, *request) any {
