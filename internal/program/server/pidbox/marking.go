@@ -62,7 +62,7 @@ func (c marking) Withdraw(m *task.Message) {
 	if m.Published == nil || n.trust(m.Published.ContentType) == refused {
 		return
 	}
-	original, err := c.Codec.Decode(m.Published) // decode may have removed the ETA from m
+	original, err := c.Codec.Decode(m.Published) // m has no NotBefore if it is signed or revoked
 	isDue := err == nil && !time.Now().Before(original.NotBefore)
 	n.mu.Lock()
 	defer n.mu.Unlock()
