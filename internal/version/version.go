@@ -7,7 +7,7 @@ import (
 
 // Number is the version of this source tree. Between releases it is the next version with the
 // suffix -dev.
-const Number = "0.11.0-dev"
+const Number = "0.12.0-dev"
 
 const module = "github.com/magne-actors/magne-actors"
 

@@ -1,7 +1,7 @@
 'use strict'
 // The version, the limits, and the symbols that all copies of the SDK share.
 
-const VERSION = '0.11.0-dev'
+const VERSION = '0.12.0-dev'
 const PROTO = 1
 const TEXT = 4096 // characters of a message; fits into a frame header even if all are escaped
 const TRACE = 4000 // bytes of the stacks of an error and its causes; magne-actors keeps only the last 4096
