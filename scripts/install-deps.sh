@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
-# pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
+# pika, kombu and Celery, Node.js with npm, Chromium, lsof, systemd-analyze, with --race gcc as well.
 # Where micromamba is installed, also the environments of tools/conda, such as RabbitMQ 4.2, in the
 # user's cache folder.
 # It also unpacks promtool, which tests the alerting rules, into that folder.
@@ -114,6 +114,8 @@ for program in python3 bash; do
 done
 command -v node >/dev/null || need+=(nodejs)
 command -v npm >/dev/null || need+=(npm)
+# macOS finds the user of a connection with lsof, and that code is tested on Linux.
+command -v lsof >/dev/null || need+=(lsof)
 # The web UI is tested in a browser.
 command -v chromium >/dev/null || need+=(chromium)
 command -v chromedriver >/dev/null || need+=(chromium-driver)
