@@ -43,7 +43,7 @@ func TestUsers(t *testing.T) {
 	for _, c := range []struct {
 		user, password string
 		ok             bool
-	}{{"ann", secret, true}, {"ann", "wr0ng!", false}, {"bob", secret, false}, {"guest", "guest", false}} {
+	}{{"ann", secret, true}, {"ann", "wr0ng!", false}, {"bob", secret, false}} {
 		all.Go(func() {
 			conn, err := amqp.DialConfig("amqp://"+addr+"/", amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: c.user, Password: c.password}}})
 			switch {
@@ -55,6 +55,8 @@ func TestUsers(t *testing.T) {
 		})
 	}
 	all.Wait()
+	_, err := amqp.Dial("amqp://guest:guest@" + addr + "/")
+	wantRefusal(t, err, "this broker needs a password")
 	dial(t, b, amqp.Config{}) // guest
 	text := l.String()
 	if strings.Contains(text, secret) || strings.Contains(text, "wr0ng") || strings.Contains(text, "$2y$") {
@@ -77,8 +79,13 @@ func TestGuestIsLocal(t *testing.T) {
 	}
 	serve(t, b, l)
 	_, err = amqp.Dial("amqp://guest:guest@" + l.Addr().String() + "/")
-	if !errors.Is(err, amqp.ErrCredentials) {
-		t.Errorf("got %v, want ErrCredentials", err)
+	wantRefusal(t, err, "it has not connected over loopback. Start magne-actors with MAGNE_BROKER_EMBEDDED_PASSWORD")
+}
+
+func wantRefusal(t *testing.T, err error, reason string) {
+	t.Helper()
+	if reply, ok := errors.AsType[*amqp.Error](err); !ok || reply.Code != amqp.AccessRefused || !strings.Contains(reply.Reason, reason) {
+		t.Errorf("got %v, want 403 with %q", err, reason)
 	}
 }
 

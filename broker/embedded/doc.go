@@ -38,10 +38,13 @@
 //
 // # Authentication
 //
-// Without Options.Users, only the user guest with the password guest can connect, and only from this
-// machine, as with RabbitMQ. Passwords are given as argon2id or bcrypt hashes; see HashPassword. A
-// failed login is logged with the user and address. After five wrong passwords, an address may try
-// one a second. For TLS, wrap the listener with tls.NewListener.
+// Without Options.Users, only the user guest with the password guest can connect, and only from a process
+// on this machine that runs as the broker's user, as root or as one of Options.LocalUsers. That holds for
+// every listener, also for TLS and Unix sockets. A client whose user cannot be found is refused.
+//
+// Passwords are given as argon2id or bcrypt hashes; see HashPassword. A failed login is logged with the
+// user and address. After five wrong passwords, an address may try one a second. For TLS, wrap the
+// listener with tls.NewListener.
 //
 // # Testing
 //

@@ -9,10 +9,7 @@ import (
 // also works while unread data is waiting in the socket. Where the system cannot tell, it reports
 // false; the broker then notices the disconnect when writing a heartbeat fails.
 func hungUp(nc net.Conn) (gone bool) {
-	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok { // unwrap a TLS connection
-		nc = secure.NetConn()
-	}
-	switch nc := nc.(type) {
+	switch nc := withoutTLS(nc).(type) {
 	case *pipe:
 		return nc.hungUp()
 	case syscall.Conn:
@@ -24,4 +21,12 @@ func hungUp(nc net.Conn) (gone bool) {
 		return gone || err != nil // an error means that the broker has closed the socket
 	}
 	return false
+}
+
+// withoutTLS returns the connection that a TLS connection runs on, or else nc.
+func withoutTLS(nc net.Conn) net.Conn {
+	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {
+		return secure.NetConn()
+	}
+	return nc
 }
