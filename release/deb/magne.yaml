@@ -4,6 +4,7 @@
 #   magne-actors check -c /etc/magne-actors/magne.yaml
 #   systemctl enable --now magne-actors
 version: 1
+# broker: {embedded: {local_users: [www-data]}}        # the users whose applications send jobs
 # broker: {url: "amqp://guest:guest@127.0.0.1:5672/"}   # RabbitMQ instead of the embedded broker
 control:
   socket: /run/magne-actors/magne.sock   # where the service listens, so that `magne-actors status -c` finds it

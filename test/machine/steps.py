@@ -12,6 +12,7 @@ STEPS: list[Callable[[Guest], None]] = []
 SOCKET = "--socket /run/magne-actors/magne.sock"
 CONFIG = "/etc/magne-actors/magne.yaml"
 STATE = "/var/lib/magne-actors"
+SEND = ".venv/bin/python tasks.py"
 CGROUP = "/system.slice/magne-actors.service"
 
 
@@ -93,6 +94,10 @@ def describe(g: Guest, queue: str) -> Any:
     return parse(g.run(f"magne-actors publish {SOCKET} --queue {queue} --wait describe"))
 
 
+def as_user(user: str, command: str) -> str:
+    return f"cd /srv/shop/current; setpriv --reuid {user} --regid {user} --clear-groups {command}"
+
+
 def expect_own_cgroup(process: Any) -> None:
     if not re.fullmatch(rf"{CGROUP}/magne-\w+\.\d+", process["cgroup"]) or process["members"] != [process["pid"]]:
         raise Failure(f"the worker is not in a cgroup of its own: {process}")
@@ -157,7 +162,7 @@ def install_the_sdk_in_a_virtual_environment(g: Guest) -> None:
 def run_a_python_job_with_the_steps_of_the_manual(g: Guest) -> None:
     override(g, documented("deploy.md", "WorkingDirectory="))
     g.run(documented("deploy.md", "systemctl enable"))
-    process = parse(g.run("cd /srv/shop/current; .venv/bin/python tasks.py"))
+    process = parse(g.run(as_user("www-data", SEND)))
     expect_text(process["prefix"], "/.venv")
     expect_own_cgroup(process)
     expect("controllers", g.run(f"cat /sys/fs/cgroup{CGROUP}/cgroup.subtree_control"), "cpu memory pids")
@@ -241,6 +246,30 @@ def python_node_and_oneshot_workers_have_their_own_cgroups(g: Guest) -> None:
 
 
 @step
+def another_user_is_refused_and_the_line_in_the_error_admits_it(g: Guest) -> None:
+    line = "MAGNE_BROKER_EMBEDDED_LOCAL_USERS=[33]"
+    status, output = g.attempt(as_user("www-data", SEND))
+    expect("the send has failed", status != 0, True)
+    expect_text(output, line)
+    override(g, f"[Service]\nEnvironment={line}")
+    g.run("systemctl restart magne-actors")
+    expect_own_cgroup(parse(g.run(as_user("www-data", SEND))))
+    expect_text(g.attempt(as_user("daemon", SEND))[1], "To admit uid 1,")
+
+
+@step
+def the_broker_finds_the_user_of_an_ipv6_socket(g: Guest) -> None:
+    g.run("systemd-run --unit ipv6 --uid www-data magne-actors broker --dir /tmp/ipv6 --listen '[::1]:5674'")
+    wait_until(g, "test -S /tmp/ipv6/broker.sock")
+    # Java connects to an IPv4 address with an IPv6 socket.
+    for address in ("'::ffff:127.0.0.1', 5672", "'::1', 5674"):
+        connect = f'python3 -c "import pika; pika.BlockingConnection(pika.ConnectionParameters({address})).close()"'
+        g.run(as_user("www-data", connect))
+        expect_text(g.attempt(as_user("daemon", connect))[1], "To admit uid 1,")
+    g.run("systemctl stop ipv6; systemctl revert magne-actors; systemctl restart magne-actors")
+
+
+@step
 def reload_applies_a_good_file(g: Guest) -> None:
     g.run(f"echo '  added: {{tasks: {{hello: {{builtin: echo}}}}}}' >>{CONFIG}; systemctl reload magne-actors")
     status = parse(g.run(f"magne-actors status -c {CONFIG} -o json"))
@@ -310,8 +339,9 @@ def replicas_put_their_workers_into_cgroups(g: Guest) -> None:
 @step
 def a_credential_holds_the_url_of_the_broker(g: Guest) -> None:
     g.run("""
-        systemd-run --unit broker --service-type exec magne-actors broker --dir /root/broker --listen 127.0.0.1:5673
-        install -m 600 <(echo amqp://guest:guest@127.0.0.1:5673/) /etc/magne-actors/amqp-url
+        systemd-run --unit broker --service-type exec --setenv MAGNE_BROKER_EMBEDDED_PASSWORD=secret \\
+            magne-actors broker --dir /root/broker --listen 127.0.0.1:5673
+        install -m 600 <(echo amqp://magne:secret@127.0.0.1:5673/) /etc/magne-actors/amqp-url
     """)
     broker = re.findall('`(broker: {url: "file:/run/cred.*?)`', read_page("reference/deploy.md"))[0]
     configure(g, f"{broker}\npools: {{once: {oneshot()}}}")
