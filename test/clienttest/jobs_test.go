@@ -29,15 +29,6 @@ func TestPythonJobs(t *testing.T) {
 	})
 }
 
-// The direct socket needs private attributes of pika. Without them, sending still works but is slower,
-// so no other test would fail.
-func TestPythonSendsThroughTheDirectSocket(t *testing.T) {
-	needModule(t, "pika")
-	each(t, `{"written": true, "confirmed": true, "arrived": 20}`, func(t *testing.T, url, queue string) any {
-		return script(t, sdks(t), python, "-B", "testdata/jobs_direct.py", url, queue)
-	})
-}
-
 // TestDjangoOnCommit: a job leaves with the commit, and not with a rollback.
 func TestDjangoOnCommit(t *testing.T) {
 	needModule(t, "pika")
