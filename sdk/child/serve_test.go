@@ -39,7 +39,7 @@ func firstReply(ctx context.Context, t *testing.T, handler task.HandlerFunc) mwp
 	r := mwp.NewReader(fromWorker, mwp.Limits{})
 	w := mwp.NewWriter(toWorker, mwp.Limits{})
 	_, helloErr := r.Next()
-	welcomeErr := w.Write(&mwp.Frame{Type: mwp.Welcome, Proto: mwp.Proto, Concurrency: 1, Caps: []string{mwp.CapSteps}})
+	welcomeErr := w.Write(&mwp.Frame{Type: mwp.Welcome, Proto: mwp.Proto, Concurrency: 1})
 	taskErr := w.Write(&mwp.Frame{Type: mwp.Task, ID: 1, Name: "t", Attempt: 1})
 	reply, replyErr := r.Next()
 	if reply.Type == mwp.Bye { // the worker asks for a drain before or after the reply

@@ -53,7 +53,7 @@ class EndedJob(unittest.TestCase):
     def test_it_can_be_read_with_one_warning_but_cannot_send(self):
         for concurrency, outcome in (1, None), (2, "result"), (2, "error"):
             with self.subTest(outcome), Supervisor(SOURCE % concurrency) as s:
-                s.hello(caps=["send"])
+                s.hello()
                 s.task("first", outcome, hdr={"magne-id": "a"})
                 s.read()
                 self.run_job(s, "logs", ["info", "ok"])
@@ -66,7 +66,7 @@ class EndedJob(unittest.TestCase):
                 self.assertNotIn("permanent", head)
 
     def test_a_send_fails_if_the_job_ends_meanwhile(self):
-        ctx = Context(channel=mock.Mock(forked=False, caps=["send"], send=lambda *_: setattr(ctx, "_ended", True)))
+        ctx = Context(channel=mock.Mock(forked=False, send=lambda *_: setattr(ctx, "_ended", True)))
         with self.assertLogs("magne_worker"), self.assertRaisesRegex(RuntimeError, "has ended"):
             ctx.send("mail")
 

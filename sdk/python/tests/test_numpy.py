@@ -32,7 +32,7 @@ def reply_to(expression: str, annotation: str = "Any", decode: bool = False) -> 
         def f() -> {annotation}: return {expression}
         worker.run()
     """) as s:
-        s.hello(caps=["dropped"])
+        s.hello()
         s.task("f")
         return s.read()
 
