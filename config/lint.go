@@ -36,6 +36,7 @@ func (l *linter) all() {
 		l.magne(p)
 		l.delayed(p)
 		l.process(p)
+		l.workerUser(p)
 		l.restart(p)
 		l.intensity(poolPath(p.Name), p.Intensity, p.Period)
 		if other, shared := queues[p.Queue]; shared {
