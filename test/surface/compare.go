@@ -13,8 +13,13 @@ import (
 //go:embed meant.txt
 var meantText string
 
-// fact is one item of the public interface that users can rely on, such as a function, flag or JSON
-// field.
+// docDir holds the files of a snapshot that only -exact compares.
+const docDir = "doc"
+
+// accepted reports whether meant.txt lists a change.
+func accepted(change string) bool { return slices.Contains(strings.Split(meantText, "\n"), change) }
+
+// fact is one item of the public interface that users can rely on, such as a key, flag or JSON field.
 type fact struct {
 	name string
 	typ  string // the item's type, default or value
@@ -26,8 +31,6 @@ func factsOf(name, text string) (facts []fact) {
 	switch {
 	case path.Dir(name) == docDir:
 		return nil // documentation may change freely
-	case path.Dir(name) == exportDir:
-		return nil // apidiff reads these
 	case name == helpFile:
 		return flagFacts(text)
 	case name == jsonFile:
@@ -64,12 +67,10 @@ func compare(dir string, released, now snapshot, out io.Writer) (same bool) {
 // additions prints a line for each snapshot file that is new or has changed since a release.
 func additions(released, now snapshot, out io.Writer) {
 	for _, name := range slices.Sorted(maps.Keys(now)) {
-		switch before, ok := released[name]; {
-		case path.Dir(name) == exportDir:
-		case !ok:
-			fmt.Fprintf(out, "%s: new\n", name)
-		default:
+		if before, ok := released[name]; ok {
 			summarizeChanges(out, name, before, now[name], factsOf(name, before), factsOf(name, now[name]))
+		} else {
+			fmt.Fprintf(out, "%s: new\n", name)
 		}
 	}
 }
@@ -84,7 +85,6 @@ func missing(old, now []fact) (faults []fact) {
 	for _, f := range old {
 		is, ok := types[f.name]
 		switch {
-		case f.name == "": // the empty line of a package without exported names
 		case !ok:
 			faults = append(faults, fact{name: f.name + ": gone", line: f.line})
 		case !slices.Contains(is, f.typ):
@@ -125,4 +125,19 @@ func lacking(a, b string) (n int) {
 		}
 	}
 	return n
+}
+
+// newNames returns the names in now that old lacks.
+func newNames(old, now []fact) (names []string) {
+	known := map[string]bool{}
+	for _, f := range old {
+		known[f.name] = true
+	}
+	for _, f := range now {
+		if !known[f.name] {
+			names = append(names, f.name)
+			known[f.name] = true
+		}
+	}
+	return names
 }

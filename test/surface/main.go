@@ -1,27 +1,23 @@
-// Command surface records the public interface of a magne-actors source tree and checks that it is
-// compatible with every release.
+// Command surface checks that a magne-actors source tree keeps the promises to the users of the latest
+// release.
 //
 //	make surface                                  check that nothing was removed or changed
 //	make surface SURFACE='-exact'                 check that every byte is the same, for a refactoring
 //	make surface SURFACE='-o DIR'                 write a snapshot into DIR
 //	make surface SURFACE='-C TREE -against DIR'   compare another tree with another snapshot
 //
-// A snapshot is a folder of text files. It lists the exported Go names with their types and
-// documentation, the help of all commands, the keys of magne.yaml, the metrics, the control API, exit
-// statuses, the fields of JSON output, and the topology declared on the broker. test/surface/released
-// has the snapshot of the latest release, which was itself compatible with the earlier ones.
+// A snapshot is a folder of text files. It lists the help of all commands, the keys of magne.yaml, the
+// metrics, the control API, exit statuses, the fields of JSON output, and the topology declared on the
+// broker. test/surface/released has the snapshot of the latest release, in a folder named after its commit.
 //
-// The comparison parses the files into declarations, fields, flags with their defaults, and keys.
-// Each one that is gone or has changed is reported with its file and line in the snapshot, and makes
-// the exit status 1. Additions and reworded prose are only counted. The Go packages are also compared
-// with apidiff. To accept a change, copy it as reported into test/surface/meant.txt. If an
-// application can notice the change, also describe it in CHANGELOG.md.
+// The comparison parses the files into fields, flags with their defaults, and keys. Each one that is
+// gone or has changed is reported with its file and line in the snapshot, and makes the exit status 1.
+// So does each error from compiling that release's Go examples against the tree. Additions and reworded
+// prose are only counted. To accept a change, copy it as reported into test/surface/meant.txt, and write
+// its upgrade step in CHANGELOG.md. A change to a file of that release in test/surface/stored is never accepted.
 //
-// The exported Go names that the newest snapshot lacks are listed. One that is neither in the manual
-// nor in an example also makes the exit status 1.
-//
-// The command needs Linux and the go command. It builds magne-actors from the tree and runs one
-// instance with the embedded broker in a temporary directory. A snapshot does not depend on the
+// The command needs Linux, the go command and the git history. It builds magne-actors from the tree and
+// runs one instance with the embedded broker in a temporary directory. A snapshot does not depend on the
 // machine or the time.
 package main
 
@@ -33,7 +29,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
+
+	testinstance "github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
 func main() {
@@ -61,7 +60,7 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	flags := flag.NewFlagSet("surface", flag.ContinueOnError)
 	dir := flags.String("C", ".", "the source tree to check")
 	write := flags.String("o", "", "write a snapshot into this folder instead of comparing")
-	against := flags.String("against", "", "the snapshot to compare with (default: that of the latest release)")
+	against := flags.String("against", "test/surface/released/"+testinstance.PreviousRelease, "the snapshot to compare with")
 	exact := flags.Bool("exact", false, "compare every byte, not only names and types")
 	if err := flags.Parse(args); err != nil {
 		return false, err
@@ -76,25 +75,39 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	if *write != "" {
 		return true, now.write(*write)
 	}
-	dirs := []string{*against}
-	if *against == "" {
-		if dirs, err = releases("."); err != nil {
-			return false, err
-		}
-	}
 	if *exact {
-		return diff(ctx, dirs[len(dirs)-1], now, out)
+		return diff(ctx, *against, now, out)
 	}
-	tool, err := buildApidiff(ctx, ".")
+	return check(ctx, *dir, *against, now, out)
+}
+
+// check prints what the tree in root breaks, and reports whether it keeps all promises. now is its snapshot.
+func check(ctx context.Context, root, against string, now snapshot, out io.Writer) (same bool, err error) {
+	released, err := read(against)
 	if err != nil {
 		return false, err
 	}
-	compatible, err := check(ctx, tool, dirs, now, out)
+	faults, err := compileExamples(ctx, root, testinstance.PreviousRelease)
 	if err != nil {
 		return false, err
 	}
-	documented, err := checkNewNames(*dir, dirs[len(dirs)-1], now, out)
-	return compatible && documented, err
+	changed, err := changedStoredFiles(ctx, root, testinstance.PreviousRelease)
+	if err != nil {
+		return false, err
+	}
+	faults = slices.DeleteFunc(faults, accepted)
+	for _, file := range changed {
+		faults = append(faults, file+": a stored file was changed or deleted: restore it, and add a new one instead")
+	}
+	same = compare(against, released, now, out) && len(faults) == 0
+	for _, fault := range faults {
+		fmt.Fprintln(out, fault)
+	}
+	additions(released, now, out)
+	if same {
+		fmt.Fprintf(out, "the tree is compatible with %s\n", testinstance.PreviousRelease)
+	}
+	return same, nil
 }
 
 // takeSnapshot records the public interface of the source tree in dir.
@@ -106,7 +119,7 @@ func takeSnapshot(ctx context.Context, dir string) (snapshot, error) {
 	defer t.close()
 	s := snapshot{}
 	for _, part := range []func(context.Context, *tree, snapshot) error{
-		packages, commands, schema, metrics, api, exits, responses,
+		commands, schema, metrics, api, exits, responses,
 	} {
 		if err := part(ctx, t, s); err != nil {
 			return nil, err

@@ -41,7 +41,7 @@ func (s snapshot) write(dir string) error {
 func read(dir string) (snapshot, error) {
 	s := snapshot{}
 	err := filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || filepath.Ext(file) != ".txt" && filepath.Ext(file) != exportExt {
+		if err != nil || entry.IsDir() || filepath.Ext(file) != ".txt" {
 			return err
 		}
 		name, err := filepath.Rel(dir, file)
@@ -66,8 +66,7 @@ func diff(ctx context.Context, dir string, now snapshot, out io.Writer) (same bo
 	if err := now.write(fresh); err != nil {
 		return false, err
 	}
-	// The type information includes unexported fields, which a refactoring may change.
-	cmd := exec.CommandContext(ctx, "diff", "-ruN", "-x", exportDir, dir, fresh)
+	cmd := exec.CommandContext(ctx, "diff", "-ruN", dir, fresh)
 	cmd.Stdout = out
 	cmd.Stderr = os.Stderr
 	err = cmd.Run()

@@ -1,96 +1,12 @@
 package main
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"maps"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 )
-
-const source = `package mail
-
-type Size int
-
-const (
-	Small Size = iota // a page
-	Large
-)
-
-func Send(n int, a, b *Letter) (sent int, err error) { return }
-
-type Box = box // what others call it may change
-
-type box struct { lid int; Lock *lock }
-
-type lock struct { Key string; spare string }
-
-type Letter struct {
-	To, From string
-	Note     string ` + "`json:\"note\"`" + `
-	Done     func(err error)
-	torn     bool
-}
-
-func (l *Letter) Open() error { return nil }
-func (l Letter) Read() string { return "" }
-
-type List[T any] []T
-
-type Post interface {
-	Close()
-	Take(l *Letter) error
-}
-
-type Stamp interface {
-	Price() int
-	lick()
-}
-`
-
-const declared = `Box.Lock: *lock
-Box: struct
-Large: Size = 1
-Letter.Done: func(error)
-Letter.From: string
-Letter.Note: string json:"note"
-Letter.Open: func() error
-Letter.Read: for values, too
-Letter.Read: func() string
-Letter.To: string
-Letter: struct
-List: [T any][]T
-Post.Close: func()
-Post.Take: func(*Letter) error
-Post: interface of Close, Take
-Send: func(int, *Letter, *Letter) (int, error)
-Size: int
-Small: Size = 0
-Stamp.Price: func() int
-Stamp: interface
-lock.Key: string
-lock: struct
-`
-
-// TestDeclarations: what users of a package can reach, and nothing else.
-func TestDeclarations(t *testing.T) {
-	files := token.NewFileSet()
-	file, err := parser.ParseFile(files, "", source, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pkg, err := new(types.Config).Check("mail", files, []*ast.File{file}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(declared, declarations(pkg)); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
-}
 
 const help = `## magne-actors mail
 mail sends.
@@ -110,17 +26,13 @@ Flags:
 func TestCompare(t *testing.T) {
 	schema := flat("magne.yaml", object{"mode": object{"anyOf": []any{object{"enum": []any{"fast", "slow"}}}, "default": "fast", "description": "How."}})
 	old := snapshot{
-		"go/mail.txt": declared, "doc/mail.txt": "Package mail sends.\n", helpFile: help, "magne.yaml.txt": schema,
+		"doc/mail.txt": "Package mail sends.\n", helpFile: help, "magne.yaml.txt": schema,
 		"exits.txt": "magne-actors mail: 2\nmagne-actors box: 3\n", "gone.txt": "a\n",
 	}
 	for _, tt := range []struct {
 		name, file, from, to, want string
 	}{
 		{"reworded", "doc/mail.txt", "sends", "posts", "doc/mail.txt: 1 lines gone, 1 new\n"},
-		{"field added", "go/mail.txt", "Letter.Note", "Letter.More: int\nLetter.Note", "go/mail.txt: 0 lines gone, 1 new; 1 new names: Letter.More\n"},
-		{"type", "go/mail.txt", "Letter.To: string", "Letter.To: int", "released/go/mail.txt:10: Letter.To: was \"string\", is \"int\"\n"},
-		{"method of a pointer", "go/mail.txt", "Letter.Read: for values, too\n", "", "released/go/mail.txt:8: Letter.Read: was \"for values, too\", is \"func() string\"\n"},
-		{"method of an interface", "go/mail.txt", "Close, Take", "Close, More, Take", "released/go/mail.txt:15: Post: was \"interface of Close, Take\", is \"interface of Close, More, Take\"\n"},
 		{"flag gone", helpFile, "      --quiet              say nothing\n", "", "released/commands.txt:9: magne-actors mail --quiet: gone\n"},
 		{"default", helpFile, "(default 30s)", "(default 1m0s)", "released/commands.txt:10: magne-actors mail --timeout: was \"duration, default 30s\", is \"duration, default 1m0s\"\n"},
 		{"flag reworded", helpFile, "(default: to all)", "(default: to everybody)", "commands.txt: 1 lines gone, 1 new\n"},

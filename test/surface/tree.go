@@ -58,13 +58,6 @@ func (t *tree) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// goTool returns a go command that runs in the source tree.
-func (t *tree) goTool(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = t.dir
-	return cmd
-}
-
 // outputs runs the commands concurrently, about one per CPU, and returns the stdout of each. It
 // returns an error if any of them fails.
 func outputs(cmds ...*exec.Cmd) ([]string, error) {
