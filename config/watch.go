@@ -5,65 +5,38 @@ import (
 	"os"
 	"time"
 
-	"github.com/fsnotify/fsnotify"
-	"github.com/spf13/viper"
+	"github.com/magne-actors/magne-actors/internal/chans"
 )
 
-const (
-	// watchSettle is how long a file must stay the same before a change is reported, so that a
-	// file that is written in several steps is not read in between.
-	watchSettle = 500 * time.Millisecond
-	// watchPoll is how often the file is checked without a notification.
-	watchPoll = 2 * time.Second
-)
+// watchPoll is how often the file is checked. A change is reported when two checks in a row agree, so that a file
+// that is written in several steps is not read in between.
+const watchPoll = 500 * time.Millisecond
 
 // Watch reports changes of a configuration file until ctx ends: when it is written, replaced, or
 // reached through a symbolic link that now points elsewhere, as Kubernetes does for a ConfigMap.
 // Changes that happen before the last one was received are reported as one. A file that is missing
 // is reported when it is back. Watch does not block.
-//
-// viper provides the notifications. Its watcher cannot be stopped, so call Watch once per program.
 func Watch(ctx context.Context, file string) <-chan struct{} {
 	last, _ := os.Stat(file) // if it is missing, its creation is a change
-	notified := make(chan struct{}, 1)
 	changed := make(chan struct{}, 1)
-	// viper ends the program if it gets no inotify instance. Polling still works then.
-	if probe, err := fsnotify.NewWatcher(); err == nil && probe.Close() == nil {
-		v := viper.New()
-		v.SetConfigFile(file)
-		v.SetConfigType("yaml")
-		v.OnConfigChange(func(fsnotify.Event) { offer(notified) })
-		v.WatchConfig()
-	}
 	// Goroutines: one that ends with ctx.
-	go watch(ctx, file, last, notified, changed)
+	go watch(ctx, file, last, changed)
 	return changed
 }
 
-// watch also polls, because viper stops watching when the file is deleted, and gets no events for
-// a network file system or for the target of a link into another folder.
-func watch(ctx context.Context, file string, reported os.FileInfo, notified <-chan struct{}, changed chan<- struct{}) {
-	timer := time.NewTimer(watchPoll)
-	defer timer.Stop()
+// watch polls, because the system sends no events for a network file system, or for the target of a link into
+// another folder.
+func watch(ctx context.Context, file string, reported os.FileInfo, changed chan<- struct{}) {
 	for seen := reported; ; {
-		settled := false
 		select {
 		case <-ctx.Done():
 			return
-		case <-notified:
-		case <-timer.C:
-			settled = true
+		case <-time.After(watchPoll):
 		}
 		now, _ := os.Stat(file) // nil while it is missing
-		switch {
-		case now == nil || Unchanged(reported, now):
-			timer.Reset(watchPoll)
-		case settled && Unchanged(seen, now):
+		if Unchanged(seen, now) && !Unchanged(reported, now) {
 			reported = now
-			offer(changed)
-			timer.Reset(watchPoll)
-		default:
-			timer.Reset(watchSettle)
+			chans.Notify(changed)
 		}
 		seen = now
 	}
@@ -73,11 +46,4 @@ func watch(ctx context.Context, file string, reported os.FileInfo, notified <-ch
 // It is false if either is nil.
 func Unchanged(before, now os.FileInfo) bool {
 	return before != nil && now != nil && os.SameFile(before, now) && before.ModTime().Equal(now.ModTime()) && before.Size() == now.Size()
-}
-
-func offer(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

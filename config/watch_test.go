@@ -12,7 +12,7 @@ import (
 func TestWatchWaitsUntilTheFileIsComplete(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "magne.yaml")
 	synctest.Test(t, func(t *testing.T) {
-		notified, changed := make(chan struct{}), make(chan struct{}, 1)
+		var changed <-chan struct{}
 		write := func(size int) {
 			if err := os.WriteFile(file, []byte(strings.Repeat("#", size)), 0o600); err != nil {
 				t.Fatal(err)
@@ -29,21 +29,19 @@ func TestWatchWaitsUntilTheFileIsComplete(t *testing.T) {
 			}
 		}
 		write(1)
-		first, _ := os.Stat(file)
-		go watch(t.Context(), file, first, notified, changed)
+		changed = Watch(t.Context(), file)
 		reportedAfter(time.Minute, false, "no change")
 		for size := 2; size < 9; size++ {
 			write(size)
-			notified <- struct{}{}
-			reportedAfter(watchSettle/2, false, "a file that is being written")
+			reportedAfter(watchPoll*3/4, false, "a file that is being written")
 		}
-		reportedAfter(watchSettle, true, "the complete file")
+		reportedAfter(2*watchPoll, true, "the complete file")
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}
 		reportedAfter(time.Minute, false, "a missing file")
 		write(20)
-		reportedAfter(watchPoll+watchSettle, true, "a file that is back without a notification")
+		reportedAfter(2*watchPoll, true, "a file that is back")
 		reportedAfter(time.Minute, false, "no further change")
 	})
 }

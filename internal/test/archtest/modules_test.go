@@ -15,7 +15,7 @@ func TestInstanceLinksOnlyWhatAGoProgramUses(t *testing.T) {
 	allowed := []string{
 		ours, "github.com/asynkron/protoactor-go", "github.com/prometheus", "go.opentelemetry.io/otel",
 		"github.com/rabbitmq/amqp091-go", "github.com/Azure/go-amqp", "github.com/jackc/pgx/v5", "modernc.org/sqlite",
-		"github.com/spf13/viper", "github.com/fsnotify/fsnotify",
+		"github.com/spf13/viper",
 		"go.yaml.in/yaml/v3", "github.com/go-viper/mapstructure/v2", "github.com/agext/levenshtein",
 		"github.com/netresearch/go-cron", "github.com/google/uuid", "github.com/google/pprof",
 		"golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text",
