@@ -29,7 +29,7 @@ func storeRemedy(err error) string {
 		return remedyStoreOutage
 	}
 	switch server.SQLState() {
-	case "42501", "42P01": // a permission or a table is missing
+	case "42501", "42P01", "42703": // a permission, a table or a column is missing
 		return remedyStoreSchema
 	case "42P05", "26000": // a prepared statement exists twice or not at all; the program has wrapped pgx in another driver
 		return remedyStorePooler
