@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -26,38 +27,46 @@ type Topology broker.Topology
 func (t *Topology) UnmarshalJSON(text []byte) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	err := d.Decode((*broker.Topology)(t))
+	errs := []error{d.Decode((*broker.Topology)(t))}
+	convert := func(args map[string]any) {
+		_, err := ConvertNumbers(args)
+		errs = append(errs, err)
+	}
 	for _, x := range t.Exchanges {
-		convertNumbers(x.Args)
+		convert(x.Args)
 	}
 	for i := range t.Queues {
-		convertNumbers(t.Queues[i].Args)
+		convert(t.Queues[i].Args)
 	}
 	for _, b := range t.Bindings {
-		convertNumbers(b.Args)
+		convert(b.Args)
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// convertNumbers replaces each json.Number in value with an int64 or a float64, and returns the result.
-func convertNumbers(value any) any {
+// ConvertNumbers prepares decoded JSON for use as an argument of a queue. It replaces each json.Number with an int64
+// if possible, and otherwise with a float64. Maps and lists are changed in place.
+func ConvertNumbers(value any) (_ any, err error) {
 	switch v := value.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
-			return n
+			return n, nil
 		}
-		f, _ := v.Float64() // a number that is too large becomes infinity
-		return f
+		return v.Float64()
 	case map[string]any:
 		for key := range v {
-			v[key] = convertNumbers(v[key])
+			if v[key], err = ConvertNumbers(v[key]); err != nil {
+				return nil, err
+			}
 		}
 	case []any:
 		for i := range v {
-			v[i] = convertNumbers(v[i])
+			if v[i], err = ConvertNumbers(v[i]); err != nil {
+				return nil, err
+			}
 		}
 	}
-	return value
+	return value, nil
 }
 
 // Declarations holds what applications declare for their queues. The zero value is empty.

@@ -20,6 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
@@ -301,32 +302,5 @@ func argument(text string) (any, error) {
 	if !utf8.ValidString(text) {
 		return nil, errors.New("not UTF-8") // Decode has silently replaced the invalid bytes
 	}
-	return convertNumbers(v)
-}
-
-// convertNumbers recursively replaces each json.Number with an int64 if possible, and otherwise with
-// a float64.
-func convertNumbers(v any) (any, error) {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n, nil
-		}
-		return v.Float64()
-	case []any:
-		for i := range v {
-			var err error
-			if v[i], err = convertNumbers(v[i]); err != nil {
-				return nil, err
-			}
-		}
-	case map[string]any:
-		for k := range v {
-			var err error
-			if v[k], err = convertNumbers(v[k]); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return v, nil
+	return appconfig.ConvertNumbers(v)
 }
