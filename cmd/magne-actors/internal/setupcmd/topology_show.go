@@ -124,12 +124,9 @@ func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
 			"looks into queues and handles dead letters. It connects to nothing.",
 		Example: "  magne-actors topology permissions\n  magne-actors topology permissions --prefix prod- --delays -o json",
 	}
-	f := addTopologyFlags(cmd)
+	f := addConfigurationFlags(cmd)
 	prefix := cmd.Flags().String("prefix", "magne-", "prefix for the user names")
 	term.MayBeEmpty(cmd, "prefix")
-	for _, name := range []string{"management", "socket", "timeout"} { // unused here, but still accepted because scripts may pass them
-		cmd.Flags().Lookup(name).Hidden = true
-	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		q, want, err := wanted(e, f, args)
 		if err != nil {
