@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// mixed is a fleet whose instances run an earlier release or this version.
+// mixed is a fleet whose instances run the previous release or this version.
 type mixed struct {
 	*deployment
 	queues *instance.Queues
@@ -24,7 +24,7 @@ func (m *mixed) join(name string, program release, quota string) *instance.App {
 	m.t.Helper()
 	a := instance.Setup{
 		URL: m.url,
-		Top: "fleet: {name: " + name + "}\nschedules: {tick: {every: 1s, queue: ticks}}\n" +
+		Top: "fleet: {name: " + name + "}\nschedules: {tick: {every: 1s, queue: ticks}, unused: {every: 1s, queue: ticks, enabled: false}}\n" +
 			"throttles: {one: {running: 1}, hourly: {rate: 2/h, burst: 2}}",
 		Pools: name + ": {throttle: one, tasks: {call: {builtin: echo}}}\nmail: {tasks: {send: {builtin: echo}}}\n" +
 			"quota: {throttle: " + quota + ", tasks: {use: {builtin: echo}}}\n",
@@ -51,7 +51,9 @@ func (m *mixed) works(leader string, members map[string]*instance.App) {
 	for name, a := range members {
 		m.await(a, name+" is led by "+leader+" and knows the pause", func(s *fleet.Status) bool {
 			tick := fleet.SchedulesNamed(s.Schedules, "tick")
+			unused := fleet.SchedulesNamed(s.Schedules, "unused")
 			return s.Leader == leader && len(s.Instances) == len(members) && s.Pauses["mail"].Reason == "move" &&
+				len(unused) == 1 && unused[0].When == "every 1s" && unused[0].Last.IsZero() &&
 				len(tick) == 1 && tick[0].Last.After(s.Since) && tick[0].Versions == 1
 		})
 		root, _ := a.Tree()
@@ -61,7 +63,7 @@ func (m *mixed) works(leader string, members map[string]*instance.App) {
 	}
 }
 
-// mixedFleet passes the lead from an earlier release to this version and back, once by graceful
+// mixedFleet passes the lead from the previous release to this version and back, once by graceful
 // shutdowns and once by a crash.
 func mixedFleet(t *testing.T, url string, old, current release) {
 	m := &mixed{deployment: &deployment{t: t, url: url}, queues: instance.Dial(t, url)}
@@ -82,7 +84,7 @@ func mixedFleet(t *testing.T, url string, old, current release) {
 	m.works("d", map[string]*instance.App{"d": d})
 	m.wantEachTickOnce()
 
-	// The leader stores the use of the quota as updates, which release 0.2.0 cannot read.
+	// The leader stores the use of the quota as updates, which the next leader must read.
 	m.queues.Task("quota", "use", 1)
 	m.queues.Task("quota", "use", 2)
 	d.Settled("quota", 2)
@@ -93,7 +95,7 @@ func mixedFleet(t *testing.T, url string, old, current release) {
 		return s.Leads() && s.Pauses["mail"].Reason == "move" && fleet.SchedulesNamed(s.Schedules, "tick")[0].Last.Sub(s.Since) > time.Second
 	})
 	if root, _ := e.Tree(); instance.Number(instance.Find(root, "router:quota").Settled) != 0 {
-		t.Error("the earlier release has started a third task of a quota of two")
+		t.Error("the previous release has started a third task of a quota of two")
 	}
 	e.Stop()
 }

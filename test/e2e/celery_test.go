@@ -96,7 +96,7 @@ func TestCeleryQueues(t *testing.T) {
 func TestCeleryQueuesWithAFile(t *testing.T) {
 	t.Parallel()
 	r := instance.Dial(t, instance.StartBroker(t).URL)
-	r.Declare("feeds", nil) // as release 0.3.0 declared it for this file
+	r.Declare("feeds", nil) // an existing queue without arguments
 	s := instance.Setup{
 		URL: r.URL, Pools: "work: {codec: celery, app: celery_queues}\nfeeds: {codec: celery, app: celery_queues}",
 		Env: []string{

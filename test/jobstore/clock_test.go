@@ -47,7 +47,7 @@ func TestDatabaseClock(t *testing.T) {
 		"behind":    func(t *testing.T, url string) { testJobsWithClock(t, url, -2*time.Minute, instance.Program(t), sdk) },
 		"equal, with the previous release and its SDK": func(t *testing.T, url string) {
 			testenv.Extended(t)
-			release := instance.Release(t, instance.PreviousRelease)
+			release := instance.Release(t)
 			testJobsWithClock(t, url, 0, filepath.Join(release, "magne-actors"), filepath.Join(release, "sdk/python"))
 		},
 	} {

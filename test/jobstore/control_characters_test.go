@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// Another AMQP client, or an earlier release, may have sent a job with such an id.
+// Another AMQP client may have sent a job with such an id.
 func TestControlCharactersNeverReachTheTerminal(t *testing.T) {
 	const odd = "\x1b]0;title\a\r\u009b\u202e"
 	onBoth(t, func(t *testing.T, r *instance.Queues) {

@@ -127,7 +127,7 @@ func TestFilesArePrivate(t *testing.T) {
 	t.Parallel()
 	a := defaultSetup().Write(t)
 	want(t, "mkdir", os.Mkdir(a.Data(), 0o755), nil)
-	want(t, "an earlier release's file", os.WriteFile(filepath.Join(a.Data(), "jobs.db"), nil, 0o644), nil)
+	want(t, "a file that everybody can read", os.WriteFile(filepath.Join(a.Data(), "jobs.db"), nil, 0o644), nil)
 	storetest.Exec(t, storetest.Open(t, "sqlite:"+filepath.Join(a.Dir, "new.db")), "CREATE TABLE t (a)")
 	a.Again(t, defaultSetup())
 	a.Healthy()

@@ -1,5 +1,5 @@
 'use strict'
-// See TestUpgradeAndRollback. A worker, or with the arguments URL QUEUE NAME a sender.
+// See TestUpgrade. A worker, or with the arguments URL QUEUE NAME a sender.
 const fs = require('node:fs')
 const path = require('node:path')
 const { setTimeout } = require('node:timers/promises')

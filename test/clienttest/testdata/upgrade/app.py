@@ -1,4 +1,4 @@
-"""See TestUpgradeAndRollback. A worker, or with the arguments URL QUEUE NAME a sender."""
+"""See TestUpgrade. A worker, or with the arguments URL QUEUE NAME a sender."""
 
 import json
 import os
