@@ -141,7 +141,7 @@ func TestWhyAKeyIsMissing(t *testing.T) {
 			t.Errorf("%s: got %q, want %q and no value", key, got, want)
 		}
 	}
-	// Earlier releases hash the empty value, and must share the limit with this one.
+	// Stored quotas and other instances have the hash of the empty value.
 	if sum := sha256.Sum256(nil); base64.RawURLEncoding.EncodeToString(sum[:9]) != noKey {
 		t.Errorf("got noKey %q, want the hash of the empty text", noKey)
 	}

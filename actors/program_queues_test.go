@@ -54,7 +54,7 @@ func offeredSweep(t *testing.T, m *mergedSchedules) task.Schedule {
 
 func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
 	shop := shopProgram("fast", nil)
-	earlierSDK := shopProgram("", nil)
+	withoutQueues := shopProgram("", nil)
 	named := shopProgram("fast", nil)
 	named.Schedules[0].Queue = "elsewhere"
 	slow := programPool("slow", "shop", shop)
@@ -68,7 +68,7 @@ func TestAScheduleGoesToTheQueueOfJobsIfItsProgramRunsThere(t *testing.T) {
 		"another program starts":     {[]*pool{programPool("fast", "blog", nil), slow}, "slow"},
 		"another program has it too": {[]*pool{programPool("fast", "blog", &declarations{[]string{"sweep"}, shop.Declarations}), slow}, "slow"},
 		"only one pool declares it":  {[]*pool{programPool("fast", "shop", &declarations{tasks: shop.tasks}), slow}, "slow"},
-		"an earlier SDK":             {[]*pool{programPool("fast", "shop", earlierSDK), programPool("slow", "shop", earlierSDK)}, "slow"},
+		"no queues in hello":         {[]*pool{programPool("fast", "shop", withoutQueues), programPool("slow", "shop", withoutQueues)}, "slow"},
 		"the schedule names a queue": {[]*pool{programPool("fast", "shop", named), programPool("slow", "shop", named)}, "elsewhere"},
 	} {
 		m := new(schedules).merge(c.pools)
@@ -141,18 +141,18 @@ func TestAnEntryWithoutATimeDisablesTheScheduleInTheCode(t *testing.T) {
 
 func TestTheQueuesOfAnnouncedTasks(t *testing.T) {
 	shop := shopProgram("fast", map[string]string{"resize": "slow"})
-	earlierSDK := shopProgram("", nil)
+	withoutQueues := shopProgram("", nil)
 	both := map[string]string{"resize": "slow", "sweep": "fast"}
 	for name, c := range map[string]struct {
 		fast, slow *declarations
 		want       map[string]string
 	}{
-		"one program":                   {shop, shop, both},
-		"a pool is starting":            {nil, shop, both},
-		"an earlier SDK":                {earlierSDK, earlierSDK, map[string]string{}},
-		"an earlier SDK, during starts": {nil, earlierSDK, map[string]string{}},
-		"a queue without a pool":        {nil, shopProgram("", map[string]string{"resize": "pdf"}), map[string]string{"resize": "pdf"}},
-		"two programs":                  {&declarations{tasks: []string{"sweep"}}, &declarations{tasks: []string{"resize"}}, both},
+		"one program":                       {shop, shop, both},
+		"a pool is starting":                {nil, shop, both},
+		"no queues in hello":                {withoutQueues, withoutQueues, map[string]string{}},
+		"no queues in hello, during starts": {nil, withoutQueues, map[string]string{}},
+		"a queue without a pool":            {nil, shopProgram("", map[string]string{"resize": "pdf"}), map[string]string{"resize": "pdf"}},
+		"two programs":                      {&declarations{tasks: []string{"sweep"}}, &declarations{tasks: []string{"resize"}}, both},
 	} {
 		got := taskQueues([]*pool{programPool("fast", "shop", c.fast), programPool("slow", "shop", c.slow)})
 		if diff := cmp.Diff(c.want, got); diff != "" {
@@ -172,7 +172,7 @@ func TestAUniqueTaskWithoutAQueueIsLoggedOnce(t *testing.T) {
 		"the task names its queue":  {shopProgram("fast", map[string]string{"sweep": "fast"}), "fast slow", 0},
 		"one queue":                 {shopProgram("fast", map[string]string{"resize": "fast"}), "fast", 0},
 		"an unused default queue":   {shopProgram("work", map[string]string{}), "shop", 0},
-		"an earlier SDK":            {shopProgram("", nil), "fast slow", 0},
+		"no queues in hello":        {shopProgram("", nil), "fast slow", 0},
 	} {
 		var log strings.Builder
 		f := &Fleet{system: &System{log: slog.New(slog.NewTextHandler(&log, nil))}, warnedUnique: new(sync.Map)}

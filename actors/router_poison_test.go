@@ -105,7 +105,7 @@ func TestPoisonMessagesAreFound(t *testing.T) {
 	}
 }
 
-// Neither redeliveries nor the headers of release 0.3.0 are evidence of a crash.
+// Neither redeliveries nor the counts in the headers of a stored message are evidence of a crash.
 func TestRedeliveredMessagesKeepTheirOrderAndAreNotSuspects(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

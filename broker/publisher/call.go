@@ -118,7 +118,7 @@ func (c *Call) Result(ctx context.Context) (json.RawMessage, error) {
 	case d := <-c.reply:
 		return resultOf(c.id, d)
 	case <-ctx.Done():
-		return nil, fmt.Errorf("publisher: no reply to job %s: it is still queued or running, or its worker runs an older release that does not reply "+
+		return nil, fmt.Errorf("publisher: no reply to job %s: it is still queued or running "+
 			"(tasks that call their own pool can occupy all its workers): %w", c.id, ctx.Err())
 	case <-c.closed:
 		return nil, fmt.Errorf("publisher: no reply to job %s: %w", c.id, ErrClosed)

@@ -28,7 +28,7 @@ const (
 	// HeaderCopies counts how often workers have republished a message.
 	HeaderCopies = "x-magne-copies"
 	// HeaderDeferred marks a message that fair queuing has deferred. The mark is valid only while it
-	// equals HeaderCopies, so it becomes invalid if an older release copies it into a retry.
+	// equals HeaderCopies, so it becomes invalid if it is copied into a retry.
 	HeaderDeferred = "x-magne-deferred"
 
 	// ETAFormat is the layout of HeaderETA, for [time.Time.Format] in UTC.

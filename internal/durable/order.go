@@ -36,8 +36,8 @@ func Order(rows []Row, onlySignals bool) []string {
 	return order
 }
 
-// hasNumberOfEnd is false for a wait that has ended between two runs, or in release 0.5.0. It still has the due
-// time and the number with which it began.
+// hasNumberOfEnd is false for a wait that has ended between two runs, and for some stored waits. It still has the
+// due time and the number with which it began.
 func (r Row) hasNumberOfEnd() bool { return r.Due == 0 }
 
 // EndedAfter reports whether a wait has ended after another row was written.

@@ -94,7 +94,7 @@ func (s *session) adopt(next *state, progressChanged bool) {
 // troubled returns the sorted keys of the schedules that fail or have missed a run, and are not paused.
 func (s *state) troubled() (keys []string) {
 	for key, p := range s.Progress {
-		if p.Pause == nil && (p.Error != "" || !p.missed().IsZero()) {
+		if p.Pause == nil && (p.Error != "" || !p.Missed.IsZero()) {
 			keys = append(keys, key)
 		}
 	}

@@ -43,7 +43,7 @@ type DeferredResult struct {
 // PauseResult is the reply to DeferredRequest.Pause.
 type PauseResult struct {
 	Paused    bool `json:"paused,omitempty"`
-	WasActive bool `json:"was_active,omitempty"` // nothing else had paused one of the pools; release 0.6.0 does not say
+	WasActive bool `json:"was_active,omitempty"` // nothing else had paused one of the pools
 }
 
 // DeferredHandler is implemented by an Instance that executes OpDeferred.

@@ -27,15 +27,6 @@ type progress struct {
 	Awaited     bool      `json:"awaited,omitempty"` // no member offers it yet, but one has it in ScheduleNotes.Awaited
 }
 
-// missed returns the first dropped run, or the zero time. A legacy leader sends runs without
-// clearing Missed.
-func (p progress) missed() time.Time {
-	if p.Missed.After(p.Last) {
-		return p.Missed
-	}
-	return time.Time{}
-}
-
 // firing sends the tasks of the schedules, for one epoch.
 type firing struct {
 	leader *leader
@@ -186,7 +177,7 @@ func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time,
 	if !first.IsZero() {
 		f.leader.log.Warn("a schedule has missed times", "schedule", name, "first", first, "until", until)
 		if at.After(now) { // otherwise a later run is about to make up for them
-			f.change(name, func(p *progress) { p.Missed = cmp.Or(p.missed(), first.UTC()) })
+			f.change(name, func(p *progress) { p.Missed = cmp.Or(p.Missed, first.UTC()) })
 		}
 	}
 	return at, action == calendar.Fire

@@ -42,14 +42,9 @@ type schedule struct {
 type written struct {
 	Schedule task.Schedule `json:"schedule"`
 	Codec    string        `json:"codec"`
-	// Times has the real times of a disabled schedule, whose Schedule has dormantCron.
+	// Times is only read. A stored disabled schedule may have its real times here, and a placeholder in Schedule.
 	Times *task.Schedule `json:"times,omitempty"`
 }
-
-// dormantCron keeps a legacy leader, which ignores `enabled`, from firing a disabled schedule.
-// That leader reports an expression that never matches as an error, so this is one of the rarest
-// that it accepts: the fifth Thursday of February, which next occurs in 2052.
-const dormantCron = "0 0 * 2 thu#5"
 
 // OnlyDisables reports whether s is no definition, and only disables the workers' schedule of the same name.
 func OnlyDisables(s task.Schedule) bool { return s.Disabled && s.Cron == "" && s.Every == 0 }
@@ -62,14 +57,7 @@ func Define(s task.Schedule, codecName string) (json.RawMessage, error) {
 		return nil, fmt.Errorf("schedule %.60q: %w", s.Name, err)
 	}
 	s.Cron = calendar.Normalize(s.Cron)
-	w := written{Schedule: s, Codec: codecName}
-	if s.Disabled {
-		w.Times = &task.Schedule{Cron: s.Cron, Every: s.Every, Timezone: s.Timezone}
-		w.Schedule.Cron = dormantCron
-		w.Schedule.Every = 0
-		w.Schedule.Timezone = ""
-	}
-	return json.Marshal(w)
+	return json.Marshal(written{Schedule: s, Codec: codecName})
 }
 
 // readSchedule parses a stored definition. On error it still returns the fields that it could read.
@@ -88,11 +76,11 @@ func readSchedule(def json.RawMessage) (*schedule, error) {
 	return s, s.check()
 }
 
-// when returns the value for progress.When. A leader of any release restarts the schedule from the
-// current time when this value changes.
+// when returns the value for progress.When. The schedule starts again from the current time when this
+// value changes.
 func (s *schedule) when() string {
 	if s.Disabled {
-		return When(task.Schedule{Cron: dormantCron})
+		return "disabled"
 	}
 	return When(s.Schedule)
 }

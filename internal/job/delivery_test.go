@@ -21,8 +21,8 @@ func TestALateJobFromTheOutboxKeepsItsTime(t *testing.T) {
 // A dead letter that counted as a duplicate would be acked without running.
 func TestARepublishedDeadLetterIsNoDuplicate(t *testing.T) {
 	for name, headers := range map[string]map[string]any{
-		"by an earlier release": {HeaderRepeats: "", HeaderReplayedAt: "2026-12-01T00:00:00Z"},
-		"by another client":     {HeaderRepeats: "", HeaderError: "no", HeaderReason: "max_attempts"},
+		"with an empty header": {HeaderRepeats: "", HeaderReplayedAt: "2026-12-01T00:00:00Z"},
+		"by another client":    {HeaderRepeats: "", HeaderError: "no", HeaderReason: "max_attempts"},
 	} {
 		if m := Describe(&broker.Delivery{Properties: broker.Properties{Headers: headers}}, nil, "work", 1); m.Repeats || m.Retry {
 			t.Errorf("%s: got %+v, want neither a repeated send nor a retry", name, m.Origin)

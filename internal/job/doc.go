@@ -3,7 +3,7 @@
 //
 // An option that a worker may safely ignore is an AMQP property or a header. An option that it must
 // not ignore is also listed in [HeaderNeeds], and the message then has the content type
-// [ContentType]. Older releases do not know that content type, so they dead-letter the message
+// [ContentType]. A consumer that lacks the feature dead-letters the message
 // instead of running it incorrectly.
 //
 // [Publication] builds the message for a job, whether an application or a task sends it. [Next]

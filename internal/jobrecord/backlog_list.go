@@ -14,7 +14,7 @@ type BacklogQuery struct {
 	Omit   Omission      `json:"omit,omitempty"`
 }
 
-// Omission says which part of each message a listing leaves out. Release 0.6.0 ignores it.
+// Omission says which part of each message a listing leaves out.
 type Omission string
 
 // With either value, each job of the listing has ListedJob.Described.

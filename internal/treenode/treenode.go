@@ -39,8 +39,7 @@ const (
 	Busy       = "busy"
 )
 
-// PurgeDetail ends the Detail of a router that is paused for a purge. HeldBy has no value for that, because a sender
-// of release 0.8.0 reports a queue with an unknown one as stuck.
+// PurgeDetail ends the Detail of a router that is paused for a purge. HeldBy has no value for that.
 const PurgeDetail = "while its queue is purged"
 
 // The values of Node.HeldBy.

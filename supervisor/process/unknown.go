@@ -16,7 +16,7 @@ func (e unknownTaskError) Unwrap() []error { return []error{e.TaskError, task.Er
 
 // isUnknownTask reports whether reply rejects the task c because the worker does not
 // define it. defined is the list of tasks in the worker's hello. Comparing with that list needs
-// nothing new from the worker, so it also works with SDK files copied from older releases.
+// nothing new from the worker.
 func isUnknownTask(c *call, reply *mwp.Frame, defined []string) bool {
 	if reply.Type != mwp.Error || !reply.Permanent || slices.Contains(defined, c.name) {
 		return false

@@ -137,7 +137,8 @@ func addSteps(r *task.Raw, steps []task.Job) error {
 	return rawjson.Check(r.Body, '{', MaxDepth)
 }
 
-// knowsNeeds reports whether a value of HeaderNeeds is one that the runtime gives to a step of a chain.
+// knowsNeeds reports whether a value of HeaderNeeds is one that a step of a chain has. The word "durable"
+// occurs only in stored messages.
 func knowsNeeds(needs any) bool {
 	return needs == NeedsThen || needs == NeedsThen+" "+NeedsSteps || needs == NeedsThen+" "+NeedsSteps+" durable"
 }

@@ -8,7 +8,7 @@ type Mark int
 
 // Watched marks a message that has returned often, for unknown reasons. It runs like any other. From
 // now on it is republished whenever it is returned on purpose, so its next redelivery is evidence of a
-// crash. Release 0.5.0 reads this value as the mark of a suspect with a group of practically any size.
+// crash.
 const Watched = maxMark
 
 const (
@@ -103,7 +103,7 @@ func (d Delivery) Decide() (Decision, Mark) {
 	case mark == 1:
 		return DeadLetter, 0
 	case mark != 0:
-		return Republish, min(mark-1, firstMark(d.Slots)) // release 0.5.0 lowers Watched only by one
+		return Republish, min(mark-1, firstMark(d.Slots)) // a stored mark may be just below Watched
 	case d.Crashes >= manyCrashes:
 		return Republish, firstMark(d.Slots)
 	case d.ReturnedHere || d.HasCrashLog:

@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// Normalize rewrites common spellings that the parser rejects: */60, 45/15, monday and 5L. The
-// fleet stores the result, so leaders of earlier releases can read it. An expression that the
-// parser accepts is returned unchanged, which keeps the digest of its definition.
+// Normalize rewrites common spellings that the parser rejects: */60, 45/15, monday and 5L.
+// An expression that the parser accepts is returned unchanged, which keeps the digest of its definition.
 func Normalize(expression string) string {
 	fields := strings.Fields(expression)
 	if len(fields) != 5 {

@@ -174,8 +174,8 @@ func TestRunningPermitsAreFreedSoonAfterAGracefulShutdown(t *testing.T) {
 	})
 }
 
-// An older release writes only when the permits of a departed member become free.
-func TestATableOfAnOlderRelease(t *testing.T) {
+// A stored table may say only when the permits of a departed member become free.
+func TestATableWithoutTheTimesOfStarts(t *testing.T) {
 	const stored = `{"round":3,"hands":[{"throttle":"api","pool":"pool","member":"old","may":[0,0],"held":[20,0],"until":"2000-01-01T01:00:00Z"}]}`
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(perHour(20))
@@ -232,7 +232,7 @@ func TestNoSeriesOfRestartsExceedsAQuota(t *testing.T) {
 					ids[i] = strconv.Itoa(step)
 					c.join(ids[i])
 				}
-				if rapid.Bool().Draw(t, "an older release leads") {
+				if rapid.Bool().Draw(t, "the table lacks the times of starts") {
 					for h := range c.table.Grants {
 						c.table.Grants[h].Last = time.Time{}
 					}

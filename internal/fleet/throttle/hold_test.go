@@ -66,24 +66,7 @@ func TestAHoldLeavesOtherKeysAloneAndIsExplained(t *testing.T) {
 	})
 }
 
-// The members and leaders of release 0.10.0 know only the table.
-func TestTheTableAloneEnforcesAHold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(Limit{Rate: 10, Burst: 5, Running: 2}, "a", "b")
-		c.gates["a"].Hold("", time.Minute)
-		c.sync()
-		for _, g := range c.table.Grants {
-			recounted := g
-			recounted.Member = "departed"
-			recounted.recount(c.limit, time.Now())
-			if g.May != (Parts{}) || time.Until(recounted.Until) != time.Minute {
-				t.Errorf("got the grant %+v, want no permits for anyone for a minute", recounted)
-			}
-		}
-	})
-}
-
-func TestAHoldAppliesToItsMemberIfTheLeaderIgnoresIt(t *testing.T) {
+func TestAHoldAppliesToItsMemberBeforeTheLeaderHasStoredIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(Limit{Running: 2}, "a")
 		a := c.gates["a"]

@@ -76,14 +76,10 @@ func (c *QueuedCounter) Pool(p *PoolWork) Queued {
 // Node adds the row of a node, and returns its number and its cell. A worker's row has the jobs that were handed
 // to it in advance, which its router does not count.
 func (c *QueuedCounter) Node(n *supervisor.Node) (jobs *int64, cell string) {
-	if n.Kind != treenode.Router || n.Queued == nil {
+	if n.Kind != treenode.Router || n.Queue == nil {
 		return n.Queued, display.Known(n.Queued)
 	}
-	queue := supervisor.Queue{Prefetched: *n.Queued} // releases up to 0.6.0 report no more
-	if n.Queue != nil {
-		queue = *n.Queue
-	}
-	q := c.add(n.ID, queue)
+	q := c.add(n.ID, *n.Queue)
 	return &q.Jobs, q.Cell()
 }
 

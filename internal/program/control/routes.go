@@ -93,7 +93,7 @@ func (h *handlers) status(w http.ResponseWriter, r *http.Request) {
 	serveSnapshot(w, r, h.statuses, func(s Status) any { return s })
 }
 
-// incompleteHeader says why a list of tasks is incomplete. The status stays 200, so that older clients
+// incompleteHeader says why a list of tasks is incomplete. The status stays 200, so that clients
 // still get the tasks of the other replicas.
 const incompleteHeader = "Magne-Incomplete"
 

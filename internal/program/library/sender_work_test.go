@@ -29,7 +29,7 @@ func TestASenderAddsUpTheWorkers(t *testing.T) {
 		"one is paused":         {answers: []fleet.Answer{paused, router("")}, consumers: 1, want: control.Idle},
 		"all are paused":        {answers: []fleet.Answer{paused, paused}, want: control.Paused},
 		"stored backlog":        {answers: []fleet.Answer{router(`,"backlog":{"limit":3}`)}, want: control.Busy},
-		"release 0.6.0":         {answers: []fleet.Answer{router(`,"id":"router:mail","queue":null,"queued":2`)}, want: control.Busy},
+		"no queue reported":     {answers: []fleet.Answer{router(`,"id":"router:mail","queue":null,"queued":2`)}, want: control.Busy},
 		"failing":               {answers: []fleet.Answer{router(`,"warnings":[{"kind":"tasks_failing","name":"pool"}]`)}, want: control.Failing},
 		"starved":               {answers: []fleet.Answer{router(`,"consumer":{"starved":true}`)}, consumers: 1, want: control.Stuck, trouble: "is starved"},
 		"refused":               {answers: []fleet.Answer{{Error: "not an operator"}}, consumers: 1, want: control.Works, trouble: "not an operator"},

@@ -25,7 +25,7 @@ func NoteStore(s control.Storage) {
 
 // LastStore returns the ShortName or the kind of the job store of the last run, or "" if none was noted.
 func LastStore(dir string) string {
-	name, _ := os.ReadFile(filepath.Join(dir, lastStoreFile)) // release 0.9.0 and earlier write no such file
+	name, _ := os.ReadFile(filepath.Join(dir, lastStoreFile)) // a data directory may have no such file
 	return string(name)
 }
 

@@ -50,7 +50,7 @@ func testReplayed(t *testing.T, db *sql.DB) {
 func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
 	s := Start(t, db, store.Options{})
 	runtime := s.Runtime(private.Access{})
-	for _, id := range []string{"with a reference", "of release 0.5.0"} {
+	for _, id := range []string{"with a reference", "without a reference"} {
 		first := Claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
 		Finish(s, first, store.Outcome{State: store.Failed})
 		edited := jobrecord.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: jobrecord.Origin{BulkReplay: true}}

@@ -17,7 +17,7 @@ import (
 
 // Goroutines: each test waits for its calls of store.Open. A panic ends the test binary.
 
-// CreateSchemaOfSteps creates the tables that release 0.4.0 has.
+// CreateSchemaOfSteps creates the tables of the migrations up to jobschema.Steps.
 func CreateSchemaOfSteps(t *testing.T, db *sql.DB) {
 	t.Helper()
 	_, err := db.ExecContext(t.Context(), "SELECT version()")

@@ -34,7 +34,7 @@ func Integration(t testing.TB) {
 func SkipsExtended() bool { return testing.Short() || os.Getenv("TEST_SUBSET") == "ci" }
 
 // Extended skips t under -short and in .ci/run. `make test-all`, `make check-release` and a plain
-// `go test` run it. It is for further cases of something that CI tests, and for older releases.
+// `go test` run it. It is for further cases of something that CI tests.
 func Extended(t testing.TB) {
 	t.Helper()
 	Slow(t)

@@ -43,7 +43,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	c, err := control.Client{Socket: socket}.Configuration(ctx)
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
 	case err == nil:
-	case f.Socket == "" || there: // no instance runs, or it is too old to offer its configuration
+	case f.Socket == "" || there: // no instance runs, or it does not offer its configuration
 		return f.readOrAdvise(e)
 	default:
 		return nil, NoInstance(err)

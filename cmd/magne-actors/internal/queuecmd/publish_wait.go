@@ -206,7 +206,7 @@ func (t *target) resultError(err error, failed *publisher.TaskError) error {
 	case failed == nil && errors.Is(err, context.Canceled):
 		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the job was published: it will still run")
 	case failed == nil:
-		return exit.Failed(exit.CodeNoAnswer, err, "the job is still queued or running, so do not send it again: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
+		return exit.Failed(exit.CodeNoAnswer, err, "the job is still queued or running, so do not send it again: see `magne-actors tasks` and `magne-actors why POOL`")
 	}
 	oneLine := *failed
 	oneLine.Kind = display.Harmless(failed.Kind)

@@ -60,7 +60,7 @@ func delayKind(d *broker.Delivery, l *dlq.Letter) (kind DelayKind, attempt int) 
 	switch {
 	case delayqueue.Deferred(d.Headers):
 		return KindDeferred, attempt
-	case attempt > 1 || l.Error != "" || !hasTime: // the retries of release 0.1 have no time
+	case attempt > 1 || l.Error != "" || !hasTime: // a stored retry may have no time
 		return KindRetry, attempt
 	}
 	return KindLater, attempt

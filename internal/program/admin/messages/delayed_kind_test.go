@@ -26,7 +26,7 @@ func TestDelayKind(t *testing.T) {
 		"somebody else's retries":   {headers: headers{"retries": int32(2)}, body: `{"options":{"retries":1}}`, kind: KindLater, attempt: 1},
 		"deferred":                  {headers: headers{"x-magne-copies": int64(1), "x-magne-deferred": int64(1)}, kind: KindDeferred, attempt: 1},
 		"a retry that was deferred": {headers: headers{"x-attempt": int64(2), "x-error": "down", "x-magne-copies": int64(2), "x-magne-deferred": int64(2)}, kind: KindDeferred, attempt: 2},
-		"deferred, then retried by an older release": {
+		"deferred, then retried with the header left in place": {
 			headers: headers{"x-attempt": int64(2), "x-error": "down", "x-magne-copies": int64(2), "x-magne-deferred": int64(1)}, kind: KindRetry, attempt: 2,
 		},
 	} {

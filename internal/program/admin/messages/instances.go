@@ -51,7 +51,7 @@ func (in *instances) close(ctx context.Context) {
 	}
 }
 
-// askAll returns the results by member id. It leaves out the instances that fail, as those of older releases do.
+// askAll returns the results by member id. It leaves out the instances that fail.
 func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map[string]fleet.DeferredResult, err error) {
 	in.lock()
 	defer in.unlock()

@@ -62,9 +62,9 @@ func (m fakeMember) join(s *scene) {
 	s.check(s.session.Apply(s.Context(), broker.Topology{Bindings: []broker.Binding{{Exchange: fleet.Exchange, Key: "all", Queue: "inbox"}}}))
 }
 
-func (s *scene) findsBacklog(hasBacklog *bool) (bool, error) {
+func (s *scene) findsBacklog() (bool, error) {
 	s.serve(store.Queue, 0, func(*broker.Delivery) object {
-		return object{"v": 1, "state": job.Done, "result": object{"now": time.Now(), "has_backlog": hasBacklog}}
+		return object{"v": 1, "state": job.Done, "result": object{"now": time.Now(), "has_backlog": true}}
 	})
 	r := s.openRecords(s.Context())
 	defer func() { s.check(r.close(s.Context())) }()
@@ -80,11 +80,11 @@ func TestRequestsToTheFleetWaitOnlyForAConnectedMember(t *testing.T) {
 		succeeds bool
 		wait     time.Duration
 	}{
-		"healthy":       {fakeMember{}, true, 0},
-		"busy":          {fakeMember{stall: busy}, true, busy},
-		"frozen":        {fakeMember{stall: frozen}, false, storeTimeout},
-		"stopped":       {fakeMember{stopped: true}, false, 0},
-		"older release": {fakeMember{refusal: "unknown command"}, false, 0},
+		"healthy":  {fakeMember{}, true, 0},
+		"busy":     {fakeMember{stall: busy}, true, busy},
+		"frozen":   {fakeMember{stall: frozen}, false, storeTimeout},
+		"stopped":  {fakeMember{stopped: true}, false, 0},
+		"refusing": {fakeMember{refusal: "unknown command"}, false, 0},
 	} {
 		t.Run("quotas/"+name, func(t *testing.T) {
 			inScene(t, func(s *scene) {
@@ -99,20 +99,10 @@ func TestRequestsToTheFleetWaitOnlyForAConnectedMember(t *testing.T) {
 			inScene(t, func(s *scene) {
 				c.member.join(s)
 				defer s.took(time.Now(), c.wait)
-				if found, err := s.findsBacklog(new(true)); found != c.succeeds || (err == nil) != c.succeeds {
+				if found, err := s.findsBacklog(); found != c.succeeds || (err == nil) != c.succeeds {
 					s.Errorf("got %v, %v, want success: %v", found, err, c.succeeds)
 				}
 			})
 		})
 	}
-}
-
-func TestTheFleetIsAskedOnceIfTheStoreKnowsNoBacklogs(t *testing.T) {
-	inScene(t, func(s *scene) {
-		fakeMember{stall: frozen}.join(s)
-		defer s.took(time.Now(), fleet.Patience)
-		if found, err := s.findsBacklog(nil); found || err != nil {
-			s.Errorf("got %v, %v, want no backlog and no error", found, err)
-		}
-	})
 }

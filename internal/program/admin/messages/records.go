@@ -89,7 +89,6 @@ func (c *Client) openRecords(ctx context.Context) *records {
 		r.caller, r.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
 	}
 	if r.err == nil {
-		// Release 0.3.0 answers without the time. It would dead-letter a request of store.TaskReplayed.
 		var status store.Record
 		r.err = r.call(ctx, store.TaskStatus, map[string]bool{"now": true}, &status)
 		r.began = status.Now
@@ -116,7 +115,7 @@ func (r *records) callWithin(ctx context.Context, timeout time.Duration, name st
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
 	defer cancel()
 	m := &task.Message{Name: name, ID: uuid.NewString()}
-	if name == store.TaskStatus { // an instance that does not know the keyword arguments answers for this id
+	if name == store.TaskStatus { // that request needs an id
 		m.Args = []byte(`["-"]`)
 	}
 	if m.Kwargs, err = json.Marshal(kwargs); err != nil {

@@ -52,9 +52,6 @@ func beatRunner(s *actors.FleetStatus, role string) (fleet.InstanceStatus, error
 			return cmp.Or(a.Joined.Compare(b.Joined), strings.Compare(a.ID, b.ID))
 		}), nil
 	}
-	if slices.ContainsFunc(s.Instances, func(i fleet.InstanceStatus) bool { return i.ID == s.Self }) {
-		return fleet.InstanceStatus{}, errors.New("the fleet's leader, " + s.Leader + ", runs an older release that cannot assign beat: upgrade it")
-	}
 	return fleet.InstanceStatus{}, errNoLeader
 }
 

@@ -21,7 +21,6 @@ func TestBeatRunner(t *testing.T) {
 		"the leader":          {actors.FleetStatus{Instances: members{member("old", "beat:a", 1, false), member("new", "beat:b beat:a", 2, true)}}, "new"},
 		"a leader without -B": {actors.FleetStatus{Instances: members{member("other", "beat:ab", 1, true), member("new", "beat:a", 3, false), member("old", "beat:a", 2, false)}}, "old"},
 		"no contact":          {actors.FleetStatus{Problem: "offline", Instances: members{member("old", "beat:a", 1, true)}}, "no contact"},
-		"an older leader":     {actors.FleetStatus{Self: "new", Instances: members{member("old", "", 1, true), member("new", "", 2, false)}}, "older release"},
 	} {
 		got, err := beatRunner(&tt.status, "beat:a")
 		if got.ID != tt.want && (err == nil || !strings.Contains(err.Error(), tt.want)) {

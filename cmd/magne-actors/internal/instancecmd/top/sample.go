@@ -2,7 +2,6 @@ package top
 
 import (
 	"math"
-	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -99,12 +98,8 @@ func (s *Sample) add(n *supervisor.Node, parent int) {
 func (s *Sample) backlog() int64 {
 	byQueue := control.Backlog{}
 	for i := range s.Nodes {
-		if l := &s.Nodes[i]; len(l.Backlog) > 0 {
-			queue, _, _ := strings.Cut(l.ID, "@") // releases up to 0.6.0 do not name the queue
-			if l.Queue != nil {
-				queue = l.Queue.Name
-			}
-			byQueue[queue] = control.Backlog(l.Backlog).Total()
+		if l := &s.Nodes[i]; l.Queue != nil && len(l.Backlog) > 0 {
+			byQueue[l.Queue.Name] = control.Backlog(l.Backlog).Total()
 		}
 	}
 	return byQueue.Total()
