@@ -42,7 +42,11 @@ func TestCeleryAsAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	env := []string{"PATH=" + filepath.Dir(python), "XDG_CACHE_HOME=" + dir, "XDG_RUNTIME_DIR=" + dir, "MAGNE_CONTROL_SOCKET="}
-	p := instance.Spawn(t, dir, env, nil, "celery", "-A", "identity", "-b", instance.StartBroker(t).URL, "worker", "-c", "1",
+	settings := filepath.Join(dir, "broker.yaml")
+	if err := os.WriteFile(settings, fmt.Appendf(nil, "version: 1\nbroker: {embedded: {local_users: [%d]}}", uid), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := instance.Spawn(t, dir, env, nil, "celery", "-A", "identity", "-b", instance.StartBroker(t, "-c", settings).URL, "worker", "-c", "1",
 		"--uid", strconv.Itoa(uid), "--gid", strconv.Itoa(gid))
 	p.Says(fmt.Sprintf("imported as %d, runs as (%[1]d, %[1]d, %[1]d) (%[2]d, %[2]d, %[2]d), in group 0: False", uid, gid))
 	p.Stop()
