@@ -2,8 +2,10 @@ package database
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -95,5 +97,19 @@ func TestHostaddrReplacesOnlyTheLookup(t *testing.T) {
 	addresses, err := config.LookupFunc(t.Context(), config.Host)
 	if strings.Join(addresses, " ") != "127.0.0.7" || config.TLSConfig.ServerName != "localhost" || len(config.RuntimeParams) != 1 {
 		t.Errorf("got %v, %v, the TLS name %q and the parameters %v", addresses, err, config.TLSConfig.ServerName, config.RuntimeParams)
+	}
+}
+
+// Anybody can get a certificate that the system trusts, so only the host name identifies the server then.
+func TestVerifyCAWithoutARootCertificateChecksTheHostName(t *testing.T) {
+	config, err := postgresConfig("postgres://db.example.org/jobs?sslmode=verify-ca&sslrootcert=")
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := httptest.NewTLSServer(nil)
+	defer other.Close()
+	err = config.TLSConfig.VerifyPeerCertificate([][]byte{other.Certificate().Raw}, nil)
+	if !errors.As(err, new(x509.HostnameError)) {
+		t.Errorf("got %v, want an error about the host name", err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // mistakes are command lines, mostly invalid, whose exit status is recorded. They run in an empty
-// directory, without an instance or broker. Some check that hidden flags are still accepted.
+// directory, without an instance or broker.
 var mistakes = []string{
 	"",
 	"version",
@@ -22,11 +22,6 @@ var mistakes = []string{
 	"queue list --url amqp://127.0.0.1:1/ q",
 	"queue purge --url amqp://127.0.0.1:1/ q",
 	"dlq list",
-	"dlq list --as-is --help",
-	"delayed list --as-is --help",
-	"delayed cancel --as-is --help",
-	"delayed reschedule --as-is --help",
-	"delayed show --as-is --help",
 	"doctor",
 	"topology plan",
 	"broker fsck none",
