@@ -12,7 +12,6 @@ STEPS: list[Callable[[Guest], None]] = []
 SOCKET = "--socket /run/magne-actors/magne.sock"
 CONFIG = "/etc/magne-actors/magne.yaml"
 STATE = "/var/lib/magne-actors"
-SEND = ".venv/bin/python tasks.py"
 CGROUP = "/system.slice/magne-actors.service"
 
 
@@ -162,7 +161,7 @@ def install_the_sdk_in_a_virtual_environment(g: Guest) -> None:
 def run_a_python_job_with_the_steps_of_the_manual(g: Guest) -> None:
     override(g, documented("deploy.md", "WorkingDirectory="))
     g.run(documented("deploy.md", "systemctl enable"))
-    process = parse(g.run(as_user("www-data", SEND)))
+    process = parse(g.run(as_user("www-data", ".venv/bin/python tasks.py")))
     expect_text(process["prefix"], "/.venv")
     expect_own_cgroup(process)
     expect("controllers", g.run(f"cat /sys/fs/cgroup{CGROUP}/cgroup.subtree_control"), "cpu memory pids")
@@ -247,14 +246,15 @@ def python_node_and_oneshot_workers_have_their_own_cgroups(g: Guest) -> None:
 
 @step
 def another_user_is_refused_and_the_line_in_the_error_admits_it(g: Guest) -> None:
+    send = """.venv/bin/python -c 'import tasks; print(tasks.jobs.call(tasks.describe)["prefix"])'"""
     line = "MAGNE_BROKER_EMBEDDED_LOCAL_USERS=[33]"
-    status, output = g.attempt(as_user("www-data", SEND))
+    status, output = g.attempt(as_user("www-data", send))
     expect("the send has failed", status != 0, True)
     expect_text(output, line)
     override(g, f"[Service]\nEnvironment={line}")
     g.run("systemctl restart magne-actors")
-    expect_own_cgroup(parse(g.run(as_user("www-data", SEND))))
-    expect_text(g.attempt(as_user("daemon", SEND))[1], "To admit uid 1,")
+    expect_text(g.run(as_user("www-data", send)), "/.venv")
+    expect_text(g.attempt(as_user("daemon", send))[1], "To admit uid 1,")
 
 
 @step
