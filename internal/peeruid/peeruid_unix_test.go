@@ -73,7 +73,7 @@ func TestAnIPv6SocketThatConnectsToAnIPv4Address(t *testing.T) {
 		if err != nil {
 			t.Skipf("not applicable: no IPv6: %v", err)
 		}
-		defer syscall.Close(fd)
+		defer func() { _ = syscall.Close(fd) }()
 		to := &syscall.SockaddrInet6{Addr: netip.MustParseAddr("127.0.0.1").As16()}
 		to.Port, _ = strconv.Atoi(port)
 		if err := syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, 0); err != nil {
