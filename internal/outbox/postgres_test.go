@@ -13,7 +13,7 @@ func TestSettingsOfPostgres(t *testing.T) {
 	url := testenv.StartPostgres(t).URL
 	t.Run("row-level security", func(t *testing.T) { testRowSecurity(t, url) })
 	t.Run("another encoding", func(t *testing.T) {
-		newRig(t, url, PostgresSchema).exec("CREATE DATABASE western ENCODING 'WIN1252' LOCALE 'C' TEMPLATE template0")
+		newRig(t, url, PostgresSchema).exec("CREATE DATABASE western ENCODING 'WIN1252' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")
 		western := url + "&dbname=western"
 		r := newRig(t, western+"&client_encoding=UTF8", PostgresSchema)
 		r.insert("Müller")

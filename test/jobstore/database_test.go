@@ -41,7 +41,7 @@ func TestPostgres(t *testing.T) {
 	t.Run("defaults", func(t *testing.T) { testPostgresDefaults(t, server.URL, admin) })
 	t.Run("connection limits", func(t *testing.T) { testConnectionLimits(t, server.URL, admin) })
 	t.Run("the encoding is not UTF-8", func(t *testing.T) {
-		storetest.Exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
+		storetest.Exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")
 		_, err := store.Open(t.Context(), storetest.Open(t, server.URL+"&dbname=ascii"), store.Options{})
 		storetest.WantError(t, err, "SQL_ASCII")
 	})
