@@ -140,18 +140,18 @@ class PackageTest(unittest.TestCase):
         text = Path("README.md").read_text("utf-8").partition(f" save:{file}\n")[2].partition("```")[0]
         (self.app / file).write_text(text)
         web = self.env["MAGNE_CONTROL_WEB_LISTEN"] = free_address()
+        token = self.env["MAGNE_CONTROL_READ_TOKEN"] = "a-token-that-may-only-look"
         instance = self.start(*program, "run", argument)
         self.assertIn("sales.csv", self.call(*program, "publish", "--wait", "--id", "first", "report", "sales"))
         self.assertIn("done", self.call(*program, "job", "status", "first"))
         self.assertIn("0 6 * * *", self.call(*program, "schedule", "list"))
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            f"http://{web}/ui/", timeout=PATIENCE
-        ) as page:
-            self.assertIn(b"work", page.read())
+        browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
+        with browser.open(f"http://{web}/ui/sign-in", f"token={token}".encode(), timeout=PATIENCE) as page:
+            self.assertIn(b"pool?name=work", page.read())
         self.call(*program, "stop")
         self.assertEqual(instance.wait(PATIENCE), 0, self.log.read_text())
         (self.app / file).unlink()
-        del self.env["MAGNE_CONTROL_WEB_LISTEN"]
+        del self.env["MAGNE_CONTROL_WEB_LISTEN"], self.env["MAGNE_CONTROL_READ_TOKEN"]
 
     def check_echo(self, *publish):
         self.assertIn("an argument", self.call(*publish, "--wait", "hello", "an argument"))

@@ -41,11 +41,9 @@ func TestOnlyJobsThatWaitForIOGetAdviceAboutConcurrency(t *testing.T) {
 		p.command(0, "publish", "-n", "600", task)
 	}
 	const setting = "Worker(concurrency="
-	testenv.Eventually(t, "advice in the web UI", func() bool {
-		_, page := p.Get("/ui/pool?name=work")
-		return strings.Contains(page, setting)
-	})
-	if _, overview := p.Get("/ui/"); strings.Count(overview, "See the advice") != 1 {
+	read := signInAsLogged(t, p.Process)
+	testenv.Eventually(t, "advice in the web UI", func() bool { return strings.Contains(read("pool?name=work"), setting) })
+	if overview := read(""); strings.Count(overview, "See the advice") != 1 {
 		t.Errorf("got %s\nwant a link to the advice for one pool", overview)
 	}
 	for _, got := range []string{p.command(0, "status"), p.command(0, "why", "work")} {

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"io"
 	"net/http"
-	"net/http/cookiejar"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -95,27 +93,4 @@ func TestArgumentsThatCeleryHidesReachNoOutput(t *testing.T) {
 		wal, _ := os.ReadFile(db + "-wal") // it may have been merged into the database
 		return string(data) + string(wal)
 	})
-}
-
-// signInToUI opens the link that the command ui prints, and returns a function that reads a page.
-func signInToUI(t *testing.T, a *instance.App) func(path string) string {
-	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print", "--socket", a.Socket)
-	testenv.Eventually(t, "ui prints the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
-	root, signIn, _ := strings.Cut(strings.TrimSpace(ui.Stdout.String()), "/ui/")
-	jar, _ := cookiejar.New(nil) // never fails
-	client := http.Client{Jar: jar, Timeout: testenv.Timeout}
-	read := func(path string) string {
-		response, err := client.Get(root + "/ui/" + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer response.Body.Close()
-		body, err := io.ReadAll(response.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(body)
-	}
-	read(signIn)
-	return read
 }

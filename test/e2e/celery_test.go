@@ -74,6 +74,7 @@ func (a application) deadLetters(pool string) string {
 func TestCelery(t *testing.T) {
 	t.Parallel()
 	a := runApplication(t, "celery", testenv.File(t, "examples/celery"), "celery", "-A", "proj", "-c", "2")
+	instance.Contains(t, signInAsLogged(t, a.Process)(""), "pool?name=")
 	a.publisher("proj.py", "add: 5\nchain: 13\nfetch: http://example.com/ after 2 retries\nbroken: ValueError\ncrash: WorkerLostError\na typo: NotRegistered\n")
 	a.Empty("celery")
 	instance.Contains(t, a.deadLetters("celery"), "no such customer", "killed by SIGKILL", "task proj.crash", "no task proj.brokn", "unknown_task")
@@ -149,6 +150,7 @@ func TestDramatiq(t *testing.T) {
 	t.Parallel()
 	needDramatiq(t)
 	a := runApplication(t, "dramatiq", testenv.File(t, "examples/dramatiq"), "dramatiq", "tasks", "--embedded", "-p", "1")
+	instance.Contains(t, signInAsLogged(t, a.Process)(""), "pool?name=")
 	a.publisher("tasks.py", "")
 	a.Says("pipeline: 13")
 	a.Says("delayed: by 300 ms")

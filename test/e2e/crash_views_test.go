@@ -108,7 +108,7 @@ func (s *scene) showsOneCrash(id, says string) {
 		s.t.Errorf("top: got no restart of %s in %s", id, top)
 	}
 	if id == "work/1" { // the web UI lists only workers
-		page := signInToUI(s.t, s.App)("pool?name=work") // a visitor without a token sees no error text
+		page := signInToUI(s.t, s.App)("pool?name=work")
 		instance.Contains(s.t, page, `data-unit="restarts">1`, says)
 	}
 	events := slices.DeleteFunc(s.Events(id), func(e supervisor.Event) bool { return e.ID != id || !strings.Contains(e.Error, says) })

@@ -13,6 +13,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -103,10 +104,7 @@ func TestReadingLosesNothing(t *testing.T) {
 	testenv.Slow(t)
 	onLimitedPools(t, func(t *testing.T, r *instance.Queues, p limitedPool) {
 		const n = 6
-		web := instance.FreeAddress(t)
-		a := instance.Start(t, instance.Setup{
-			URL: r.URL, Pools: instance.Hook(p.queue, "http://"+web+"/unused", p.yaml), Env: []string{"MAGNE_CONTROL_WEB_LISTEN=" + web},
-		})
+		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: instance.Hook(p.queue, "http://"+instance.FreeAddress(t)+"/unused", p.yaml)})
 		a.Look(0, "pause", "p")
 		awaitConsumers(t, r, p.queue, 0)
 		waiting, dead := fillNumbered(r, p.queue, p.queue, n), fillNumbered(r, p.dead, p.queue, n)
@@ -127,9 +125,9 @@ func TestReadingLosesNothing(t *testing.T) {
 			r.Holds(p.dead, n)
 		}
 		for range *limitRounds {
-			webPage(t, http.MethodPost, "http://"+web+"/ui/dead/read")
+			webPage(t, a, http.MethodPost, "dead/read")
 		}
-		instance.Contains(t, webPage(t, http.MethodGet, "http://"+web+"/ui/dead"), "6 times")
+		instance.Contains(t, webPage(t, a, http.MethodGet, "dead"), "6 times")
 		if after := ids(); !slices.Equal(after, before) {
 			t.Errorf("got the ids %q, want %q", after, before)
 		}
@@ -138,13 +136,17 @@ func TestReadingLosesNothing(t *testing.T) {
 	})
 }
 
-func webPage(t *testing.T, method, url string) string {
+// webPage asks the web UI through the control socket, which needs no sign-in, and wants the status 200.
+func webPage(t *testing.T, a *instance.App, method, path string) string {
 	t.Helper()
+	url := "http://localhost/ui/" + path
 	request, err := http.NewRequestWithContext(t.Context(), method, url, http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
+	client := http.Client{Transport: control.Client{Socket: a.Socket}.Transport(), Timeout: testenv.Timeout}
+	defer client.CloseIdleConnections()
+	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

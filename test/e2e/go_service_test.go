@@ -42,7 +42,9 @@ func TestGoServiceIsDiagnosedAndRepaired(t *testing.T) {
 			if api == "instance" {
 				s.await("job list --state failed", 0, "charge")
 				v.Open("http://" + builtIn + "/ui/")
-				v.Sees("orders")
+				v.Sees("To open the web UI, run magne-actors ui")
+				v.lacks("orders")
+				s.Says("magne-actors ui --socket " + filepath.Join(cmd.Dir, "magne.sock"))
 				v.openUI()
 			} else {
 				v.Open("http://" + own + "/login")

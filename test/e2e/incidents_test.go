@@ -189,7 +189,7 @@ func (s *scene) reported(c incident) {
 	if w.Name == "work" {
 		instance.Contains(s.t, s.command("why", "work").Stdout, wants...)
 	}
-	readPage := signInToUI(s.t, s.App) // a visitor without a token sees no cause, because it may quote an error
+	readPage := signInToUI(s.t, s.App)
 	testenv.Eventually(s.t, fmt.Sprintf("the web UI says %q", wants), func() (bool, any) {
 		page := textOf(readPage(""))
 		return !slices.ContainsFunc(wants, func(text string) bool { return !strings.Contains(page, text) }), page

@@ -96,16 +96,15 @@ func TestJobCancelRefusesARunningJobWithoutARecord(t *testing.T) {
 
 func TestSearchOnAnInstanceWithoutAStore(t *testing.T) {
 	t.Parallel()
-	web := instance.FreeAddress(t)
-	a := instance.Start(t, instance.Setup{Pools: "work: {tasks: {fail: {builtin: fail}}}", Env: []string{"MAGNE_CONTROL_WEB_LISTEN=" + web}})
+	a := instance.Start(t, instance.Setup{Pools: "work: {tasks: {fail: {builtin: fail}}}"})
 	instance.Contains(t, instance.Command(t, nil, "job", "status", "x", "--socket", a.Socket).Want(t, 1).Stderr, "the instance has no job store")
 	a.Look(0, "publish", "--id", "later", "--in", "24h", "fail")
 	a.Look(0, "publish", "--id", "dead", "fail", "no", "discard")
 	a.Settled("work", 1)
 	for id, want := range map[string]string{"later": "Delayed</b>, as of", "dead": "Dead letter</b>, as of", "other": "Not found."} {
 		testenv.Eventually(t, "the search for "+id+" says "+want, func() (bool, any) {
-			webPage(t, http.MethodPost, "http://"+web+"/ui/job/search?job="+id)
-			page := webPage(t, http.MethodGet, "http://"+web+"/ui/job?id="+id)
+			webPage(t, a, http.MethodPost, "job/search?job="+id)
+			page := webPage(t, a, http.MethodGet, "job?id="+id)
 			return strings.Contains(page, want), page
 		})
 	}

@@ -29,12 +29,16 @@ func TestPageCost(t *testing.T) {
 		web := instance.FreeAddress(t)
 		a := instance.Start(t, instance.Setup{
 			Pools: fmt.Sprintf("p: {workers: %d, watermarks: {high: 1000}, tasks: {fail: {builtin: fail}}}", size.workers),
-			Env:   []string{"MAGNE_CONTROL_WEB_LISTEN=" + web}, Args: []string{"--log-level", "error"}, HTTP: true,
+			Env:   []string{"MAGNE_CONTROL_WEB_LISTEN=" + web, "MAGNE_CONTROL_TOKEN=" + pageToken}, Args: []string{"--log-level", "error"}, HTTP: true,
 		})
 		a.PublishTo("p", 1, "fail", "--in", "1h") // so that there are delay queues to count
 		a.PublishTo("p", size.letters, "fail", "no", "discard")
 		a.Settled("p", size.letters)
 		closed := busyShare(a)
+		b.Open("http://" + web + "/ui/")
+		b.Eval(`document.querySelector("[name=token]").focus()`)
+		b.Press(pageToken + browser.Enter)
+		b.Sees("Sign out")
 		pools, pool := firstPaint(t, b, "http://"+web+"/ui/"), firstPaint(t, b, "http://"+web+"/ui/pool?name=p")
 		html := b.Eval(`Math.round(performance.getEntriesByType("navigation").map((n) => n.responseEnd - n.requestStart)[0])`)
 		open := busyShare(a)

@@ -45,7 +45,6 @@ func TestPageJobs(t *testing.T) {
 	v.Open("http://" + web + "/ui/job?id=watched")
 	v.Eval(`document.querySelector("[name=token]").focus()`)
 	v.Press(pageToken + browser.Enter)
-	v.app.Says("run `magne-actors ui`")
 	v.Sees("You have read-only access.", "magne-actors ui", "Traceback (most recent call last)")
 	v.lacks("Replay job")
 	v.Click("Schedules")
@@ -133,8 +132,7 @@ func TestPageDoesNotCancelSnoozedJobsAsRetries(t *testing.T) {
 // openUI starts `magne-actors ui`, and opens the address that it prints.
 func (v visit) openUI() *instance.Process {
 	ui := instance.Spawn(v.t, v.app.Dir, nil, nil, "ui", "--print")
-	testenv.Eventually(v.t, "ui prints the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
-	v.Open(strings.TrimSpace(ui.Stdout.String()))
+	v.Open(printedLink(v.t, ui))
 	return ui
 }
 

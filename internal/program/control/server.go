@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -40,6 +41,10 @@ func Serve(ctx context.Context, path string, src Source, log *slog.Logger) error
 }
 
 func serve(ctx context.Context, sock *socket, src Source, log *slog.Logger) error {
+	if src.Program != "" {
+		dir, _ := syscall.Getwd() // unlike $PWD, it has no links, which would change the meaning of ".."
+		log.Info("to open the web UI, run", "command", uiCommand(src.Program, dir, sock.path))
+	}
 	log.Info("control socket open", "socket", sock.path)
 	defer sock.remove()
 	var keeper sync.WaitGroup

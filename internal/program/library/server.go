@@ -142,6 +142,7 @@ func (s *Server) Serve(ctx context.Context, socket string, gate *web.Gate) error
 	defer s.serving.Store(false)
 	defer s.clearFindings()
 	src := s.source
+	src.Program = "magne-actors"
 	if socket = cmp.Or(socket, strings.TrimRight(os.Getenv("MAGNE_CONTROL_SOCKET"), "\r\n")); socket == "" {
 		socket = control.DefaultSocket(os.Getenv)
 		src.Origin = control.NewOrigin("-")

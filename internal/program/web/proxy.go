@@ -22,7 +22,7 @@ type Proxy struct {
 
 // NewProxy listens on a port of 127.0.0.1, or on a free port if port is 0. The caller must call Close.
 func NewProxy(ctx context.Context, port uint16) (*Proxy, error) {
-	g := &Gate{Address: fmt.Sprintf("127.0.0.1:%d", port), Token: rand.Text(), ticket: rand.Text()}
+	g := &Gate{Address: fmt.Sprintf("127.0.0.1:%d", port), Token: rand.Text(), ticket: newTicket()}
 	l, err := g.listen(ctx)
 	if err != nil {
 		return nil, err
@@ -31,10 +31,11 @@ func NewProxy(ctx context.Context, port uint16) (*Proxy, error) {
 	return &Proxy{gate: g, listener: l}, nil
 }
 
-// Links returns two sign-in links: one that works as long as the Proxy runs, and one that works once.
+// Links returns two sign-in links. The first works for anybody, as long as the Proxy runs. The second may be
+// put on a command line: it works once, for a short time, and only for this user and root.
 func (p *Proxy) Links() (reusable, singleUse string) {
 	link := p.gate.URL() + "sign-in?token="
-	return link + p.gate.Token, link + p.gate.ticket
+	return link + p.gate.Token, link + p.gate.ticket.text
 }
 
 // Serve forwards requests to the instance until ctx ends.

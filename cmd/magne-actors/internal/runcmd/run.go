@@ -21,7 +21,7 @@ const runHelp = "run consumes queues and runs their jobs until it is stopped. Th
 	"and JSON lines otherwise, unless -o says which.\n\n" +
 	"PROGRAM is a worker in Python (tasks:worker or tasks.py, followed by any other modules with tasks) or in\n" +
 	"Node.js (worker.js or worker.ts), and needs no configuration. Each queue of its tasks gets a pool that\n" +
-	"keeps job records and retries for about a day, and the web UI listens on 127.0.0.1. The variables\n" +
+	"keeps job records and retries for about a day, and `magne-actors ui` shows them. The variables\n" +
 	"MAGNE_BROKER_URL and MAGNE_STORE_URL select RabbitMQ and PostgreSQL, and MAGNE_OUTBOX_URL adds an outbox.\n\n" +
 	"Without PROGRAM, run reads a configuration file. With `processes` above 1 it starts that many replicas\n" +
 	"of itself and presents them as one instance.\n\n" +
