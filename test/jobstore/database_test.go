@@ -69,6 +69,10 @@ func TestPostgres(t *testing.T) {
 		storetest.Exec(t, admin, "CREATE DATABASE stored_events")
 		testStoredEventsInPostgres(t, server.URL+"&dbname=stored_events")
 	})
+	t.Run("the dump of a release with failed attempts, a replay and a request", func(t *testing.T) {
+		storetest.Exec(t, admin, "CREATE DATABASE stored_history")
+		testStoredHistoryInPostgres(t, server.URL+"&dbname=stored_history")
+	})
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, storetest.Open(t, server.URL), "connect", server.Stop, server.Start)
 	})
