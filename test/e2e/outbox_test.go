@@ -244,7 +244,7 @@ func outboxBadInput(t *testing.T, s *shop) {
 	if u.Host != "" {
 		t.Skip("the test changes the authentication of the server, so it needs a private one")
 	}
-	s.exec("CREATE USER relay PASSWORD 'right-hunter2'")
+	s.exec("SET password_encryption = 'scram-sha-256'; CREATE USER relay PASSWORD 'right-hunter2'")
 	secret := filepath.Join(t.TempDir(), "url")
 	write := func(file, text string) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
