@@ -9,7 +9,7 @@ func dramatiqOptions() []Option {
 		{Names: "--path -P", Handling: Honoured},
 		{Names: "--queues -Q", Handling: Honoured},
 		{Names: "--pid-file", Handling: Honoured},
-		{Names: "--log-file", Handling: Honoured},
+		{Names: "--log-file", Handling: Honoured, Note: "a new file is readable only by its owner"},
 		{Names: "--skip-logging", Switch: true, Handling: Honoured},
 		{Names: "--verbose -v", Switch: true, Handling: Honoured},
 		{Names: "--fork-function -f", Handling: Honoured},

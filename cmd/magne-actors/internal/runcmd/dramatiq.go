@@ -52,7 +52,7 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 			return f.refuse(nil, exit.UsageError(err, "the flags mean what they mean for `dramatiq`"))
 		}
 		if f.logPath != "" && !f.print && f.refused == nil {
-			file, err := os.OpenFile(f.logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644) //nolint:gosec // the mode that Dramatiq uses
+			file, err := os.OpenFile(f.logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600) // the errors of tasks may show their arguments
 			if err != nil {
 				return exit.UsageError(err, "--log-file takes a file that this user may write to")
 			}
