@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/sdkenv"
 	"github.com/magne-actors/magne-actors/internal/spans"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
@@ -158,12 +160,19 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	return p, nil
 }
 
-// processes completes a pool's process options with the System's host, logger and scheduler.
+// processes completes a pool's process options with the System's host, logger and scheduler. It also keeps the
+// workers from sending jobs to a default address that is not the System's broker.
 func (s *System) processes(pool string, o process.Options) process.Options {
 	o.Pool = pool
 	o.Host = cmp.Or(o.Host, s.opts.Host, s.host)
 	o.Logger = cmp.Or(o.Logger, s.log)
 	o.Scheduler = instance{s.fleet}
+	d, _ := s.opts.Dialer.(amqp.Dialer) // no SDK assumes the broker of another kind of Dialer
+	urls := d.URLs
+	if d.URL != "" && len(urls) == 0 {
+		urls = []string{d.URL}
+	}
+	o.Spec.Env = sdkenv.Guard(o.Spec.Env, urls, d.NetDial != nil)
 	return o
 }
 

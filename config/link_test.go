@@ -99,23 +99,3 @@ func TestLinkAndHostsWarnings(t *testing.T) {
 		}
 	}
 }
-
-func TestLinkSettingsThatWorkersLackGetANote(t *testing.T) {
-	t.Parallel()
-	const url = "MAGNE_BROKER_URL=amqps://h/"
-	for _, c := range []struct {
-		text    string
-		environ []string
-		notes   int
-	}{
-		{"", nil, 0},
-		{"", []string{url}, 0},
-		{"broker: {url: 'amqps://h/'}", nil, 1},
-		{"", []string{url, "MAGNE_BROKER_AUTH_PASSWORD=pw"}, 1},
-		{"", []string{url, "MAGNE_BROKER_TLS_SERVER_NAME=mq"}, 1},
-	} {
-		if got := fileWithWorkers(t, c.text, c.environ...).Notes(); len(got) != c.notes {
-			t.Errorf("%+v: got the notes %q", c, got)
-		}
-	}
-}

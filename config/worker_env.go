@@ -126,25 +126,5 @@ func (f *File) Notes() (notes []string) {
 				"a process runs fewer jobs at once if its code has a lower concurrency, which is 1 by default in Python and Node.js", p.Name, p.Concurrency))
 		}
 	}
-	if slices.ContainsFunc(f.Pools, f.withholdsBroker) {
-		notes = append(notes, "workers do not get broker.url, broker.auth or broker.tls; "+
-			"if tasks call jobs.send, give their workers a MAGNE_BROKER_URL that has the login and the TLS files")
-	}
 	return notes
-}
-
-// withholdsBroker reports whether the instance connects with settings that an SDK in the pool's workers does not see.
-func (f *File) withholdsBroker(p Pool) bool {
-	const variable = "MAGNE_BROKER_URL"
-	if f.Broker.IsEmbedded() || p.Process == nil || p.App != "" {
-		return false
-	}
-	if _, isSecret := p.Process.Secrets[variable]; isSecret || p.Process.Env[variable] != "" {
-		return false
-	}
-	t := f.Broker.TLS
-	a := f.Broker.Auth
-	hasLogin := a.Password != "" || a.PasswordFile != "" || a.Mechanism == external
-	needsMore := hasLogin || t.CAFile != "" || t.CertFile != "" || t.ServerName != ""
-	return needsMore || p.Process.inherited(f.read.env)[variable] == ""
 }

@@ -3,14 +3,11 @@ package appconfig
 import (
 	"cmp"
 	"fmt"
-	"net"
-	"net/netip"
-	"net/url"
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/sdkenv"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/internal/workerprogram"
@@ -22,8 +19,8 @@ func (p *Program) Warnings(getenv func(string) string) (all []supervisor.Warning
 	add := func(kind, cause, remedy string) {
 		all = append(all, supervisor.Warning{Kind: kind, Name: "program", Cause: cause, Remedy: remedy})
 	}
-	ours := defaultBroker(getenv)
-	theirs := defaultBroker(func(name string) string { return cmp.Or(p.Variables[name], getenv(name)) })
+	ours := sdkenv.Broker(getenv)
+	theirs := sdkenv.Broker(func(name string) string { return cmp.Or(p.Variables[name], getenv(name)) })
 	if p.OtherBroker != "" {
 		add(warning.OtherBroker, fmt.Sprintf("The program's Jobs sends to %s, which is not the broker that run consumes from.", p.OtherBroker),
 			"Remove the URL from Jobs, and set MAGNE_BROKER_URL to use RabbitMQ.")
@@ -42,19 +39,4 @@ func wantsDecoratorMetadata() bool {
 	text, _ := os.ReadFile(workdir.Code("tsconfig.json")) // it is optional, and may have comments
 	text = regexp.MustCompile(`(?m)^\s*(//|/\*).*`).ReplaceAll(text, nil)
 	return regexp.MustCompile(`"emitDecoratorMetadata"\s*:\s*true`).Match(text)
-}
-
-// defaultBroker returns the address and virtual host to which an SDK sends in an environment, without the login.
-func defaultBroker(getenv func(string) string) string {
-	text := cmp.Or(strings.TrimSpace(getenv("MAGNE_BROKER_URL")), "amqp://"+strings.TrimSpace(getenv("MAGNE_BROKER_EMBEDDED_LISTEN")))
-	u, err := url.Parse(text)
-	if err != nil || !strings.HasPrefix(u.Scheme, "amqp") || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
-		return "the broker in MAGNE_BROKER_URL"
-	}
-	host := u.Hostname()
-	if ip, _ := netip.ParseAddr(host); host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified() {
-		host = "127.0.0.1"
-	}
-	port := cmp.Or(u.Port(), map[string]string{"amqp": "5672", "amqps": "5671"}[u.Scheme])
-	return net.JoinHostPort(host, port) + strings.TrimRight(u.Path, "/")
 }
