@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,9 +19,6 @@ var metricRow = regexp.MustCompile("(?m)^\\| `(magne_\\w+)(?:{([\\w,]+)})?` \\| 
 // document against the program.
 func metrics(_ context.Context, t *tree, s snapshot) error {
 	text, err := os.ReadFile(filepath.Join(t.dir, "docs", "reference", "metrics.md"))
-	if errors.Is(err, os.ErrNotExist) { // releases up to 0.4.0 have the table in the guide
-		text, err = os.ReadFile(filepath.Join(t.dir, "docs", "metrics.md"))
-	}
 	if err != nil {
 		return err
 	}
