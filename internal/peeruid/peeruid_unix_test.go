@@ -3,6 +3,8 @@
 package peeruid
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -13,6 +15,7 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -62,6 +65,19 @@ func TestAnUnprivilegedLsofFindsOnlyItsOwnUser(t *testing.T) {
 	}
 	if uid, err := withLsof(program)(t.Context(), other.LocalAddr(), other.RemoteAddr()); err == nil {
 		t.Errorf("another user: got uid %d, want an error", uid)
+	}
+}
+
+func TestLsofThatHangsIsKilled(t *testing.T) {
+	_, server := connect(t, "127.0.0.1:0", "127.0.0.1")
+	program := filepath.Join(t.TempDir(), "lsof")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec /bin/sleep 3600\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := withLsof(program)(ctx, server.LocalAddr(), server.RemoteAddr()); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v, want %v", err, context.DeadlineExceeded)
 	}
 }
 
