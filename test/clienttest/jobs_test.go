@@ -174,3 +174,11 @@ func TestExampleApplications(t *testing.T) {
 		}
 	}
 }
+
+// pika takes any exception for a lost connection, after which the job would be sent again.
+func TestPythonRaisesTheExceptionOfASignalHandler(t *testing.T) {
+	needModule(t, "pika")
+	each(t, `{"raised": [true, true], "repeated": false}`, func(t *testing.T, url, queue string) any {
+		return script(t, sdks(t), python, "-B", "testdata/jobs_interrupted.py", url, queue)
+	})
+}
