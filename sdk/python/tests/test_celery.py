@@ -246,6 +246,13 @@ class Tasks(CeleryCase):
             answer(s)
             self.assertRaises(FileNotFoundError, self.result, task)
 
+    def test_a_job_whose_retry_the_broker_refuses_becomes_a_dead_letter(self):
+        s = self.worker("from amqp.exceptions import AccessRefused")
+        for name, what in ("raises", "Reject(AccessRefused())"), ("late", "exec('raise Reject(AccessRefused())')"):
+            send(s, name, what)
+            head = answer(s)[1]
+            self.assertEqual((head["t"], head.get("permanent"), head.get("expected")), ("error", True, None), name)
+
     def test_retry_and_chain(self):
         s = self.worker()
         task = send(s, "raises", "self.retry(countdown=5)")

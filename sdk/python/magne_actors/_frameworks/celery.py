@@ -18,6 +18,7 @@ from datetime import datetime
 from types import SimpleNamespace
 from typing import Any, Callable, Dict, Optional, Set, Type
 
+from amqp.exceptions import AMQPError
 from billiard.einfo import ExceptionInfo
 from celery import signals
 from celery.app import trace as tracing
@@ -181,12 +182,17 @@ def _broker_unreachable(error: BaseException) -> bool:
     return any(isinstance(cause, OperationalError) for cause in magne_worker._causes(error))
 
 
+def _is_unsent_retry(info: Any) -> bool:
+    """Whether Celery has raised Reject because the broker was unreachable, or has refused the task's retry."""
+    return info.state == "REJECTED" and isinstance(info.retval.reason, (OperationalError, AMQPError))
+
+
 def _is_final_rejection(info: Any) -> bool:
     """Whether the task has raised Reject(requeue=False). After Celery 5.6, Request.on_failure then stores FAILURE.
 
     Celery also raises it if a retry cannot be published. That does not count, because errbacks would need the broker.
     """
-    return info.state == "REJECTED" and not info.retval.requeue and not isinstance(info.retval.reason, OperationalError)
+    return info.state == "REJECTED" and not info.retval.requeue and not _is_unsent_retry(info)
 
 
 def _load_large(body: bytes) -> Any:
@@ -384,7 +390,7 @@ class Worker:
             cause = getattr(info.retval, "exc", None)
             error = cause if isinstance(cause, BaseException) else info.retval
             return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
-        if info.state == "REJECTED" and isinstance(info.retval.reason, OperationalError) and not task.late:
+        if _is_unsent_retry(info) and not task.late:
             # The retry could not be published, so keep the job as a dead letter.
             return self._failed(id, info.retval.reason, result)
         if info.state == "RETRY":
