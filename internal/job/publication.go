@@ -22,7 +22,9 @@ func Message(j *task.Job) *task.Message {
 // Publication encodes m with c and returns a persistent publication that is routed to queue through
 // the default exchange.
 func Publication(c task.Codec, queue string, m *task.Message, now time.Time) (*broker.Publication, error) {
-	raw, err := c.Encode(m)
+	routed := *m
+	routed.Queue = queue // Dramatiq sends a job's retry to the queue that its body names
+	raw, err := c.Encode(&routed)
 	if err != nil {
 		return nil, err
 	}

@@ -230,3 +230,11 @@ func TestPublishFailsIfTheConnectionIsLostBetweenTwoJobs(t *testing.T) {
 		})
 	}
 }
+
+// Dramatiq sends a job's retry to the queue that its body names.
+func TestAMessageForDramatiqNamesItsQueue(t *testing.T) {
+	raw, err := (&target{queue: broker.Queue{Name: "mail"}, codec: codec.Dramatiq{}}).encode("send", nil)
+	if err != nil || !strings.Contains(string(raw.Body), `"queue_name":"mail"`) {
+		t.Errorf("got %+v, %v, want the queue in the body", raw, err)
+	}
+}
