@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 // worker is a worker process under test.
@@ -104,8 +105,9 @@ func (w *worker) handshake() error {
 	})
 }
 
-// next reads and validates the next frame, which must arrive before until. After an error the worker
-// is unusable. A caller that skips frames must use one deadline for all calls, because heartbeats
+// next reads and validates the next frame, which must arrive before until. It refuses a request for a step,
+// so that the task replies. After an error the worker is unusable.
+// A caller that skips frames must use one deadline for all calls, because heartbeats
 // keep arriving as long as the worker lives.
 func (w *worker) next(until time.Time) (mwp.Frame, error) {
 	if err := w.p.Out.SetReadDeadline(until); err != nil {
@@ -120,7 +122,9 @@ func (w *worker) next(until time.Time) (mwp.Frame, error) {
 	case err != nil:
 		return f, err
 	}
-	_, err = w.session.Receive(&f)
+	if _, err = w.session.Receive(&f); err == nil && f.Type == mwp.Request {
+		err = w.write(mwp.NewResponse(f.ID, f.N, nil, task.Retry(errors.New("worker check runs no steps"), 0)))
+	}
 	return f, err
 }
 

@@ -42,6 +42,10 @@ func play(role string) error {
 	if role == "good" {
 		mux := task.NewMux()
 		mux.Handle("x", task.HandlerFunc(func(context.Context, *task.Message) error { return nil }))
+		mux.Handle("z", task.HandlerFunc(func(ctx context.Context, _ *task.Message) error {
+			_, err := task.Step(ctx, "one", func(context.Context) (int, error) { return 1, nil })
+			return err
+		}))
 		return child.Serve(context.Background(), mux, child.Options{})
 	}
 	byHand := os.Getenv("MAGNE_PROTO") == ""
@@ -314,6 +318,14 @@ func TestSDKs(t *testing.T) {
 				t.Errorf("got %+v, want at least 10 passed checks and the name of the SDK", r)
 			}
 		})
+	}
+}
+
+func TestATaskWithAStepPasses(t *testing.T) {
+	o := options("good")
+	o.Task = "z"
+	if r := run(t, o); r.Count(workercheck.Failed) > 0 {
+		t.Errorf("got %+v, want no failed check", r.Rows)
 	}
 }
 
