@@ -141,6 +141,7 @@ func TestASecondUserCanReadSendAndChangeNothing(t *testing.T) {
 		instance.Contains(t, m.run(secondUID, false, client...), admitLine)
 	}
 	m.run(0, true, m.pika()...)
+	instance.Contains(t, m.run(secondUID, false, clients[len(clients)-1]...), "or with sudo")
 
 	socket := regexp.MustCompile(`control socket open.*?"socket":"(.*?)"`).FindStringSubmatch(p.Stderr.String())[1]
 	m.run(ownerUID, true, m.program, "resume", "--socket", socket, "work")
