@@ -108,3 +108,14 @@ func TestTheLogFileOfDramatiqIsPrivate(t *testing.T) {
 	}
 	a.Stop()
 }
+
+func TestAForkFunctionOfDramatiqSendsToABrokerWithAPassword(t *testing.T) {
+	t.Parallel()
+	needDramatiq(t)
+	a := runApplicationWith(t, "dramatiq", "testdata", []string{brokerPassword}, "dramatiq", "dramatiq_sends", "-p", "1", "-f", "dramatiq_sends:scheduler")
+	testenv.Eventually(t, "the job has run", func() (bool, any) {
+		notes, _ := os.ReadFile(filepath.Join(a.Dir, "notes")) // the job creates it
+		return string(notes) == "fork\n", a.Stderr.Tail()
+	})
+	a.Stop()
+}

@@ -30,3 +30,7 @@ def start() -> None:
     note.send("delay")
     (note.message("first") | note.message_with_options(args=("second",), pipe_ignore=True)).run()
     print("the login is", os.environ["MAGNE_APP_BROKER_URL"])
+
+
+def scheduler() -> None:
+    note.send("fork")
