@@ -98,7 +98,7 @@ func TestEveryListenerAdmitsGuestOnlyFromTrustedUsers(t *testing.T) {
 func TestOnlyTrustedUsersAreToldTheDirectory(t *testing.T) {
 	const secret, hash = "U*U", "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"
 	dir := t.TempDir()
-	for property, o := range map[string]embedded.Options{"data_dir": {Dir: dir, AnnounceDir: true}, "state_dir": {AnnounceStateDir: dir}} {
+	for property, o := range map[string]embedded.Options{"data_dir": {Dir: dir, AnnounceDir: true}, "state_dir": {Announce: map[string]string{"state_dir": dir}}} {
 		o.Users = map[string]embedded.Hash{"ann": hash}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

@@ -1,19 +1,17 @@
 'use strict'
 // Tells whether the embedded broker at the default address belongs to another project (sdk/testdata/projects.json).
-const { readFileSync, statSync } = require('node:fs')
+const { statSync } = require('node:fs')
 const { basename, dirname, join, resolve } = require('node:path')
 
 const DATA = 'magne-data'
-const SETS_DIR = /^[^#\n]*\b(state_)?dir['"]? *:/m
 
 /**
  * @typedef {object} Sender what a sender knows about its project
  * @property {string} [stateDir] MAGNE_STATE_DIR, if it has a magne-data
  * @property {string} [root] the nearest directory with a magne-data
  * @property {boolean} mayBeParent root is above the working directory, or it is HOME, in which cron jobs start
- * @property {boolean} mayHaveMoved the magne.yaml in root sets a directory, so that magne-data may be out of use
  */
-/** @typedef {{data_dir?: unknown, state_dir?: unknown}} Server the properties that the broker announces */
+/** @typedef {{data_dir?: unknown, state_dir?: unknown, project_dir?: string}} Server the properties that the broker announces */
 /** @typedef {typeof identifyDirectory} Identify */
 
 /**
@@ -40,7 +38,7 @@ function refusal(server, stateDir) {
  * Returns the broker's directory and the sender's, or undefined if they may be of one project.
  * @param {Server} server @param {Sender} sender @param {Identify} identify
  */
-function otherProject({ data_dir: data, state_dir: state }, sender, identify) {
+function otherProject({ data_dir: data, state_dir: state, project_dir: project }, sender, identify) {
   if (typeof state === 'string') {
     const ours = sender.stateDir
     if (!ours || [undefined, identify(ours)].includes(identify(state))) return undefined
@@ -49,21 +47,20 @@ function otherProject({ data_dir: data, state_dir: state }, sender, identify) {
   if (typeof data !== 'string') return undefined
   const ours = [sender.stateDir, sender.root].flatMap((place) => (place ? join(place, DATA) : []))
   if (!ours.length || [undefined, ...ours.map(identify)].includes(identify(data))) return undefined
-  return mayOwn(sender, data, identify) ? undefined : { theirs: data, ours: ours[0] }
+  return mayOwn(sender, project ?? dirname(data), identify) ? undefined : { theirs: data, ours: ours[0] }
 }
 
 /**
- * Returns whether data may be the sender's, although the nearest magne-data is another directory.
- * @param {Sender} sender @param {string} data @param {Identify} identify
+ * Returns whether the instance that runs in project may be the sender's, although it has other data.
+ * @param {Sender} sender @param {string} project @param {Identify} identify
  */
-function mayOwn({ root, mayBeParent, mayHaveMoved }, data, identify) {
+function mayOwn({ root, mayBeParent }, project, identify) {
   if (!root) return false
-  if (mayHaveMoved) return true
-  const above = withParents(dirname(data)).map(identify)
+  if (identify(root) === identify(project)) return true // a setting has moved its data
+  const above = withParents(dirname(project)).map(identify)
   // The instance may have begun in another release.
   if (basename(dirname(root)) === 'releases' && above.includes(identify(dirname(root)))) return true
-  // A parent of the project may have an old magne-data. So may the project, if a setting has renamed its data.
-  return above.includes(identify(root)) && (mayBeParent || basename(data) !== DATA)
+  return mayBeParent && above.includes(identify(root)) // a parent of the project has an old magne-data
 }
 
 /** @param {string} cwd @param {string} stateDir @returns {Sender} */
@@ -71,18 +68,8 @@ function findSender(cwd, stateDir) {
   const hasData = (/** @type {string} */ dir) => identifyDirectory(join(dir, DATA)) !== undefined
   const state = resolve(cwd, stateDir)
   const root = withParents(cwd).find(hasData)
-  const mayHaveMoved = root !== undefined && setsDir(root)
   const mayBeParent = root !== cwd || identifyDirectory(cwd) === identifyDirectory(process.env.HOME ?? '')
-  return { stateDir: stateDir && hasData(state) ? state : undefined, root, mayBeParent, mayHaveMoved }
-}
-
-/** @param {string} root */
-function setsDir(root) {
-  try {
-    return SETS_DIR.test(readFileSync(join(root, 'magne.yaml'), 'utf8'))
-  } catch {
-    return false // the file is optional
-  }
+  return { stateDir: stateDir && hasData(state) ? state : undefined, root, mayBeParent }
 }
 
 /** @param {string} dir @returns {string[]} */

@@ -8,11 +8,11 @@ const { test } = require('node:test')
 const { Endpoint } = require('../endpoint')
 const { refusal } = require('../project')
 
-// Each case lists the directories, links and files to create, where the sender runs, and what the broker announces.
+// Each case lists the directories and links to create, where the sender runs, and what the broker announces.
 const CASES = JSON.parse(fs.readFileSync(join(__dirname, '../../testdata/projects.json'), 'utf8'))
 
 /** Creates the files of a case, changes to the sender's directory, and returns the top directory. */
-function enter(t, { dirs, links = {}, files = {}, cwd }) {
+function enter(t, { dirs, links = {}, cwd }) {
   const top = fs.realpathSync(fs.mkdtempSync(join(os.tmpdir(), 'project-')))
   t.after(() => {
     process.chdir(__dirname)
@@ -20,7 +20,6 @@ function enter(t, { dirs, links = {}, files = {}, cwd }) {
   })
   for (const name of dirs) fs.mkdirSync(join(top, name), { recursive: true })
   for (const [name, target] of Object.entries(links)) fs.symlinkSync(join(top, target), join(top, name))
-  for (const [name, text] of Object.entries(files)) fs.writeFileSync(join(top, name), text)
   process.chdir(join(top, cwd))
   process.env.HOME = join(top, 'home')
   return top

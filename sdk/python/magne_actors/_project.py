@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
-import re
 from pathlib import Path
 from typing import Any, Callable, Mapping, NamedTuple, Optional, Tuple
 
 _DATA = "magne-data"
-_SETS_DIR = re.compile(rb"^[^#\n]*\b(state_)?dir['\"]? *:", re.MULTILINE)
 
 # Returns a value that is equal for all paths of one directory, or None if this process does not see it.
 Identify = Callable[[Path], Optional[Tuple[int, int]]]
@@ -21,7 +18,6 @@ class Sender(NamedTuple):
     state_dir: Optional[Path]  # MAGNE_STATE_DIR, if it has a magne-data
     root: Optional[Path]  # the nearest directory with a magne-data
     may_be_parent: bool  # root is above the working directory, or it is the home directory, in which cron jobs start
-    may_have_moved: bool  # the magne.yaml in root sets a directory, so that magne-data may be out of use
 
 
 def refusal(server: Mapping[str, Any], state_dir: str) -> str:
@@ -55,35 +51,29 @@ def other_project(server: Mapping[str, Any], sender: Sender, identify: Identify)
     places = [place for place in (state, sender.root) if place]
     if not places or identify(theirs) in (None, *(identify(place / _DATA) for place in places)):
         return None
-    return None if _may_own(sender, theirs, identify) else (theirs, places[0] / _DATA)
+    project = Path(server.get("project_dir") or theirs.parent)
+    return None if _may_own(sender, project, identify) else (theirs, places[0] / _DATA)
 
 
-def _may_own(sender: Sender, data: Path, identify: Identify) -> bool:
-    """Return whether data may be the sender's, although the nearest magne-data is another directory."""
+def _may_own(sender: Sender, project: Path, identify: Identify) -> bool:
+    """Return whether the instance that runs in project may be the sender's, although it has other data."""
     root = sender.root
     if root is None:
         return False
-    if sender.may_have_moved:
+    if identify(root) == identify(project):  # a setting has moved its data
         return True
-    above = [identify(parent) for parent in data.parents]
+    above = [identify(parent) for parent in project.parents]
     if root.parent.name == "releases" and identify(root.parent) in above:  # the instance began in another release
         return True
-    # A parent of the project may have an old magne-data. So may the project, if a setting has renamed its data.
-    return identify(root) in above and (sender.may_be_parent or data.name != _DATA)
+    return sender.may_be_parent and identify(root) in above  # a parent of the project has an old magne-data
 
 
 def _find_sender(state_dir: str) -> Sender:
     cwd = Path.cwd()
     state = cwd / state_dir if state_dir and os.path.isdir(cwd / state_dir / _DATA) else None
     root = next((place for place in (cwd, *cwd.parents) if os.path.isdir(place / _DATA)), None)
-    configuration = b""
-    if root:
-        with contextlib.suppress(OSError):  # the file is optional
-            configuration = (root / "magne.yaml").read_bytes()
     is_home = _identify(cwd) == _identify(Path(os.path.expanduser("~")))
-    return Sender(
-        state, root, may_be_parent=root != cwd or is_home, may_have_moved=bool(_SETS_DIR.search(configuration))
-    )
+    return Sender(state, root, may_be_parent=root != cwd or is_home)
 
 
 def _identify(path: Path) -> Optional[Tuple[int, int]]:

@@ -10,7 +10,7 @@ from unittest import mock
 
 from magne_actors import _project, _url
 
-# Each case lists the directories, links and files to create, where the sender runs, and what the broker announces.
+# Each case lists the directories and links to create, where the sender runs, and what the broker announces.
 CASES = json.loads((pathlib.Path(__file__).resolve().parents[2] / "testdata" / "projects.json").read_text())
 
 
@@ -25,8 +25,6 @@ class Projects(unittest.TestCase):
             (top / name).mkdir(parents=True, exist_ok=True)
         for name, target in case.get("links", {}).items():
             (top / name).symlink_to(top / target)
-        for name, text in case.get("files", {}).items():
-            (top / name).write_text(text)
         os.chdir(top / case["cwd"])
         return top
 
