@@ -168,6 +168,9 @@ func (s *System) processes(pool string, o process.Options) process.Options {
 	o.Logger = cmp.Or(o.Logger, s.log)
 	o.Scheduler = instance{s.fleet}
 	d, _ := s.opts.Dialer.(amqp.Dialer) // no SDK assumes the broker of another kind of Dialer
+	if pointer, ok := s.opts.Dialer.(*amqp.Dialer); ok {
+		d = *pointer
+	}
 	urls := d.URLs
 	if d.URL != "" && len(urls) == 0 {
 		urls = []string{d.URL}

@@ -11,9 +11,10 @@ import (
 
 // The variables that the SDKs read.
 const (
-	URL       = "MAGNE_BROKER_URL"
-	Listen    = "MAGNE_BROKER_EMBEDDED_LISTEN" // the embedded broker's address, which applies without URL
-	NoDefault = "MAGNE_NO_DEFAULT_BROKER"      // if set, a send fails without URL
+	URL         = "MAGNE_BROKER_URL"
+	Listen      = "MAGNE_BROKER_EMBEDDED_LISTEN" // the embedded broker's address, which applies without URL
+	InstanceURL = "MAGNE_INSTANCE_BROKER_URL"    // a worker's default for URL; commands and .env files do not know it
+	NoDefault   = "MAGNE_NO_DEFAULT_BROKER"      // if set, a send fails without either URL
 )
 
 // Broker returns the address and virtual host to which an SDK sends in an environment, without the login.
@@ -39,10 +40,19 @@ func addressOf(text string) string {
 func Guard(env, urls []string, isInProcess bool) []string {
 	getenv := func(name string) string { return lookup(env, name) }
 	isAssumed := func(url string) bool { return addressOf(url) == Broker(getenv) }
-	if getenv(URL) != "" || isInProcess && getenv(Listen) != "" || slices.ContainsFunc(urls, isAssumed) {
+	if HasURL(env) || isInProcess && getenv(Listen) != "" || slices.ContainsFunc(urls, isAssumed) {
 		return env
 	}
 	return WithDefault(env, NoDefault, "1")
+}
+
+// HasURL reports whether an environment names a broker by its URL.
+func HasURL(env []string) bool { return lookup(env, URL) != "" || lookup(env, InstanceURL) != "" }
+
+// Nearest returns the first of urls that has the default address on this machine, or else the first of all.
+func Nearest(urls []string) string {
+	at := slices.IndexFunc(urls, func(url string) bool { return addressOf(url) == addressOf("amqp://") })
+	return urls[max(at, 0)]
 }
 
 // WithDefault returns env with a variable added, unless it has a value there. It does not modify env.

@@ -97,6 +97,21 @@ func TestASenderWithoutAURLChecksTheProjectOnEachConnection(t *testing.T) {
 	}
 }
 
+func TestAnOldDataDirectoryDoesNotHideTheProjectsOwnBroker(t *testing.T) {
+	t.Parallel()
+	needModule(t, "pika")
+	p := newEchoProject(t, instance.FreeAddress(t), false)
+	p.run(t).Stop()
+	p.env = append(p.env, "MAGNE_BROKER_EMBEDDED_DIR=var/magne-data")
+	defer p.run(t).Stop()
+	env := append(append(p.env, sdks(t)...), "NODE_PATH="+amqplib(t))
+	for name, command := range defaultSenders(t) {
+		if got := sender(t, env, append([]string{"sh", "-c", `cd "$0" && exec "$@"`, p.dir}, command...)...)(); got != "SENT" {
+			t.Errorf("%s: got %s, want SENT", name, got)
+		}
+	}
+}
+
 // The workers inherit the address of a second broker, which stands for whatever listens at the default address.
 func TestJobsInAWorkerReachesItsInstancesBrokerOrFails(t *testing.T) {
 	t.Parallel()
@@ -122,7 +137,7 @@ func TestJobsInAWorkerReachesItsInstancesBrokerOrFails(t *testing.T) {
 			instance.CommandIn(t, a.Dir, nil, nil, "publish", "--wait", "--queue", pool, "send").Want(t, 0)
 		}
 		a.Says(`"msg":"SENT","pool":"` + name + `"`)
-		a.Says(`add that variable to process.env_inherit or process.secrets","pool":"` + name + `-isolated"`)
+		a.Says(`add that variable to process.env_inherit or process.secrets, and in a Go program to Spec.Env","pool":"` + name + `-isolated"`)
 	}
 	ours.Holds("target", len(senders))
 	other.Holds("target", 0)

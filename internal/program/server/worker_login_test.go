@@ -48,27 +48,24 @@ func TestWorkersGetTheURLOfAnExternalBrokerUnlessTheyAreIsolated(t *testing.T) {
 		environ      []string
 		want         string
 	}{
-		"broker.url":           {broker: plain, want: "amqp://app:pw@mq/shop"},
-		"broker.urls":          {broker: "urls: ['amqp://a/%2F', 'amqp://b/%2F']", want: "amqp://a/%2F"},
-		"broker.auth":          {broker: plain + ", auth: {user: worker, password_file: " + file + "}", want: "amqp://worker:p%40ss%2Fword@mq/shop"},
-		"broker.tls":           {broker: "url: 'amqps://mq/?heartbeat=5', tls: {server_name: name}", want: "amqps://mq/?heartbeat=5&server_name_indication=name"},
-		"an empty env_inherit": {broker: plain, keys: "env_inherit: []"},
-		"another user":         {broker: plain, keys: "user: root, " + all},
+		"broker.url":             {broker: plain, want: "amqp://app:pw@mq/shop"},
+		"broker.urls":            {broker: "urls: ['amqp://a/%2F', 'amqp://b/%2F']", want: "amqp://a/%2F"},
+		"a node on this machine": {broker: "urls: ['amqp://a/', 'amqp://localhost/']", want: "amqp://localhost/"},
+		"broker.auth":            {broker: plain + ", auth: {user: worker, password_file: " + file + "}", want: "amqp://worker:p%40ss%2Fword@mq/shop"},
+		"broker.tls":             {broker: "url: 'amqps://mq/?heartbeat=5', tls: {server_name: name}", want: "amqps://mq/?heartbeat=5&server_name_indication=name"},
+		"an empty env_inherit":   {broker: plain, keys: "env_inherit: []"},
+		"another user":           {broker: plain, keys: "user: root, " + all},
 		"another user who asks": {
 			broker: plain, keys: "user: root, env_inherit: [MAGNE_BROKER_URL]", want: "amqp://app:pw@mq/shop",
 		},
-		"the pool's own URL": {broker: plain, keys: "env: {MAGNE_BROKER_URL: 'amqp://other/'}", want: "amqp://other/"},
-		"an inherited URL without a login": {
-			keys: all, environ: []string{"MAGNE_BROKER_URL=amqp://mq/", "MAGNE_BROKER_AUTH_USER=worker", "MAGNE_BROKER_AUTH_PASSWORD=pw"},
-			want: "amqp://worker:pw@mq/",
-		},
+		"the pool's own URL": {broker: plain, keys: "env: {MAGNE_BROKER_URL: 'amqp://other/'}", want: "MAGNE_BROKER_URL=amqp://other/"},
 		"an inherited URL with a login": {
 			keys: all, environ: []string{"MAGNE_BROKER_URL=amqp://app:own@mq/", "MAGNE_BROKER_AUTH_USER=worker", "MAGNE_BROKER_AUTH_PASSWORD=pw"},
-			want: "amqp://app:own@mq/",
+			want: "MAGNE_BROKER_URL=amqp://app:own@mq/",
 		},
 	} {
 		env, _ := toldAboutBroker(t, c.broker, c.keys, c.environ...)
-		if got := strings.TrimPrefix(strings.Join(env, " "), "MAGNE_BROKER_URL="); got != c.want {
+		if got := strings.TrimPrefix(strings.Join(env, " "), "MAGNE_INSTANCE_BROKER_URL="); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

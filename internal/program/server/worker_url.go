@@ -8,14 +8,18 @@ import (
 	"path/filepath"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/sdkenv"
 )
 
-// externalURL returns one URL for the first node of the broker of f, with the login of broker.auth and the
+// externalURL returns one URL for a node of the broker of f, with the login of broker.auth and the
 // settings of broker.tls. It reads the password file.
 func externalURL(ctx context.Context, f *config.File) (*url.URL, error) {
 	d, err := f.AMQP(nil)
 	if err != nil {
 		return nil, err
+	}
+	if len(d.URLs) > 0 {
+		d.URL = sdkenv.Nearest(d.URLs)
 	}
 	u, err := url.Parse(d.URL)
 	if err != nil {
