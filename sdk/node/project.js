@@ -47,16 +47,17 @@ function otherProject({ data_dir: data, state_dir: state, project_dir: project }
   if (typeof data !== 'string') return undefined
   const ours = [sender.stateDir, sender.root].flatMap((place) => (place ? join(place, DATA) : []))
   if (!ours.length || [undefined, ...ours.map(identify)].includes(identify(data))) return undefined
-  return mayOwn(sender, project ?? dirname(data), identify) ? undefined : { theirs: data, ours: ours[0] }
+  return mayOwn(sender, project ?? dirname(data), data, identify) ? undefined : { theirs: data, ours: ours[0] }
 }
 
 /**
  * Returns whether the instance that runs in project may be the sender's, although it has other data.
- * @param {Sender} sender @param {string} project @param {Identify} identify
+ * @param {Sender} sender @param {string} project @param {string} data @param {Identify} identify
  */
-function mayOwn({ root, mayBeParent }, project, identify) {
+function mayOwn({ root, mayBeParent }, project, data, identify) {
   if (!root) return false
-  if (identify(root) === identify(project)) return true // a setting has moved its data
+  const isRenamed = basename(data) !== DATA && withParents(data).map(identify).includes(identify(root))
+  if (isRenamed || identify(root) === identify(project)) return true // a setting has moved its data
   const above = withParents(dirname(project)).map(identify)
   // The instance may have begun in another release.
   if (basename(dirname(root)) === 'releases' && above.includes(identify(dirname(root)))) return true

@@ -52,15 +52,16 @@ def other_project(server: Mapping[str, Any], sender: Sender, identify: Identify)
     if not places or identify(theirs) in (None, *(identify(place / _DATA) for place in places)):
         return None
     project = Path(server.get("project_dir") or theirs.parent)
-    return None if _may_own(sender, project, identify) else (theirs, places[0] / _DATA)
+    return None if _may_own(sender, project, theirs, identify) else (theirs, places[0] / _DATA)
 
 
-def _may_own(sender: Sender, project: Path, identify: Identify) -> bool:
+def _may_own(sender: Sender, project: Path, data: Path, identify: Identify) -> bool:
     """Return whether the instance that runs in project may be the sender's, although it has other data."""
     root = sender.root
     if root is None:
         return False
-    if identify(root) == identify(project):  # a setting has moved its data
+    is_renamed = data.name != _DATA and identify(root) in map(identify, data.parents)
+    if is_renamed or identify(root) == identify(project):  # a setting has moved its data
         return True
     above = [identify(parent) for parent in project.parents]
     if root.parent.name == "releases" and identify(root.parent) in above:  # the instance began in another release
