@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -81,7 +80,7 @@ type programProcess struct {
 // Document returns the magne.yaml that runs the program. It names no broker and no job store, so that the
 // environment can choose them.
 func (p *Program) Document(l *Layout) ([]byte, error) {
-	if len(p.Tasks) == 0 {
+	if len(p.Queues) == 0 {
 		return nil, exit.UsageError(errors.New("the worker has no tasks"), "define the tasks before it runs")
 	}
 	d := programDocument{Version: 1, Control: map[string]any{"web": map[string]string{"listen": l.Web}}, Pools: yaml.Node{Kind: yaml.MappingNode}}
@@ -185,7 +184,7 @@ func (l *Layout) overridesWorkers(pool string) bool {
 // schedule goes to the last pool that declares it if the worker announces no queue for it.
 func (p *Program) queues() []string {
 	usual := cmp.Or(p.DefaultQueue, usualQueue)
-	all := slices.Compact(slices.Sorted(maps.Values(p.Tasks)))
+	all := slices.Compact(slices.Sorted(slices.Values(p.Queues)))
 	named := slices.DeleteFunc(slices.Clone(all), func(queue string) bool { return queue == "" || queue == usual })
 	if len(named) < len(all) {
 		return append(named, usual)

@@ -29,10 +29,7 @@ func TestFurtherQueuesAreAutoscaledUnlessAVariableSetsTheirWorkers(t *testing.T)
 		{many, 4, "MAGNE_POOLS_PDF_SHARED=true", "e-mail 1-4, pdf 2-4, video 1-4, work 4-4"},
 		{many, 4, "MAGNE_POOLS_PDF_SIZE_MAX=9", "e-mail 1-4, pdf 1-9, video 1-4, work 4-4"},
 	} {
-		p := Program{Command: []string{"worker"}, Tasks: map[string]string{}}
-		for _, queue := range c.queues {
-			p.Tasks["in "+queue] = queue
-		}
+		p := Program{Command: []string{"worker"}, Queues: c.queues}
 		environ := strings.Fields(c.variable)
 		text, err := p.Document(&Layout{Web: "127.0.0.1:9671", Workers: c.workers, Environ: environ})
 		if err != nil {
@@ -57,7 +54,7 @@ func TestAPrintedPoolEqualsOneWithTheKeyProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Program{Command: command, Tasks: map[string]string{"task": ""}, MaxBody: 1 << 20}
+	p := Program{Command: command, Queues: []string{""}, MaxBody: 1 << 20}
 	printed, err := p.Document(&Layout{Web: "127.0.0.1:9671", Workers: 3})
 	if err != nil {
 		t.Fatal(err)

@@ -175,7 +175,7 @@ func provisionalConfig() (*config.File, error) {
 	environ := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		return strings.HasPrefix(entry, "MAGNE_POOLS_") || strings.HasPrefix(entry, "MAGNE_OUTBOXES_")
 	})
-	placeholder := appconfig.Program{Command: []string{"worker"}, Tasks: map[string]string{"task": ""}}
+	placeholder := appconfig.Program{Command: []string{"worker"}, Queues: []string{""}}
 	text, err := placeholder.Document(&appconfig.Layout{Web: web.LocalAddress(web.FirstPort)})
 	if err != nil {
 		return nil, err
