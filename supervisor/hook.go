@@ -72,6 +72,10 @@ type mailbox struct {
 	system *actor.ActorSystem
 	inc    *incarnation
 
+	// isOpen is set once Started has been posted. protoactor registers the actor's name earlier, and a message
+	// that is sent by that name in between would panic, or overtake Started.
+	isOpen atomic.Bool
+
 	before  int64        // messages handled by earlier incarnations
 	handled atomic.Int64 // messages handled by this incarnation
 	began   atomic.Int64 // when the current message entered Receive, in Unix nanoseconds; 0 if idle
@@ -89,6 +93,12 @@ func (b *mailbox) total() int64 { return b.before + b.handled.Load() }
 // RegisterHandlers is called once, when the actor is spawned.
 func (b *mailbox) RegisterHandlers(inner actor.MessageInvoker, d actor.Dispatcher) {
 	b.Mailbox.RegisterHandlers(&hook{inner: inner, system: b.system, inc: b.inc, box: b}, d)
+}
+
+// Start is called once, after Started has been posted.
+func (b *mailbox) Start() {
+	b.Mailbox.Start()
+	b.isOpen.Store(true)
 }
 
 // hook intercepts every message on its way to the actor. However the actor exits, the hook sends
@@ -129,6 +139,7 @@ func (h *hook) InvokeUserMessage(m any) {
 
 // InvokeSystemMessage handles the lifecycle messages of the actor.
 func (h *hook) InvokeSystemMessage(m any) {
+	h.box.isOpen.Store(true) // the actor may run before Start is called
 	switch m := m.(type) {
 	case *actor.Started:
 		h.pass(m)

@@ -140,7 +140,7 @@ func (scale) isEvent()   {}
 func (onChild) isEvent() {}
 
 // resendInterval is how often a request is sent until the supervisor accepts it. A new incarnation
-// appears in its node shortly before it can receive messages, and a message sent in that gap is lost.
+// appears in its node shortly before it can receive messages, and nothing is sent in that gap.
 // The supervisor ignores duplicates.
 const resendInterval = 20 * time.Millisecond
 
@@ -155,7 +155,7 @@ func (s *System) ask(ctx context.Context, sup *node, ev func(req int) event) (be
 	again := time.NewTicker(resendInterval)
 	defer again.Stop()
 	for err == nil {
-		if !r.taken.Load() {
+		if !r.taken.Load() && box.isOpen.Load() {
 			s.Send(s.actors.NewLocalPID(box.inc.name), r)
 		}
 		select {
