@@ -16,11 +16,14 @@ var errDied = errors.New("the node died while it booted")
 
 // watchdog is a shell script that runs epmd and the node. Its standard input is a pipe from this
 // process, and it kills both when the pipe closes, so they never outlive this process. It starts epmd
-// itself, before the node, because an epmd started by Erlang would keep running.
+// itself, before the node, because an epmd started by Erlang would keep running. The epmd of the
+// node's last run may still be exiting, and a new one silently gives up if its port is taken, so the
+// script first waits until that one is gone.
 //
 // Arguments: the node's directory and the path of rabbitmq-server.
 const watchdog = `
 exec 3<&0 </dev/null
+while epmd -port "$ERL_EPMD_PORT" -names 3<&- >/dev/null 2>&1; do sleep 0.02; done
 epmd -port "$ERL_EPMD_PORT" -address 127.0.0.1 3<&- & epmd=$!
 until epmd -port "$ERL_EPMD_PORT" -names 3<&- >/dev/null 2>&1 || ! kill -0 $epmd 2>/dev/null; do sleep 0.02; done
 "$2" 3<&- & node=$!
