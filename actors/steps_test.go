@@ -326,7 +326,7 @@ func TestNoStepStartsAfterACancellationInTheStore(t *testing.T) {
 
 func TestJobContinuesAfterItsSignalsHaveReachedTheLimit(t *testing.T) {
 	var charges atomic.Int64
-	withSteps(t, store.Options{MaxResult: 1 << 20}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
+	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
 		return errors.Join(chargeAndWait(&charges)(ctx, m), countStep(ctx, "ship", &charges))
 	}}, func(r *stepsRig) {
 		r.send("a", "order")
@@ -348,7 +348,7 @@ func TestJobContinuesAfterItsSignalsHaveReachedTheLimit(t *testing.T) {
 
 func TestMemberWhoseResultDoesNotFitEndsWithAnError(t *testing.T) {
 	var records atomic.Value
-	withSteps(t, store.Options{MaxResult: 1 << 20}, map[string]task.HandlerFunc{
+	withSteps(t, store.Options{}, map[string]task.HandlerFunc{
 		"page": func(ctx context.Context, _ *task.Message) error {
 			task.Return(ctx, strings.Repeat("a", 1_000_000))
 			return nil

@@ -46,7 +46,7 @@ func (l *logLines) count(parts ...string) (n int) {
 }
 
 // withResults is like withSteps, and also gives the test the warnings of the log.
-func withResults(t *testing.T, maxResult int, tasks map[string]task.HandlerFunc, test func(*stepsRig, *logLines)) {
+func withResults(t *testing.T, tasks map[string]task.HandlerFunc, test func(*stepsRig, *logLines)) {
 	path := filepath.Join(t.TempDir(), "jobs.db")
 	synctest.Test(t, func(t *testing.T) {
 		db, err := database.Open("sqlite:"+path, database.Options{})
@@ -55,7 +55,7 @@ func withResults(t *testing.T, maxResult int, tasks map[string]task.HandlerFunc,
 		}
 		defer db.Close()
 		r := &stepsRig{db: db}
-		if r.records, err = store.Open(t.Context(), db, store.Options{MaxResult: maxResult}); err != nil {
+		if r.records, err = store.Open(t.Context(), db, store.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		log := new(logLines)
@@ -83,20 +83,18 @@ func (r *stepsRig) runToEnd(id, name string) {
 }
 
 func TestDroppedResultsAreCountedAndLoggedOnceAMinuteForEachTask(t *testing.T) {
-	withResults(t, 100, map[string]task.HandlerFunc{
-		"fits":  returning(strings.Repeat("a", 98)),
-		"large": returning(strings.Repeat("a", 99)),
-		"huge":  returning(strings.Repeat("a", DefaultMaxBody)),
+	withResults(t, map[string]task.HandlerFunc{
+		"fits":  returning(strings.Repeat("a", DefaultMaxBody-2)),
+		"large": returning(strings.Repeat("a", DefaultMaxBody-1)),
 		"nan":   returning(math.NaN()),
 	}, func(r *stepsRig, log *logLines) {
-		for _, name := range []string{"fits", "large", "huge", "nan"} {
+		for _, name := range []string{"fits", "large", "nan"} {
 			r.runToEnd(name+"1", name)
 			r.runToEnd(name+"2", name)
 		}
-		r.want("counts", fmt.Sprint(r.stats().DroppedResults), "map[huge:2 large:2 nan:2]")
-		r.want("lines", log.count(), 3)
-		r.want("lines about the record", log.count("task=large", "task_id=large1", "has 101 bytes", "store.max_result is 100"), 1)
-		r.want("lines about max_body", log.count("task=huge", "has 1048578 bytes", "max_body is 1048576"), 1)
+		r.want("counts", fmt.Sprint(r.stats().DroppedResults), "map[large:2 nan:2]")
+		r.want("lines", log.count(), 2)
+		r.want("lines about max_body", log.count("task=large", "task_id=large1", "has 1048577 bytes", "max_body is 1048576"), 1)
 		r.want("lines about JSON", log.count("task=nan", "NaN"), 1)
 
 		wait(50 * time.Second)
@@ -109,10 +107,9 @@ func TestDroppedResultsAreCountedAndLoggedOnceAMinuteForEachTask(t *testing.T) {
 }
 
 func TestAResultThatNothingTakesIsNotDropped(t *testing.T) {
-	withResults(t, 100, map[string]task.HandlerFunc{
-		"large": returning(strings.Repeat("a", 200)),
-		"nan":   returning(math.NaN()),
-		"last":  returning(nil),
+	withResults(t, map[string]task.HandlerFunc{
+		"nan":  returning(math.NaN()),
+		"last": returning(nil),
 		"fails": func(ctx context.Context, _ *task.Message) error {
 			task.Return(ctx, math.NaN())
 			return task.Discard(errors.New("no"))
@@ -120,46 +117,35 @@ func TestAResultThatNothingTakesIsNotDropped(t *testing.T) {
 	}, func(r *stepsRig, log *logLines) {
 		r.send("", "nan") // without an id, it has no record
 		r.send("fails", "fails")
-		for id, body := range map[string]string{
-			"unused": `{"task":"nan","then":[{"task":"last"}]}`,
-			"passed": `{"task":"large","then":[{"task":"last","args":[null],"into":"0"}]}`,
-		} {
-			chain := broker.Publication{Body: []byte(body)}
-			chain.MessageID = id
-			chain.Headers = map[string]any{"x-magne-needs": "then"}
-			r.broker.Put("work", chain)
-		}
-		r.within(time.Minute, "all jobs have ended", func() bool { return r.stats().Acked == 5 && r.stats().DeadLettered == 1 })
+		chain := broker.Publication{Body: []byte(`{"task":"nan","then":[{"task":"last"}]}`)}
+		chain.MessageID = "unused"
+		chain.Headers = map[string]any{"x-magne-needs": "then"}
+		r.broker.Put("work", chain)
+		r.within(time.Minute, "all jobs have ended", func() bool { return r.stats().Acked == 3 && r.stats().DeadLettered == 1 })
 		r.want("tasks with dropped results", len(r.stats().DroppedResults), 0)
 		r.want("lines", log.count("dropped"), 0)
 	})
 }
 
-func TestMembersWithoutTheirResultsAreLoggedForTheParent(t *testing.T) {
+func TestTheDroppedResultsOfMembersAreCounted(t *testing.T) {
 	gather := func(name string, n int) task.HandlerFunc {
 		return func(ctx context.Context, _ *task.Message) error {
 			_, err := task.Gather(ctx, "all", time.Hour, slices.Repeat([]task.Job{{Name: name}}, n))
 			return err
 		}
 	}
-	withResults(t, 1<<20, map[string]task.HandlerFunc{
+	withResults(t, map[string]task.HandlerFunc{
 		"page":   returning(strings.Repeat("a", 1_000_000)),
 		"book":   gather("page", 10),
-		"entry":  returning(map[string]string{"kind": "result"}),
-		"index":  gather("entry", 2),
 		"nan":    returning(math.NaN()),
 		"scores": gather("nan", 3),
 	}, func(r *stepsRig, log *logLines) {
-		r.runToEnd("index", "index")
-		r.want("lines about a gather that has all results", log.count(), 0)
 		r.runToEnd("book", "book")
-		r.want("lines about the parent", log.count("a gather", "task_id=book ", "step=all", "members=2", "has 1000002 bytes", "8 MiB"), 1)
-		r.runToEnd("first", "scores")
-		r.runToEnd("second", "scores")
-		r.want("lines about two parents in one minute", log.count("a gather", "task=scores", "members=3"), 1)
+		r.runToEnd("scores", "scores")
 		r.within(time.Minute, "the members' tasks have the counts", func() bool {
-			return fmt.Sprint(r.stats().DroppedResults) == "map[nan:6 page:2]"
+			return fmt.Sprint(r.stats().DroppedResults) == "map[nan:3 page:2]"
 		})
+		r.want("lines about the limit", log.count("task=page", "has 1000002 bytes", "8 MiB"), 1)
 	})
 }
 
@@ -170,7 +156,7 @@ func TestTheFirstCutProgressOfEachTaskIsLogged(t *testing.T) {
 			return nil
 		}
 	}
-	withResults(t, 100, map[string]task.HandlerFunc{"fits": report(1024), "a": report(1025), "b": report(5000)}, func(r *stepsRig, log *logLines) {
+	withResults(t, map[string]task.HandlerFunc{"fits": report(1024), "a": report(1025), "b": report(5000)}, func(r *stepsRig, log *logLines) {
 		for i, name := range []string{"fits", "a", "a", "b"} {
 			r.runToEnd(fmt.Sprint(i), name)
 		}

@@ -243,7 +243,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			},
 		}, processPool(), oneshotPool()},
 	}
-	want.Store = config.Store{Keep: 24 * time.Hour, KeepFailed: 30 * 24 * time.Hour, MaxResult: 64 << 10, Lease: 15 * time.Second}
+	want.Store = config.Store{Keep: 24 * time.Hour, KeepFailed: 30 * 24 * time.Hour, Lease: 15 * time.Second}
 	want.Fleet = config.Fleet{Name: "web-1", Operators: []string{"ops"}}
 	want.Schedules = map[string]config.Schedule{
 		"nightly": {

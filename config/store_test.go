@@ -23,8 +23,8 @@ func TestStore(t *testing.T) {
 	if p := o.Pools[0]; err != nil || !p.Store || p.Unique["hello"] != actors.Key("arg:0") || p.High != 8 {
 		t.Errorf("got %+v, %v, want a pool with records, a unique key and high 8", p, err)
 	}
-	full := parsed(t, "store: {url: 'postgres://u:hunter2@db/jobs', keep: 1h, keep_failed: 2h, max_result: 1KiB, lease: 5s}"+recordingPool)
-	want := store.Options{Keep: time.Hour, KeepFailed: 2 * time.Hour, MaxResult: 1024, Lease: 5 * time.Second, Name: "postgres://u@db/jobs"}
+	full := parsed(t, "store: {url: 'postgres://u:hunter2@db/jobs', keep: 1h, keep_failed: 2h, lease: 5s}"+recordingPool)
+	want := store.Options{Keep: time.Hour, KeepFailed: 2 * time.Hour, Lease: 5 * time.Second, Name: "postgres://u@db/jobs"}
 	if diff := cmp.Diff(want, full.StoreOptions(nil)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
@@ -111,5 +111,12 @@ func TestClaimAheadIsReloaded(t *testing.T) {
 	changes := config.Diff(parsed(t, pool+"}}"), parsed(t, pool+", claim_ahead: true}}"))
 	if len(changes) != 1 || changes[0].Action != config.ActionRestart || !cmp.Equal(changes[0].Keys, []string{"claim_ahead"}) {
 		t.Errorf("got %+v, want a restart of the pool", changes)
+	}
+}
+
+func TestMaxResultIsRefusedWithAdvice(t *testing.T) {
+	_, err := config.Parse(strings.NewReader("version: 1\nstore: {max_result: 1MiB}"+recordingPool), "magne.yaml", nil)
+	if err == nil || !strings.Contains(err.Error(), "store.max_result: unknown key: remove it; the max_body of a pool") {
+		t.Errorf("got %v, want advice about max_body", err)
 	}
 }

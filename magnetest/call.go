@@ -93,8 +93,12 @@ func (r *Recorder) runStub(ctx context.Context, m *task.Message) (json.RawMessag
 		r.record(m, store.Record{State: store.Failed, Error: &store.Failure{Kind: task.ErrorKind(err), Message: err.Error()}})
 		return nil, &publisher.TaskError{ID: m.ID, State: job.Failed, Kind: task.ErrorKind(err), Message: err.Error()}
 	}
+	if out.err != nil {
+		r.record(m, store.Record{State: store.Done, Error: &store.Failure{Kind: job.KindResult, Message: out.err.Error()}})
+		return nil, &publisher.TaskError{ID: m.ID, State: job.Done, Kind: job.KindResult, Message: out.err.Error()}
+	}
 	r.record(m, store.Record{State: store.Done, Result: out.result})
-	return out.result, out.err
+	return out.result, nil
 }
 
 type returned struct {

@@ -101,7 +101,7 @@ func (s *stepRunner) gather(r task.StepRequest) (json.RawMessage, error) {
 		result, err := s.recorder.Call(s.ctx, cmp.Or(j.Queue, parent.Queue), job.Message(&j))
 		records[i] = store.Record{ID: j.ID, State: store.Done, Result: result}
 		if failed, ok := errors.AsType[*publisher.TaskError](err); ok {
-			records[i].State = store.Failed
+			records[i].State = store.State(failed.State)
 			records[i].Error = &store.Failure{Kind: failed.Kind, Message: failed.Message}
 		} else if err != nil {
 			return nil, err

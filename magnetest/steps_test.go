@@ -9,6 +9,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/magnetest"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -51,5 +52,18 @@ func TestRecorderRunsSteps(t *testing.T) {
 	}
 	if err := task.Sleep(ctx, "pause", 0); task.ErrorKind(err) != task.KindStepError {
 		t.Errorf("a name that is used twice: got %v", err)
+	}
+}
+
+func TestGatherReturnsAnErrorForAMemberWithoutItsResult(t *testing.T) {
+	ratio := magne.Func[float64, float64]{Name: "ratio"}
+	var r magnetest.Recorder
+	magnetest.Stub(&r, ratio, func(_ context.Context, n float64) (float64, error) { return 1 / n, nil })
+	members, err := magne.Gather(r.Context(t.Context()), "all", time.Hour, ratio.With(2), ratio.With(0))
+	if err != nil || members[0].Result != 0.5 || members[1].State != "done" {
+		t.Fatalf("got %+v, %v, want two members that are done", members, err)
+	}
+	if failed, ok := errors.AsType[*publisher.TaskError](members[1].Err); !ok || failed.Kind != "result" {
+		t.Errorf("got %v, want an error of the kind result", members[1].Err)
 	}
 }

@@ -78,7 +78,7 @@ func (d *durableRun) cancel(ctx context.Context, r StepRequest, beforeStart bool
 	return ctx.Err()
 }
 
-// cancelledInStep keeps the value of a step below store.max_result.
+// cancelledInStep keeps the value of a step small.
 const cancelledInStep = 100
 
 // saveCancelled is called before the task begins anything else. A task that fails instead may cancel nothing in its retry.

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -73,4 +74,14 @@ func Result(raw []byte, limit int) (json.RawMessage, error) {
 		return raw, nil
 	}
 	return json.Marshal(strings.TrimSuffix(string(raw), "\n"))
+}
+
+// Marshal is like json.Marshal for a value that contains results. It does not escape <, > and &, which would make a
+// result with HTML up to six times as large as the one that has passed the size limit.
+func Marshal(v any) (json.RawMessage, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(v)
+	return bytes.TrimSpace(b.Bytes()), err
 }

@@ -14,10 +14,19 @@ function asResult(value) {
   }
 }
 
+/** Returns the result for the record of a member, or the reason why it is dropped. @param {unknown} value */
+function asMemberResult(value) {
+  try {
+    return { result: asResult(value) }
+  } catch (/** @type {any} */ e) {
+    return { error: { kind: 'result', message: e.message } }
+  }
+}
+
 /** Like asResult for a value of `results`, which is never refused. @param {unknown} value */
 function asFixedResult(value) {
   if (util.types.isUint8Array(value) && !Buffer.isBuffer(value)) return asResult(value)
   return JSON.parse(JSON.stringify({ value }, (_, v) => internal.asArray(v))).value
 }
 
-module.exports = { asFixedResult, asResult }
+module.exports = { asFixedResult, asMemberResult, asResult }

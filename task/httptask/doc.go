@@ -36,9 +36,10 @@
 // than configured.
 //
 // A task lasts until its 2xx response has ended. A body that is valid JSON is the
-// task's result, if it is within the size limits of the pool and its job store. Any
-// other body is discarded, and the task succeeds without a result. For other
-// statuses, only the start of the body is read, and quoted in the error.
+// task's result. If a body exceeds the pool's limit, or is meant as JSON and is
+// invalid, the task succeeds, and whoever reads its result gets an error. Other text,
+// such as "OK", is no result, which is an error only for a step of a chain that takes
+// it. For other statuses, only the start of the body is read, and quoted in the error.
 //
 // # Guarantees
 //

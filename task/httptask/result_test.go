@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -34,31 +35,46 @@ func gzipped(text string) string {
 	return b.String()
 }
 
-func TestOnlyJSONWithinTheLimitIsAResult(t *testing.T) {
-	largest := strings.Repeat("1", 64<<10) // every prefix of a number is valid JSON too
-	for name, tt := range map[string]struct{ encoding, body, want string }{
-		"JSON":            {"", "{\"total\":42}\n", `{"total":42}`},
-		"largest":         {"", largest, largest},
-		"too large":       {"", largest + "1", ""},
-		"empty":           {"", "", ""},
-		"text":            {"", "OK", ""},
-		"invalid":         {"", `{"total":`, ""},
-		"not UTF-8":       {"", "\"\xff\"", ""},
-		"gzip":            {"gzip", gzipped("[1]"), "[1]"},
-		"gzip, too large": {"gzip", gzipped(largest + "11"), ""},
-		"gzip, damaged":   {"gzip", strings.TrimSuffix(gzipped("1"), "\x00"), ""},
-		"not gzip":        {"gzip", "OK", ""},
-		"brotli":          {"br", "\x0b\x01\x80[1]\x03", ""},
+// chainResult is the task.Returner of a pool, for a job whose result the next step takes.
+type chainResult struct{ result }
+
+func (*chainResult) ResultLimit() int   { return 1 << 20 }
+func (*chainResult) PassesResult() bool { return true }
+
+func TestAResponseIsTheResultOrItsReaderGetsAnError(t *testing.T) {
+	largest := strings.Repeat("1", 1<<20) // every prefix of a number is valid JSON too
+	for name, tt := range map[string]struct{ encoding, contentType, body, want, err, errInChain string }{
+		"JSON":             {body: "{\"total\":42}\n", want: `{"total":42}`},
+		"byte order mark":  {body: "\ufeff[1]", want: "[1]"},
+		"largest":          {body: largest, want: largest},
+		"too large":        {body: largest + "1", err: "max_body"},
+		"empty":            {contentType: "application/json"},
+		"only a newline":   {body: "\n"},
+		"text":             {body: "OK", errInChain: "not JSON"},
+		"notice before it": {contentType: "text/html", body: "<b>Notice</b>: {\"total\":42}\n", err: "not JSON"},
+		"invalid":          {contentType: "application/json", body: `{"total":`, err: "not JSON"},
+		"not UTF-8":        {body: "[\"\xff\"]", err: "not JSON"},
+		"gzip":             {encoding: "gzip", body: gzipped("[1]"), want: "[1]"},
+		"gzip, too large":  {encoding: "gzip", body: gzipped(largest + "11"), err: "max_body"},
+		"gzip, damaged":    {encoding: "gzip", body: strings.TrimSuffix(gzipped("1"), "\x00"), err: "gzip"},
+		"brotli":           {encoding: "br", contentType: "application/json", body: "\x0b\x01\x80[1]\x03", err: "not JSON"},
 	} {
 		url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Encoding", tt.encoding)
+			w.Header().Set("Content-Type", tt.contentType)
 			_, _ = io.WriteString(w, tt.body)
 		})
-		var got result
-		err := mustNew(t, httptask.Options{URL: url}).Handle(got.in(t.Context()), &task.Message{Name: "a"})
-		if err != nil || got != (result{text: tt.want}) {
-			t.Errorf("%s: got %.40q with the errors %v and %v, want %.40q", name, got.text, got.err, err, tt.want)
+		check := func(to task.Returner, got *result, wantErr string) {
+			ctx := context.WithValue(t.Context(), task.ResultKey{}, to)
+			err := mustNew(t, httptask.Options{URL: url}).Handle(ctx, &task.Message{Name: "a"})
+			if err != nil || got.text != tt.want || (got.err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(got.err), wantErr) {
+				t.Errorf("%s, %T: got %.40q with the errors %v and %v, want %.40q and %q", name, to, got.text, got.err, err, tt.want, wantErr)
+			}
 		}
+		var alone result
+		check(&alone, &alone, tt.err)
+		var chain chainResult
+		check(&chain, &chain.result, tt.err+tt.errInChain)
 	}
 }
 

@@ -40,8 +40,8 @@ func testResults(t *testing.T, program, file string) {
 	if got := strings.ReplaceAll(call("embed"), "1.0", "1"); got != `{"vector":[1,2.5]}` {
 		t.Errorf("got %s, want the vector as an array", got)
 	}
-	if got := call("parent"); got != `["x","result"]` {
-		t.Errorf("got %s, want one result and one error of the kind result", got)
+	if got := call("parent"); got != `[70000,"StepError"]` {
+		t.Errorf("got %s, want the size of one result, and an error for the one above max_body", got)
 	}
 	a.PublishTo("work", 3, "unencodable")
 	a.PublishTo("work", 1, "text", "20000000")
@@ -52,13 +52,12 @@ func testResults(t *testing.T, program, file string) {
 		return slices.ContainsFunc(pools, func(p control.PoolWork) bool { return cmp.Equal(p.DroppedResults, want) }), pools
 	})
 	instance.Contains(t, a.Look(0, "status", "--strict"), "Dropped results: 3 of unencodable, 2 of text.")
-	instance.Contains(t, a.Look(0, "logs", "work"), "the result has 70002 bytes, and store.max_result is 65536")
+	instance.Contains(t, a.Look(0, "logs", "work"), "the result has 2000002 bytes, the pool's max_body is 1048576")
 	a.Stop()
 	log := a.Stderr.String()
 	for text, want := range map[string]int{
 		"its result is dropped":     2,
 		"what it returned":          0,
-		"a gather returns members":  1,
 		"a progress message is cut": 1,
 	} {
 		if got := strings.Count(log, text); got != want {

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// The sizes of results. The large one exceeds a pipe's buffer and store.max_result.
+// The sizes of results. The large one exceeds a pipe's buffer.
 const small, large = 3, 300_000
 
 // The outcomes, in the manual's words.

@@ -132,7 +132,7 @@ func (r *goRun) step(ctx context.Context, o op, token string) error {
 			return "", cmp.Or(ctx.Err(), fmt.Errorf("attempt %d", attempt))
 		}
 		log(r.Log, "effect", token)
-		return fmt.Sprintf("%-*s", o.Size, token), nil
+		return token + strings.Repeat(" ", max(o.Size-len(token), 0)), nil
 	})
 	if err != nil {
 		return err

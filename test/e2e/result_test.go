@@ -14,40 +14,45 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestLargeHTTPResponsesSucceed calls an endpoint whose JSON response has as many bytes as the job asks for.
-func TestLargeHTTPResponsesSucceed(t *testing.T) {
+// TestAnHTTPResponseIsTheResultOrItsReaderGetsAnError calls an endpoint whose JSON response has as many bytes as the
+// job asks for.
+func TestAnHTTPResponseIsTheResultOrItsReaderGetsAnError(t *testing.T) {
 	t.Parallel()
+	const limit = 2 << 20
 	response := func(size int) string { return strconv.Quote(strings.Repeat("x", size-2)) }
-	for settings, limit := range map[string]int{"store: true": 64 << 10, "store: false": 1 << 20} {
-		e := instance.NewEndpoint(t)
-		e.Answer = func(w http.ResponseWriter, r *instance.Request) {
-			if size, err := strconv.Atoi(r.Key()); err == nil {
-				_, _ = io.WriteString(w, response(size))
-			}
+	e := instance.NewEndpoint(t)
+	e.Answer = func(w http.ResponseWriter, r *instance.Request) {
+		if size, err := strconv.Atoi(r.Key()); err == nil && size > 0 {
+			_, _ = io.WriteString(w, response(size))
+		} else {
+			_, _ = io.WriteString(w, "OK")
 		}
-		a := instance.Start(t, instance.Setup{Pools: instance.Hook("hooks", e.URL, settings)})
-		for size, want := range map[int]string{limit: response(limit), limit + 1: ""} {
-			if got := a.Look(0, "publish", "--wait", "hook", strconv.Itoa(size)); strings.TrimSpace(got) != want {
-				t.Errorf("%s, %d bytes: got %.40q, want %.40q", settings, size, got, want)
-			}
+	}
+	a := instance.Start(t, instance.Setup{Pools: instance.Hook("hooks", e.URL, "store: true\nmax_body: 2MiB")})
+	for size, want := range map[int]string{limit: response(limit), 0: ""} {
+		id := fmt.Sprint("size", size)
+		if got := a.Look(0, "publish", "--wait", "--id", id, "hook", strconv.Itoa(size)); strings.TrimSpace(got) != want {
+			t.Errorf("call, %d bytes: got %.40q, want %.40q", size, got, want)
 		}
+		if got := a.Look(0, "job", "wait", id); strings.TrimSpace(got) != want {
+			t.Errorf("wait, %d bytes: got %.40q, want %.40q", size, got, want)
+		}
+	}
+	a.Look(1, "publish", "--wait", "hook", strconv.Itoa(limit+1))
 
-		r := instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")
-		for size, want := range map[int]string{100_000: response(100_000), 2 << 20: "null"} {
-			r.Publish("hooks", amqp091.Publishing{
-				Headers: amqp091.Table{"x-magne-needs": "then"},
-				Body:    fmt.Appendf(nil, `{"task":"hook","id":"%d","args":[%[1]d],"then":[{"task":"hook","args":[null],"into":"0"}]}`, size),
-			})
-			testenv.Eventually(t, "the next step has the result", func() (bool, any) { return len(e.Seen(want)) == 1, size })
-		}
-		testenv.Eventually(t, "status counts the two large responses", func() (bool, any) {
-			status := a.Look(0, "status")
-			return strings.Contains(status, "Dropped results: 2 of hook."), status
+	r := instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")
+	for _, size := range []int{100_000, limit + 1, 0} {
+		r.Publish("hooks", amqp091.Publishing{
+			Headers: amqp091.Table{"x-magne-needs": "then"},
+			Body:    fmt.Appendf(nil, `{"task":"hook","id":"%d","args":[%[1]d],"then":[{"task":"hook","args":[null],"into":"0"}]}`, size),
 		})
-		a.Stop()
-		instance.Contains(t, a.Stderr.String(), fmt.Sprintf("the HTTP response has %d bytes", limit+1))
-		if n := strings.Count(a.Stderr.String(), "the job's result is null"); n != 1 {
-			t.Errorf("%s: got %d warnings, want one for the chain that has lost its result", settings, n)
-		}
+	}
+	testenv.Eventually(t, "two chains are dead letters", func() (bool, any) {
+		log := a.Stderr.String()
+		return strings.Count(log, "it takes the result, and there is none: the HTTP response") == 2, log
+	})
+	testenv.Eventually(t, "the other chain has continued", func() (bool, any) { return len(e.Seen(response(100_000))) == 1, nil })
+	if n := len(e.Seen("null")); n != 0 {
+		t.Errorf("got %d steps without a result, want none", n)
 	}
 }

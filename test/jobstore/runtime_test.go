@@ -62,7 +62,7 @@ func startBrokerWith(t *testing.T, o embedded.Options) string {
 }
 
 func options(t *testing.T, url string, db *sql.DB) magne.Options {
-	s := must(store.Open(t.Context(), db, store.Options{MaxResult: 20 << 10, Lease: time.Hour}))(t)
+	s := must(store.Open(t.Context(), db, store.Options{Lease: time.Hour}))(t)
 	return magne.Options{URL: url, Store: s, Concurrency: 4, Logger: slog.New(slog.DiscardHandler), Configure: func(o *actors.Options) {
 		o.Shutdown = time.Second
 		o.Pools[0].Retry = actors.Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: time.Millisecond, Max: time.Millisecond}}
@@ -116,7 +116,8 @@ func testResults(t *testing.T, db *sql.DB) {
 	want(t, "runs", runs.Load(), 1)
 	want(t, "result afterwards", must(repeat.Wait(ctx, m, "a"))(t), "aaa")
 
-	_, err = repeat.Wait(ctx, m, must(repeat.Send(ctx, m, 30<<10))(t))
+	want(t, "size of the largest result", len(must(repeat.Wait(ctx, m, must(repeat.Send(ctx, m, 1<<20-2))(t)))(t)), 1<<20-2)
+	_, err = repeat.Wait(ctx, m, must(repeat.Send(ctx, m, 1<<20))(t))
 	storetest.WantError(t, err, "is done, but has no result")
 	publish(t, m, "repeat", "late", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
 	_, err = repeat.Wait(ctx, m, "late")

@@ -164,8 +164,8 @@ func testSignals(t *testing.T, db *sql.DB) {
 	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("wrong type")))(t), "corrected")
 	_, err = magne.Signal(ctx, m, "a", "", 1)
 	storetest.WantError(t, err, "1 to 100 bytes")
-	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", 30<<10))
-	storetest.WantError(t, err, "store.max_result")
+	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", store.MaxStepBytes))
+	storetest.WantError(t, err, "8 MiB")
 	want(t, "state after refused signals", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
 }
 
@@ -272,7 +272,7 @@ func testStepMisuse(t *testing.T, db *sql.DB) {
 	}
 	cases := map[string]func(context.Context) error{ // by a part of the error
 		"has already used that name": func(ctx context.Context) error { return errors.Join(step(ctx, "a", "1"), step(ctx, "a", "2")) },
-		"store.max_result":           func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", 30<<10)) },
+		"8 MiB":           func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", store.MaxStepBytes)) },
 		"cannot be recorded":         func(ctx context.Context) error { return step(ctx, "a", math.NaN()) },
 		"1 to 100 bytes":             func(ctx context.Context) error { return step(ctx, "a\x00", "") },
 		"at most 366 days":           func(ctx context.Context) error { return task.Sleep(ctx, "a", 367*day) },

@@ -119,7 +119,7 @@ func TestRefundWithoutARecordedResultPreventsShipping(t *testing.T) {
 		if err != nil {
 			_, err = task.Step(ctx, "refund", func(context.Context) ([]byte, error) {
 				j.Add("refund")
-				return make([]byte, 2<<20), nil // exceeds store.max_result
+				return make([]byte, 2<<20), nil // too large for the store of this test
 			})
 		}
 		return err

@@ -95,3 +95,18 @@ test('arguments, signals and steps refuse binary data', async () => {
   }
   assert.equal(internal.argument({ toJSON: () => new Float32Array([1]) }, 0), '[1]')
 })
+
+test('a gather returns a member without its result, and reading that result throws', async () => {
+  for (const durable of [true, false]) {
+    const worker = new Worker()
+    worker.task('member', (n) => (n ? n : new Map()))
+    const parent = async (read) => {
+      const members = await current().gather('all', [job('member', 1), job('member', 0)], 60)
+      return members.map((m) => (read ? m.result : `${m.state} ${m.error?.kind}`))
+    }
+    worker.task('parent', parent, { durable })
+    const jobs = Jobs.fake({ queue: 'q', worker })
+    assert.deepEqual(await jobs.call('parent', false), ['done undefined', 'done result'])
+    await assert.rejects(jobs.call('parent', true), { kind: 'StepError', message: /member .* is missing: .*a Map/ })
+  }
+})

@@ -4,7 +4,7 @@
 // "aborted LABEL" says that an AbortSignal has stopped it. The task gets that error at the position of the entry.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
-const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
+const ENTRIES_IN_STEP = 100 // keeps the value small
 
 class StoppedOperations {
   /** @type {Map<string, string>} */ recorded = new Map() // with the key of the step that has each entry

@@ -13,7 +13,7 @@ from typing import Any, Dict, List
 from .steps import _Steps, _numbering
 
 _STOPPED_STEP = "(stopped branches)"  # magne-actors knows this name
-_ENTRIES_IN_STEP = 100  # keeps the value below store.max_result
+_ENTRIES_IN_STEP = 100  # keeps the value small
 
 
 class _StoppedOperations:

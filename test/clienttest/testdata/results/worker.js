@@ -16,8 +16,12 @@ worker.task('unencodable', () => NaN)
 worker.task(
   'parent',
   async () => {
-    const members = await current().gather('texts', [job('text', 1), job('text', 70_000)], 3600)
-    return members.map((m) => m.error?.kind ?? m.result)
+    const members = await current().gather('texts', [job('text', 70_000), job('text', 2_000_000)], 3600)
+    try {
+      return members.map((m) => m.result.length)
+    } catch (e) {
+      return [members[0].result.length, e.name]
+    }
   },
   { durable: true },
 )

@@ -3,7 +3,7 @@
 from typing import Any, List
 
 import numpy as np
-from magne_actors import Worker, current, job
+from magne_actors import StepError, Worker, current, job
 
 worker = Worker()
 
@@ -26,8 +26,11 @@ def unencodable() -> float:
 
 @worker.task(durable=True)
 def parent() -> List[Any]:
-    members = current().gather("texts", [job(text, 1), job(text, 70_000)], timeout=3600)
-    return [m.error.kind if m.error else m.result for m in members]
+    members = current().gather("texts", [job(text, 70_000), job(text, 2_000_000)], timeout=3600)
+    try:
+        return [len(m.result or "") for m in members]
+    except StepError as e:
+        return [len(members[0].result or ""), type(e).__name__]
 
 
 worker.run()
