@@ -175,14 +175,20 @@ func (s *sink) pump(stream Stream, r io.Reader) {
 }
 
 // unfinishedLine collects a line of output. A progress bar rewrites its line after each carriage return, and would
-// fill it before an error could follow. So the text after a carriage return replaces the text after the previous one.
+// fill it before an error could follow. So a line that is too long loses the text between its first carriage return
+// and its last update.
 type unfinishedLine struct {
 	limit    int
 	text     []byte // the first limit bytes
 	length   int
 	start    int  // the length up to and including the first carriage return; 0 if there is none
+	update   int  // where the text after the last carriage return begins
 	returned bool // the last byte was a carriage return
+	tooLong  bool // the output has exceeded the limit
 }
+
+// omitted stands for the updates that were removed from a line.
+const omitted = "...\r"
 
 // write adds output that has no line feed.
 func (l *unfinishedLine) write(output []byte) {
@@ -191,8 +197,11 @@ func (l *unfinishedLine) write(output []byte) {
 			continue
 		}
 		if l.returned && part[0] != '\r' {
-			l.length = l.start
-			l.text = l.text[:min(l.start, l.limit)]
+			l.update = l.length
+		}
+		l.tooLong = l.tooLong || l.length+len(part) > l.limit
+		if l.tooLong && l.update > l.start+len(omitted) {
+			l.omitEarlierUpdates()
 		}
 		l.text = append(l.text, part[:min(len(part), l.limit-len(l.text))]...)
 		l.length += len(part)
@@ -201,6 +210,14 @@ func (l *unfinishedLine) write(output []byte) {
 			l.start = l.length
 		}
 	}
+}
+
+func (l *unfinishedLine) omitEarlierUpdates() {
+	l.text = slices.Replace(l.text, min(l.start, len(l.text)), min(l.update, len(l.text)), []byte(omitted)...)
+	l.text = l.text[:min(len(l.text), l.limit)]
+	update := l.start + len(omitted)
+	l.length -= l.update - update
+	l.update = update
 }
 
 // cut returns how many bytes did not fit.

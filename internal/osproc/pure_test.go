@@ -133,16 +133,18 @@ func TestSink(t *testing.T) {
 	}
 }
 
-func TestAProgressBarKeepsOnlyItsLastUpdate(t *testing.T) {
+func TestOnlyALineThatIsTooLongLosesTheTextBetweenCarriageReturns(t *testing.T) {
 	for output, want := range map[string]Line{
-		strings.Repeat("\r 10%", 100) + "\r 99%boom\n": {Text: "\r 99%boom"},
-		"1%\r2%\r3%\r\r\n":      {Text: "1%\r3%\r\r"},
-		"text\r\n":              {Text: "text\r"},
-		"error\rtext\n":         {Text: "error\rtext"},
-		"0123456789abc\r1%\r2%": {Text: "0123456789", Cut: 6},
+		strings.Repeat("\r 10%", 100) + "\r 99%boom\n": {Text: "\r...\r 99%boom"},
+		"MSH|1\rPID|2\rOBX|3\rO|\n":                    {Text: "MSH|1\rPID|2\rOBX|3\rO|"},
+		"MSH|1\rPID|2\rOBX|3\rO|4\n":                   {Text: "MSH|1\r...\rO|4"},
+		"1%\r2%\r3%\r\r\n":                             {Text: "1%\r2%\r3%\r\r"},
+		"text\r\n":                                     {Text: "text\r"},
+		"1%\r" + strings.Repeat("long", 10) + "\r2%":   {Text: "1%\r...\r2%"},
+		"01234567890123456789abc\r10.0%\r20%":          {Text: "01234567890123456789", Cut: 11},
 	} {
 		for _, r := range []io.Reader{strings.NewReader(output), iotest.OneByteReader(strings.NewReader(output))} {
-			s := newSink(Log{MaxLine: 10}, func() time.Time { return time.Time{} })
+			s := newSink(Log{MaxLine: 20}, func() time.Time { return time.Time{} })
 			s.pump(Stdout, r)
 			if diff := cmp.Diff([]Line{want}, s.lines()); diff != "" {
 				t.Errorf("%q (-want +got):\n%s", output, diff)
