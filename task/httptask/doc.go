@@ -8,8 +8,8 @@
 //
 // The body is one JSON object with the keys task, id, args, kwargs, headers,
 // attempt and queue; args is always an array, kwargs and headers are always
-// objects. GET, HEAD and DELETE are sent without a body, so the endpoint does not
-// get the arguments. The headers are
+// objects. GET, HEAD and DELETE are sent without a body, so a job with arguments
+// is discarded, unless it is an event or that of a failure hook. The headers are
 // X-Magne-Task, X-Magne-Id, X-Magne-Attempt, X-Magne-Queue, and Idempotency-Key
 // with the message's id; the two with the id are absent when it has none. Bytes
 // in them that a header cannot carry, and "%", are percent-encoded. The message's

@@ -8,23 +8,24 @@ const untyped = (value) => value
 
 process.env.TZ = 'Asia/Tokyo' // a date without a zone must not be read as local time
 
-test('after takes a Retry-After header', (t) => {
-  t.mock.method(Date, 'now', () => Date.UTC(1994, 10, 6, 8, 49, 7))
-  for (const [after, want] of [
+const table = JSON.parse(require('node:fs').readFileSync(`${__dirname}/../../testdata/retry-after.json`, 'utf8'))
+
+test('after takes a Retry-After header, and an invalid one is logged once', (t) => {
+  const now = Date.parse(table.now)
+  t.mock.method(Date, 'now', () => now)
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+  const others = [
     [30, 30],
-    [' 30 ', 30],
-    ['1.5', 1.5],
-    ['Sun, 06 Nov 1994 08:49:37 GMT', 30],
-    ['Sunday, 06-Nov-94 08:49:37 GMT', 30],
-    ['Sun Nov  6 08:49:37 1994', 30],
-    ['Sun, 06 Nov 1994 08:00:00 GMT', 0],
+    [new Date(now + 30_000), 30],
     [null, 0],
     [undefined, 0],
-    ['', 0],
-    ['soon', 0],
-  ]) {
-    assert.equal(new RateLimited('429', { after }).after, want, `${after}`)
+  ]
+  for (const [after, want] of [...Object.entries(table.seconds), ...others]) {
+    assert.equal(new RateLimited('429', { after: untyped(after) }).after, want, `${after}`)
   }
+  assert.equal(warn.mock.callCount(), 0)
+  for (const after of table.invalid) assert.equal(new RateLimited('429', { after }).after, 0, after)
+  assert.equal(warn.mock.callCount(), 1)
 })
 
 test('RateLimited keeps its cause, and refuses a delay as the message and an unknown option', () => {

@@ -1,6 +1,8 @@
 """RateLimited, and the warning about a delay in place of Retry's message."""
 
 import datetime
+import json
+import pathlib
 import pickle
 import unittest
 from unittest import mock
@@ -8,29 +10,25 @@ from unittest import mock
 import magne_worker
 from magne_actors import Jobs, RateLimited, Retry, Worker
 
-NOW = 784111747  # Sun, 06 Nov 1994 08:49:07 GMT
+TABLE = json.loads((pathlib.Path(__file__).parents[2] / "testdata/retry-after.json").read_text("utf-8"))
+NOW = datetime.datetime.fromisoformat(TABLE["now"].replace("Z", "+00:00")).timestamp()
+WARNING = "logging.Logger.warning"
 
 
 class RateLimitedTest(unittest.TestCase):
-    def test_after_takes_a_retry_after_header(self):
-        for after, want in [
-            (30, 30000),
-            (datetime.timedelta(minutes=1), 60000),
-            (" 30 ", 30000),
-            ("1.5", 1500),
-            ("Sun, 06 Nov 1994 08:49:37 GMT", 30000),
-            ("Sunday, 06-Nov-94 08:49:37 GMT", 30000),
-            ("Sun Nov  6 08:49:37 1994", 30000),
-            ("Sun, 06 Nov 1994 08:00:00 GMT", 0),
-            ("Sun, 06 Nov 99999999999 08:00:00 GMT", 0),
-            (None, 0),
-            ("", 0),
-            ("soon", 0),
-            ("nan", 0),
-            ("-5", 0),
-        ]:
-            with self.subTest(after), mock.patch("time.time", return_value=NOW):
-                self.assertEqual(magne_worker._milliseconds(RateLimited("429", after=after).after), want)
+    def test_after_takes_a_retry_after_header(self) -> None:
+        in_30_seconds = datetime.datetime.fromtimestamp(NOW + 30, datetime.timezone.utc)
+        others = [(30, 30), (datetime.timedelta(minutes=1), 60), (in_30_seconds, 30), (b"30", 30), (None, 0)]
+        for after, want in [*TABLE["seconds"].items(), *others]:
+            with self.subTest(after), mock.patch("time.time", return_value=NOW), mock.patch(WARNING) as warning:
+                self.assertEqual(magne_worker._milliseconds(RateLimited("429", after=after).after), want * 1000)
+                warning.assert_not_called()
+
+    def test_an_invalid_header_means_the_backoff_and_is_logged_once(self) -> None:
+        for after in TABLE["invalid"]:
+            with self.subTest(after), mock.patch("magne_worker._warned_of_after", False), mock.patch(WARNING) as warning:
+                self.assertEqual([RateLimited("429", after=after).after for _ in range(2)], [0, 0])
+                warning.assert_called_once()
 
     def test_it_survives_pickling(self):
         copy = pickle.loads(pickle.dumps(RateLimited(429, after="30")))
