@@ -157,23 +157,37 @@ func Decode(text []byte) (*broker.Delivery, error) {
 }
 
 // DecodeEdited is like Decode for a text that was old before a user edited it. If the user has replaced a
-// compressed body with text, it removes the header or content encoding that would make the text unreadable.
+// body that was compressed or in another charset with text, it removes the labels that would change that text.
 func DecodeEdited(old, text []byte) (*broker.Delivery, error) {
 	d, err := Decode(text)
 	if err != nil {
 		return nil, err
 	}
 	before, err := Decode(old)
-	if err != nil || utf8.Valid(before.Body) || !utf8.Valid(d.Body) {
+	if err != nil || isText(before.Body) || !isText(d.Body) {
 		return d, err
 	}
 	if packed, _ := d.Headers["compression"].(string); strings.HasPrefix(packed, "application/") { // kombu has set it
 		delete(d.Headers, "compression")
 	}
-	if _, err := codec.Plain(job.Raw(d)); err != nil {
+	if !isReadAsItIs(d) {
 		d.ContentEncoding = ""
 	}
+	if !isReadAsItIs(d) {
+		d.ContentType, _, _ = strings.Cut(d.ContentType, ";") // without its charset
+	}
+	if !isReadAsItIs(d) {
+		d.Type = "" // amqp-1.0
+	}
 	return d, nil
+}
+
+// isText is false for most texts in UTF-16, which can be valid UTF-8 too.
+func isText(body []byte) bool { return utf8.Valid(body) && bytes.IndexByte(body, 0) < 0 }
+
+func isReadAsItIs(d *broker.Delivery) bool {
+	text, err := codec.Plain(job.Raw(d))
+	return err == nil && bytes.Equal(text, bytes.TrimPrefix(d.Body, []byte("\ufeff")))
 }
 
 func (r *record) body() ([]byte, error) {

@@ -81,6 +81,8 @@ func TestAnEditedBodyLosesItsCompression(t *testing.T) {
 	}{
 		{packed, "text", labels{"utf-8", kombu}, labels{"utf-8", ""}},
 		{packed, "text", labels{"gzip", "none"}, labels{"", "none"}},
+		{"p\x00", "text", labels{"utf-16le", "none"}, labels{"", "none"}},
+		{"\xe9", "é", labels{"latin1", "none"}, labels{"", "none"}},
 		{packed, packed + "1", labels{"gzip", kombu}, labels{"gzip", kombu}},
 		{"old", "text", labels{"gzip", kombu}, labels{"gzip", kombu}},
 	} {

@@ -133,13 +133,7 @@ func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	if err := checkContentType(r.ContentType); err != nil {
 		return fmt.Errorf("%w; only Celery can read other serializations: set the pool's app to the application", err)
 	}
-	raw := *r
-	if packed, _ := r.Headers["compression"].(string); packed == kombuGzip {
-		raw.ContentEncoding = "deflate"
-	} else if packed != "" {
-		return unknownCompression(packed)
-	}
-	body, err := Plain(&raw)
+	body, err := Plain(r)
 	if err == nil {
 		err = rawjson.Check(body, open, MaxDepth)
 	}

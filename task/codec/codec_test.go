@@ -146,7 +146,7 @@ func TestDecodePlain(t *testing.T) {
 		{name: "UTF-16 with a byte order mark", body: wide(binary.LittleEndian, "\ufeff"+body)},
 		{name: "UTF-16", contentType: "application/json; charset=UTF-16", body: wide(binary.BigEndian, body)},
 		{name: "UTF-16LE", contentType: "application/json; charset=utf-16le", body: wide(binary.LittleEndian, body)},
-		{name: "UTF-16, half a letter", body: wide(binary.LittleEndian, "\ufeff"+body) + "\x00\xd8", want: "invalid UTF-16"},
+		{name: "UTF-16, half a letter", body: wide(binary.LittleEndian, "\ufeff"+body) + "\x00\xd8", want: "not valid text"},
 		{name: "Latin-1", contentType: "application/json; charset=ISO-8859-1", body: latin},
 		{name: "Latin-1, packed", encoding: "gzip", contentType: "application/json; charset=windows-1252", body: packed(t, inGzip, latin)},
 		{name: "Latin-1 that is UTF-8", contentType: "application/json; charset=iso-8859-1", body: body},

@@ -18,7 +18,7 @@
 // the wrong type, a known key that is repeated or written in the wrong case, and a task name that
 // CheckName rejects. Unknown keys and null values are ignored, so publishers may send extra fields.
 //
-// A body that is not readable as it is gets decompressed (gzip, deflate) and converted to UTF-8 (from
+// A body that is not JSON in UTF-8 gets decompressed (gzip, deflate) and converted to UTF-8 (from
 // UTF-16, ISO 8859-1 or windows-1252), as its content encoding and content type declare. Raw.MaxBody
 // limits the decompressed size.
 //

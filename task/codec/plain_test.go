@@ -97,26 +97,50 @@ func TestEncodingsOfOtherLibraries(t *testing.T) {
 	}
 }
 
-func TestAReadableBodyIsLeftAlone(t *testing.T) {
+func TestOnlyJSONProvesALabelWrong(t *testing.T) {
+	const russian = "\x1f\x04\x40\x04\x38\x04\x32\x04\x35\x04\x42\x04" // valid UTF-8 too
 	for _, c := range []struct {
 		encoded
 		format, want string
 	}{
-		{encoded{encoding: "gzip, UTF-8", body: "ë"}, "text", `["ë"]`},
-		{encoded{encoding: "ISO-8859-1", body: `"ë"`}, "json", `["ë"]`},
-		{encoded{encoding: "UTF-16LE", body: "a\x00"}, "text", `["a\u0000"]`},
+		{encoded{encoding: "utf-16le", body: widened("paid")}, "text", `["paid"]`},
+		{encoded{encoding: "utf-16le", body: russian}, "text", `["Привет"]`},
+		{encoded{contentType: "text/plain; charset=utf-16le", body: russian}, "text", `["Привет"]`},
+		{encoded{encoding: "utf-16le", contentType: "text/plain; charset=utf-8", body: russian}, "text", `["Привет"]`},
+		{encoded{encoding: "UTF-8", contentType: "text/plain; charset=utf-16", body: russian}, "text", `["Привет"]`},
+		{encoded{encoding: "utf-16le", body: "\xfd\xff"}, "text", "[\"\ufffd\"]"},
 		{encoded{encoding: "UTF-16LE", contentType: "text/plain; charset=latin1", body: "\xeb\x00"}, "text", `["ë\u0000"]`},
+		{encoded{encoding: "ISO-8859-1", body: "\xc3\xab\x80"}, "text", `["Ã«€"]`},
+		{encoded{encoding: "ISO-8859-1", body: "\xc3\xab"}, "text", `["Ã«"]`},
+		{encoded{encoding: "binary", body: "ë\x00"}, "text", `["ë\u0000"]`},
+		{encoded{contentType: "text/plain; charset=koi8-r", body: "paid"}, "text", `["paid"]`},
+		{encoded{encoding: "ISO-8859-1", body: `"ë"`}, "json", `["ë"]`},
+		{encoded{encoding: "ISO-8859-1", body: `["ë"]`}, "text", `["[\"ë\"]"]`},
+		{encoded{encoding: "gzip, UTF-8", body: `"ë"`}, "json", `["ë"]`},
+		{encoded{contentType: "text/plain; charset=koi8-r", body: `"ë"`}, "json", `["ë"]`},
 		{encoded{compression: kombuGzip, body: "1"}, "json", `[1]`},
-		{encoded{compression: "application/x-lzma", encoding: "gzip", body: packWith(gzip.NewWriter, "1")}, "json", `[1]`},
+		{encoded{compression: "application/x-lzma", body: "1"}, "json", `[1]`},
 		{encoded{kind: "amqp-1.0", body: "1"}, "json", `[1]`},
-		{encoded{kind: "amqp-1.0", body: "\x00\x53\x77\x40"}, "text", `["\u0000Sw@"]`},
 	} {
 		if got, err := c.decode(c.format); err != nil || got != c.want {
 			t.Errorf("%q: got %s, %v", c, got, err)
 		}
 	}
-	if got, err := codec.Plain(&task.Raw{ContentEncoding: "gzip, UTF-8", Body: []byte("text")}); err != nil || string(got) != "text" {
-		t.Errorf("got %q, %v, want the text", got, err)
+}
+
+func TestTextThatDoesNotFitItsLabelIsRefused(t *testing.T) {
+	for _, e := range []encoded{
+		{encoding: "utf-16le", body: "odd"},
+		{encoding: "utf-16le", body: "\x00\xd8a\x00"},
+		{encoding: "utf-32le", body: "a\x00\x00\x00"},
+		{encoding: "windows-1252", body: "\x81"},
+		{encoding: "gzip, UTF-8", body: "text"},
+		{contentType: "text/plain; charset=koi8-r", body: "\xd0\xb0"},
+		{contentType: "text/plain; charset=iso-2022-jp", body: "\x1b$B$\"\x1b(B"},
+	} {
+		if got, err := e.decode("text"); err == nil {
+			t.Errorf("%q: got %s, want an error", e, got)
+		}
 	}
 }
 
@@ -133,7 +157,7 @@ func TestUnreadableEncodings(t *testing.T) {
 		{encoding: "zip", body: zipArchive("1", "2")}:        "want one file, got 2",
 		{encoding: "zip", body: zipArchive()}:                "want one file, got 0",
 		{encoding: "Shift_JIS", body: "\x80"}:                "not UTF-8",
-		{encoding: "UTF-16LE", body: "\x80"}:                 "half a character",
+		{encoding: "UTF-16LE", body: "\x80"}:                 "not valid text",
 		{compression: "application/x-lzma", body: "\x80"}:    "want application/x-gzip",
 		{kind: "amqp-1.0", body: "\x00\x53\x77\xc1\x01\x00"}: "want one string",
 		{kind: "amqp-1.0", body: "\x00\x53\x77\xa1"}:         "want one string",
