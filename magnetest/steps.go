@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jsonloss"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -20,6 +21,9 @@ import (
 // at once if there is no signal of its name. It panics if value cannot be encoded as JSON.
 func (r *Recorder) Signal(name string, value any) {
 	text, err := json.Marshal(value)
+	if err == nil {
+		err = jsonloss.CheckEncoded(value, text)
+	}
 	if err != nil {
 		panic(fmt.Sprintf("magnetest: the signal %q: %v", name, err))
 	}

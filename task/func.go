@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/jsonloss"
 )
 
 // Func returns a Handler that decodes the arguments of a message into A and
@@ -36,7 +37,8 @@ import (
 // are a mistake where they are not listed above, as are unknown names, too many
 // arguments, and positional and named ones in one message. The error of every
 // mismatch is made by Discard and says the task, the argument, the type that f
-// wants and what the message has. [IgnoreUnknownFields] accepts unknown names.
+// wants and what the message has. An integer that an interface would round is a
+// mismatch too. [IgnoreUnknownFields] accepts unknown names.
 //
 // Func panics when A can never be decoded: a channel, function or complex number.
 func Func[A any](f func(context.Context, A) error) Handler {
@@ -265,6 +267,9 @@ func (p *plan) decodeObject(where string, raw json.RawMessage, v reflect.Value) 
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("%s: more than one JSON value", where)
+	}
+	if err := jsonloss.CheckDecoded(raw, v.Addr().Interface()); err != nil {
+		return mismatch(where, raw, v.Type(), err)
 	}
 	return nil
 }

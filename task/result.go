@@ -3,6 +3,8 @@ package task
 import (
 	"context"
 	"encoding/json"
+
+	"github.com/magne-actors/magne-actors/internal/jsonloss"
 )
 
 // ResultKey is the context key of a running task's Returner. It is set only if the result is needed.
@@ -17,7 +19,8 @@ type Returner interface {
 
 // Return sets v, encoded as JSON, as the result of the task that ctx belongs to. A waiting caller
 // receives it when the task is done; without one, v is not encoded. If v cannot be encoded, the task
-// still succeeds and the caller is told why there is no result.
+// still succeeds and the caller is told why there is no result. That includes a string that is not UTF-8,
+// and a part that would arrive as {} because it has no exported fields, as most errors would.
 func Return(ctx context.Context, v any) {
 	if r, ok := ctx.Value(ResultKey{}).(Returner); ok {
 		r.Return(encode(v))
@@ -26,9 +29,15 @@ func Return(ctx context.Context, v any) {
 
 // encode recovers from a panic in MarshalJSON, because the task's work is already done and must not
 // fail.
-func encode(v any) (result []byte, err error) {
+func encode(v any) (text []byte, err error) {
 	defer recoverTo(&err)
-	return json.Marshal(v)
+	if text, err = json.Marshal(v); err != nil {
+		return nil, err
+	}
+	if err := jsonloss.CheckEncoded(v, text); err != nil {
+		return nil, err
+	}
+	return text, nil
 }
 
 func encodeUnchanged[R any](r R) (text []byte, err error) {

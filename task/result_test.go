@@ -55,3 +55,26 @@ func TestFuncResult(t *testing.T) {
 func is(err error, text string) bool {
 	return err == nil && text == "" || err != nil && text != "" && strings.Contains(err.Error(), text)
 }
+
+func TestAnErrorInAMapIsNotSentAsAnEmptyObject(t *testing.T) {
+	value := map[string]any{"err": errors.New("declined")}
+	var got returned
+	ctx := context.WithValue(t.Context(), task.ResultKey{}, &got)
+	task.Return(ctx, value)
+	fromReturn := got.err
+	_ = task.FuncResult(func(context.Context, struct{}) (any, error) { return value, nil }).Handle(ctx, &task.Message{})
+	_, _, fromArguments := task.Arguments(value)
+	for name, err := range map[string]error{"Return": fromReturn, "FuncResult": got.err, "Arguments": fromArguments} {
+		if !is(err, `["err"] is an error`) {
+			t.Errorf("%s: got %v, want an error that names the key", name, err)
+		}
+	}
+}
+
+func TestReturnAcceptsUnexportedFieldsBesideExportedOnes(t *testing.T) {
+	var got returned
+	task.Return(context.WithValue(t.Context(), task.ResultKey{}, &got), order{Prices: map[string]uint64{}, note: "cached"})
+	if got.err != nil || got.result != `{"Name":"","Prices":{},"Extra":null}` {
+		t.Errorf("got %+v, want the exported fields", got)
+	}
+}

@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"math/big"
 	"reflect"
-	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/jsonloss"
 )
 
 // checkRoundTrip returns an error if decoding text, the JSON of a, does not give a again.
 func checkRoundTrip[A any](a A, text []byte) error {
+	if err := jsonloss.CheckEncoded(a, text); err != nil { // the comparison does not look into interfaces
+		return err
+	}
 	var back A
 	_ = json.Unmarshal(text, &back) // the comparison finds what was not decoded
 	if where := difference(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&back).Elem()); where != "" {
@@ -67,7 +70,7 @@ func fieldDifference(sent, got reflect.Value) string {
 		case f.Tag.Get("json") == "-":
 		case f.IsExported(), f.Anonymous && f.Type.Kind() == reflect.Struct:
 			where = difference(sent.Field(i), got.Field(i))
-		case !sent.Field(i).IsZero() && !isProtobuf(t):
+		case !sent.Field(i).IsZero() && !jsonloss.IsProtobuf(t):
 			where = ` is not exported, so it would be lost: export it, or tag it json:"-"`
 		}
 		if where != "" {
@@ -75,11 +78,6 @@ func fieldDifference(sent, got reflect.Value) string {
 		}
 	}
 	return ""
-}
-
-// isProtobuf reports whether t is a generated message, whose unexported fields are only caches.
-func isProtobuf(t reflect.Type) bool {
-	return t.NumField() > 0 && strings.HasPrefix(t.Field(0).Type.PkgPath(), "google.golang.org/protobuf/")
 }
 
 func elementDifference(sent, got reflect.Value) string {

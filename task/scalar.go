@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/internal/jsonloss"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
@@ -33,14 +34,14 @@ func positional(room []json.RawMessage, array json.RawMessage) ([]json.RawMessag
 	return args, err
 }
 
-// unmarshal is json.Unmarshal of one valid value.
+// unmarshal is jsonloss.Unmarshal of one valid value.
 func unmarshal(raw json.RawMessage, v reflect.Value) error {
 	if setScalar(raw, v) {
 		return nil
 	}
 	// Pass a copy: an UnmarshalJSON method may modify its input, and a retry needs the original
 	// message.
-	return json.Unmarshal(bytes.Clone(raw), v.Addr().Interface())
+	return jsonloss.Unmarshal(bytes.Clone(raw), v.Addr().Interface())
 }
 
 // setScalar sets v from raw if v has a built-in scalar type and raw fits it, and reports whether it
