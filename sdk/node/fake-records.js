@@ -61,7 +61,7 @@ class Records extends Map {
       const position = prefix ? id : order
       const same = ['state', 'queue', 'task'].every((name) => !filters[name] || filters[name] === record[name])
       const text = [args.get(id), result, record.error]
-        .map((part) => JSON.stringify(part))
+        .map((part) => internal.stringify(part))
         .join('')
         .toLowerCase()
       if (same && position > after && id.startsWith(prefix) && updated >= since && text.includes(grep.toLowerCase())) {

@@ -8,7 +8,7 @@ function asResult(value) {
   if (value === undefined || Buffer.isBuffer(value)) return value
   const text = Buffer.from(internal.encode(value) ?? '').toString()
   try {
-    return JSON.parse(text)
+    return internal.decode(text)
   } catch {
     return text ? text.replace(/\n$/, '') : undefined // a Uint8Array that holds text
   }
@@ -26,7 +26,7 @@ function asMemberResult(value) {
 /** Like asResult for a value of `results`, which is never refused. @param {unknown} value */
 function asFixedResult(value) {
   if (util.types.isUint8Array(value) && !Buffer.isBuffer(value)) return asResult(value)
-  return JSON.parse(JSON.stringify({ value }, (_, v) => internal.asArray(v))).value
+  return internal.decode(internal.checkedJSON({ value }, () => '')).value
 }
 
 module.exports = { asFixedResult, asMemberResult, asResult }

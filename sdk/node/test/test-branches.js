@@ -215,7 +215,11 @@ test('a stopped wait is refused if new code has no failure', async () => {
 
 test('Promise.allSettled stops no branch', async () => {
   const { jobs, calls, step, fail, start } = setUp()
-  await jobs.wait(await start((t) => Promise.allSettled([fail(), t.sleep('z', DAY).then(() => step('ship'))])))
+  await jobs.wait(
+    await start(async (t) => {
+      await Promise.allSettled([fail(), t.sleep('z', DAY).then(() => step('ship'))])
+    }),
+  )
   assert.deepEqual(calls, ['ship'])
 })
 

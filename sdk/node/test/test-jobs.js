@@ -53,7 +53,6 @@ test('bad arguments', async () => {
     NaN,
     Infinity,
     undefined,
-    1n,
     Symbol('x'),
     () => 1,
     new Map([[1, 2]]),

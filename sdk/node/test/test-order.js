@@ -109,7 +109,7 @@ test('a failure beside branches that the SDK cannot stop is reported', async () 
         t.sleep('z', 1).then(resolve)
         t.step('reserve', () => {
           throw new Discard('no')
-        }).catch(resolve)
+        }).catch((e) => resolve(e.message))
       }),
   )
   assert.deepEqual(calls, ['warning'])

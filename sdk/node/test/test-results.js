@@ -5,17 +5,14 @@ const test = require('node:test')
 const { Jobs, RESULT, Worker, current, job } = require('..')
 const { internal } = require('../magne-worker')
 
-/** Returns a result as it arrives, and the parts that encode reports as lost. @param {unknown} value */
-function encoded(value) {
-  /** @type {string[]} */
-  const lost = []
-  const text = new TextDecoder().decode(internal.encode(value, (what) => lost.push(what)))
-  return { text, lost }
-}
+/** Returns the JSON of a result. @param {unknown} value */
+const encoded = (value) => new TextDecoder().decode(internal.encode(value))
 
 class Point {
   x = 1
-  norm = () => this.x
+  norm() {
+    return this.x
+  }
 }
 
 class Hidden {
@@ -36,35 +33,45 @@ test('typed arrays become arrays, and other usable results stay as they are', ()
     [{ b: Buffer.from([1]) }, '{"b":{"type":"Buffer","data":[1]}}'],
     [[new Date(0), new URL('http://a/')], '["1970-01-01T00:00:00.000Z","http://a/"]'],
     [new Point(), '{"x":1}'],
+    [new BigInt64Array([2n ** 62n + 1n]), '[4611686018427387905]'],
+    ['😀'.slice(0, 1), '"\\ud83d"'],
     [[undefined, null, {}, Object.create(null), Object(1), { a: undefined }], '[null,null,{},{},1,{}]'],
   ]) {
-    assert.deepEqual(encoded(value), { text, lost: [] })
+    assert.equal(encoded(value), text)
   }
 })
 
-test('a part that JSON empties is reported, and the rest arrives', () => {
-  for (const [value, text, type] of [
-    [new ArrayBuffer(2), '{}', 'ArrayBuffer'],
-    [new SharedArrayBuffer(2), '{}', 'SharedArrayBuffer'],
-    [new DataView(new ArrayBuffer(2)), '{}', 'DataView'],
-    [Object.assign(new RangeError('no'), { code: 1 }), '{"code":1}', 'RangeError'],
-    [/a/, '{}', 'RegExp'],
-    [Promise.resolve(1), '{}', 'Promise'],
-    [new Map([[1, 2]]).values(), '{}', '(Object|Iterator)'],
-    [new URLSearchParams('a=1'), '{}', 'URLSearchParams'],
-    [new Hidden(), '{}', 'Hidden'],
-    [new Date(NaN), 'null', 'invalid Date'],
+test('a part that JSON would empty is refused in results and in arguments', () => {
+  for (const [value, what] of [
+    [new ArrayBuffer(2), 'a ArrayBuffer'],
+    [new DataView(new ArrayBuffer(2)), 'a DataView'],
+    [Object.assign(new RangeError('no'), { code: 1 }), 'an Error'],
+    [Object.assign(new Map([[1, 2]]), { name: 'prices' }), 'a Map'],
+    [/a/, 'a RegExp'],
+    [Promise.resolve(1), 'a Promise; await it'],
+    [new Map([[1, 2]]).values(), 'a (Object|Iterator)'],
+    [new URLSearchParams('a=1'), 'a URLSearchParams'],
+    [new Hidden(), 'a Hidden'],
+    [new Date(NaN), 'an invalid Date'],
+    [() => 1, 'a function'],
   ]) {
-    const nested = encoded({ id: 1, part: value })
-    assert.equal(nested.text, `{"id":1,"part":${text}}`)
-    assert.match(nested.lost.join(), new RegExp(`^the ${type} in part$`))
-    assert.match(encoded(value).lost.join(), new RegExp(`^the ${type}$`))
+    assert.throws(() => encoded({ id: 1, part: value }), new RegExp(`the result is no JSON: part is ${what}`))
+    assert.throws(() => encoded(value), new RegExp(`the result is no JSON: ${what}`))
+    assert.throws(() => internal.argument({ part: value }, 0), new RegExp(`argument 1 is no JSON: part is ${what}`))
   }
 })
 
 test('a typed array with a number that JSON lacks is refused', () => {
   assert.throws(() => encoded(new Float32Array([NaN])), /NaN/)
-  assert.throws(() => encoded(new BigInt64Array(1)), /BigInt/)
+})
+
+test('only an integer whose digits a number would change becomes a BigInt', () => {
+  const text =
+    '{"id":1234567890123456789,"max":9007199254740991,"float":100000000000000000000,"text":"1234567890123456789"}'
+  const value = { id: 1234567890123456789n, max: 2 ** 53 - 1, float: 1e20, text: '1234567890123456789' }
+  assert.deepEqual(internal.decode(text), value)
+  assert.equal(encoded(value), text)
+  assert.throws(() => internal.decode('[1234567890123456789,]'), SyntaxError)
 })
 
 test('the fake converts results as a worker does', async () => {
