@@ -26,7 +26,11 @@ class RateLimitedTest(unittest.TestCase):
 
     def test_an_invalid_header_means_the_backoff_and_is_logged_once(self) -> None:
         for after in TABLE["invalid"]:
-            with self.subTest(after), mock.patch("magne_worker._warned_of_after", False), mock.patch(WARNING) as warning:
+            with (
+                self.subTest(after),
+                mock.patch("magne_worker._warned_of_after", False),
+                mock.patch(WARNING) as warning,
+            ):
                 self.assertEqual([RateLimited("429", after=after).after for _ in range(2)], [0, 0])
                 warning.assert_called_once()
 

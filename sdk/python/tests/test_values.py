@@ -1,10 +1,76 @@
 """A value arrives unchanged, or its reader gets an error."""
 
 import collections
+import dataclasses
+import types
 import unittest
-from typing import Any, List
+import uuid
+from typing import Any, Dict, List
 
+import magne_worker
 from magne_actors import JobFailed, Jobs, Worker, current, job
+
+
+@dataclasses.dataclass
+class Stock:
+    counts: Dict[int, int]
+
+
+def call(value: Any, hint: Any, decode: bool) -> Any:
+    """Return value from a task whose result has that annotation."""
+
+    def task() -> Any:
+        return value
+
+    task.__annotations__ = {"return": hint}
+    worker = Worker(decode=decode)
+    worker.add(task)
+    return Jobs.fake(queue="q", worker=worker).call(task)
+
+
+class KeysTest(unittest.TestCase):
+    def test_a_result_whose_keys_would_change_is_refused(self) -> None:
+        for value, hint in [
+            ({17: "a"}, Any),
+            ({17: "a"}, dict),
+            ({17: "a"}, Dict[str, str]),
+            ({1: "c", "1": "d"}, Dict[int, str]),
+            ([{"a": ({None: 1},)}], list),
+            ({-1.5e-9: 1}, Any),
+            ({True: 1}, Any),
+            ({False: 1}, Any),
+            ({uuid.uuid4(): 1}, Any),
+            (types.MappingProxyType({17: "a"}), Any),
+        ]:
+            for decode in True, False:
+                with self.subTest(value=value, hint=hint, decode=decode):
+                    self.assertRaisesRegex(
+                        JobFailed, r"keys of the result.*dict\[int, str\]", call, value, hint, decode
+                    )
+
+    def test_keys_that_the_annotation_restores_arrive(self) -> None:
+        for value, hint in [
+            ({"17": "a"}, Any),
+            ({17: "a"}, Dict[int, str]),
+            ([{17: {2: 1.5}}], List[Dict[int, Dict[int, float]]]),
+            ({uuid.uuid4(): 1}, Dict[uuid.UUID, int]),
+            (Stock({1: 2}), Stock),
+        ]:
+            for decode in True, False:
+                with self.subTest(value=value, hint=hint, decode=decode):
+                    self.assertEqual(call(value, hint, decode), value)
+
+    def test_a_worker_without_the_package_refuses_such_keys(self) -> None:
+        task = magne_worker._Task(dict, "a", None)
+        self.assertEqual(task.encode_result({"17": "a"}), b'{"17":"a"}')
+        self.assertRaisesRegex(TypeError, "keys of the result", task.encode_result, {17: "a"})
+
+    def test_a_send_by_name_refuses_such_keys(self) -> None:
+        jobs = Jobs.fake(queue="q")
+        self.assertRaisesRegex(TypeError, "keys in argument 2", jobs.send, "a", 1, [{17: "a"}])
+        self.assertRaisesRegex(TypeError, "keys in argument names", jobs.send, "a", names={17: "a"})
+        jobs.send("a", Stock({1: 2}))
+        self.assertEqual([sent.args for sent in jobs.sent], [[{"counts": {"1": 2}}]])
 
 
 class MembersTest(unittest.TestCase):

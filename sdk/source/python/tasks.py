@@ -8,7 +8,7 @@ import math
 from typing import Any, Callable, Dict, Hashable, List, Optional, Tuple, Union
 
 from .aliases import Seconds
-from .encoding import _encode_job, _has_string_keys, _plain, _result_json
+from .encoding import _changes_keys, _encode_job, _has_string_keys, _plain, _result_json
 from .options import _check_name, _period, _short
 from .policies import _key_parameters, _policy_json
 
@@ -39,20 +39,15 @@ class _Task:
 
     def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
         """Return a JSON copy of a job's arguments. placeholder is the position or name of one that a chain replaces."""
-        copies = _copies(args, kwargs, self)
-        for name, sent, copy in [
-            *zip(range(1, len(args) + 1), args, copies[0]),
-            *zip(kwargs, kwargs.values(), copies[1].values()),
-        ]:
-            if sent is not copy and not _has_string_keys(sent):
-                raise TypeError(
-                    f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)"
-                )
-        return copies
+        return _copies(args, kwargs, self)
 
     def encode_result(self, result: Any) -> bytes:
         """Return the JSON of what the function has returned."""
-        return _result_json(result, self.decodes)
+        return _result_json(result, self.decodes, self.check_result_keys)
+
+    def check_result_keys(self, result: Any, text: str) -> None:
+        """Raise TypeError unless a caller gets back the keys of a result that are not strings."""
+        raise TypeError("the keys of the result would arrive as strings: convert them")
 
     def result_type(self, function: Callable[..., Any]) -> Any:
         """Return the type of a step's result."""
@@ -141,9 +136,15 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
         text.encode()  # raises for an unpaired surrogate
     except (TypeError, ValueError, RecursionError) as e:
         raise TypeError(f"argument {name} is no JSON: {e}") from None
+    if task is None and _changes_keys(value, text, converted):
+        raise TypeError(f"the keys in argument {name} would arrive as strings: convert them")
     if converted and task is not None and not task.decodes:
         raise TypeError(
             f"the task {task.name} would receive argument {name} as plain JSON, not as {type(value).__name__}: "
             "create its worker with magne_actors.Worker(decode=True)"
+        )
+    if task is not None and not task.decodes and _changes_keys(value, text, converted):
+        raise TypeError(
+            f"the task {task.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)"
         )
     return text
