@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math/big"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -85,10 +86,10 @@ func TestHealthyValuesAreAccepted(t *testing.T) {
 		outcome `json:"-"`
 		N       int
 	}{outcome{failure}, 1}
-	for _, v := range []any{
-		nil, locked, cycle, shadowed, omitted, linked{}, hidden{}, outcome{}, &statusError{404}, custom{failure}, time.Now(),
-		big.NewInt(1), netip.MustParseAddr("::1"), json.RawMessage("{}"), map[string]struct{}{"a": {}}, []byte{0xff}, "\ufffd", 1e300,
-	} {
+	structs := []any{locked, cycle, shadowed, omitted, linked{}, hidden{}, outcome{}, &statusError{404}}
+	ownFormats := []any{custom{failure}, time.Now(), big.NewInt(1), netip.MustParseAddr("::1"), json.RawMessage("{}")}
+	others := []any{nil, map[string]struct{}{"a": {}}, []byte{0xff}, "\ufffd", 1e300}
+	for _, v := range slices.Concat(structs, ownFormats, others) {
 		if err := checkEncoded(t, []any{v, struct{}{}}); err != nil { // the {} makes the check inspect v
 			t.Errorf("%T: got %v, want no error", v, err)
 		}

@@ -29,17 +29,18 @@ func (s *search) in(v reflect.Value, depth int) string {
 	if problem := s.problem(v); problem != "" {
 		return problem
 	}
-	switch kind := v.Kind(); {
-	case kind == reflect.Pointer, kind == reflect.Interface:
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
 		return s.in(v.Elem(), depth+1)
-	case kind == reflect.Struct:
+	case reflect.Struct:
 		return s.inFields(v, depth+1)
-	case kind == reflect.Map:
+	case reflect.Map:
 		return s.inEntries(v, depth+1)
-	case kind == reflect.Slice, kind == reflect.Array:
+	case reflect.Slice, reflect.Array:
 		return s.inElements(v, depth+1)
+	default:
+		return ""
 	}
-	return ""
 }
 
 func (s *search) inFields(v reflect.Value, depth int) string {

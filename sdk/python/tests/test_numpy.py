@@ -55,9 +55,13 @@ class Results(unittest.TestCase):
             (np.array(["a", "é"]), ["a", "é"]),
             (np.array([np.int8(1), {2}], dtype=object), [1, [2]]),
             (np.ma.array([1, 2], mask=[False, True]), [1, None]),
-            ({np.int64(3): {"score": np.float32(0.25)}}, {"3": {"score": 0.25}}),
+            ({np.str_("3"): {"score": np.float32(0.25)}}, {"3": {"score": 0.25}}),
         ]:
             self.assertEqual(repr(call(value)), repr(want))
+
+    def test_a_key_of_numpy_is_refused_like_any_other_number(self) -> None:
+        with self.assertRaisesRegex(Exception, "keys of the result"):
+            call({np.int64(3): 1})
 
     def test_large_arrays_are_dropped_before_they_are_converted(self) -> None:
         self.assertEqual(len(call(np.zeros(1_000_000, bool))), 1_000_000)
