@@ -48,7 +48,8 @@ type Message struct {
 	Due time.Time // when the job is to run; zero means immediately
 }
 
-// Send implements magne.Sender. Like a real publisher, it rejects messages that cannot be encoded.
+// Send implements magne.Sender. Like a real publisher, it rejects messages that cannot be encoded, and jobs
+// that an earlier job with their id would keep from running.
 func (r *Recorder) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	if r.Err != nil {
 		return r.Err
@@ -65,7 +66,13 @@ func (r *Recorder) Send(ctx context.Context, queue string, m *task.Message, opts
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.enqueue(Message{&with, due}, queued.WantedIn(ctx))
+	wanted := queued.WantedIn(ctx)
+	if wanted[m.ID].ChosenID {
+		if why := r.refusal(&with); why != "" {
+			return &publisher.Error{MessageID: m.ID, Err: fmt.Errorf("%w: %s", publisher.ErrIDInUse, why)}
+		}
+	}
+	r.enqueue(Message{&with, due}, wanted)
 	return nil
 }
 

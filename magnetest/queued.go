@@ -1,13 +1,16 @@
 package magnetest
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 // This file has what happens to a job between its send and its start. The caller must hold Recorder.mu.
@@ -32,6 +35,48 @@ func (r *Recorder) enqueue(m Message, wanted queued.Wanted) {
 	if replaces || isFree && wanted.Has(m.ID) {
 		r.put(recordOf(m.Message, store.Record{State: store.Waiting, Due: m.Due}))
 	}
+}
+
+// refusal says why an instance would refuse a job because of its id, or returns "".
+func (r *Recorder) refusal(m *task.Message) string {
+	old := r.status(m.ID)
+	if old.CancelRequested && old.State != store.Done {
+		return jobrecord.RefusedAsCancelled
+	}
+	earlier := r.lastSent(m.ID, m.Queue)
+	if earlier == nil || old.Queue != m.Queue {
+		return ""
+	}
+	step := r.endedStep(earlier)
+	switch {
+	case old.State == store.Failed && step.ID == "":
+		return ""
+	case job.Digest(earlier) != job.Digest(m):
+		return jobrecord.RefusedAsOtherJob
+	case step.ID != "":
+		return jobrecord.RefusedAsEndedChain(step.ID, string(step.State))
+	}
+	return ""
+}
+
+func (r *Recorder) lastSent(id, queue string) *task.Message {
+	for _, m := range slices.Backward(r.sent) {
+		if m.ID == id && m.Queue == queue {
+			return m.Message
+		}
+	}
+	return nil
+}
+
+// endedStep returns the record of a later step of a chain that has ended without success, or an empty record.
+func (r *Recorder) endedStep(m *task.Message) store.Record {
+	for i := range m.Then {
+		step := r.status(cmp.Or(m.Then[i].ID, fmt.Sprintf("%s.%d", m.ID, i+2)))
+		if step.State.Final() && step.State != store.Done {
+			return step
+		}
+	}
+	return store.Record{}
 }
 
 func (r *Recorder) dequeue(id string) {

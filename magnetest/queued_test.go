@@ -7,8 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/magnetest"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -98,4 +100,39 @@ func TestUnlessPendingIsRefusedWhereItCannotWork(t *testing.T) {
 			t.Errorf("%s: got %v and %d jobs, want an error that names the option", name, err, len(r.Messages()))
 		}
 	}
+}
+
+func TestAJobThatWouldNotRunIsRefused(t *testing.T) {
+	var r magnetest.Recorder
+	report := magne.Func[int, int]{Name: "report"}
+	magnetest.Stub(&r, report, func(_ context.Context, n int) (int, error) {
+		if n < 0 {
+			return 0, errors.New("negative")
+		}
+		return n, nil
+	})
+	send := func(what string, c magne.Chain[int], refused bool) {
+		t.Helper()
+		if _, err := c.Send(t.Context(), &r); errors.Is(err, publisher.ErrIDInUse) != refused || !refused && err != nil {
+			t.Errorf("%s: got %v, want a refusal: %v", what, err, refused)
+		}
+	}
+	chain := magne.Then(report.With(1, magne.ID("chain")), report.With(-1))
+	send("a new job", report.With(1, magne.ID("a")), false)
+	send("a repeat", report.With(1, magne.ID("a")), false)
+	send("other arguments", report.With(2, magne.ID("a")), true)
+	send("a failing job", report.With(-1, magne.ID("failed")), false)
+	send("a failing chain", chain, false)
+	for _, id := range []string{"failed", "chain"} {
+		if _, err := report.Wait(t.Context(), &r, id); err == nil {
+			t.Errorf("%s: got no error, want the failure", id)
+		}
+	}
+	send("a corrected job", report.With(2, magne.ID("failed")), false)
+	send("a failed chain", chain, true)
+	id, _ := report.Send(t.Context(), &r, 1, magne.In(time.Hour))
+	if got, err := magne.Cancel(t.Context(), &r, id); got.Task != "report" {
+		t.Errorf("got %v, %v, want the record of the delayed job", got, err)
+	}
+	send("a cancelled id", report.With(1, magne.ID(id)), true)
 }

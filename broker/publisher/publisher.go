@@ -107,6 +107,9 @@ var (
 	ErrBlocked = errors.New("the broker blocks publishers")
 	// ErrClosed means that the Publisher was closed.
 	ErrClosed = errors.New("publisher closed")
+	// ErrIDInUse means that a job was not sent, because an earlier job with the id from magne.ID would have kept it
+	// from running. Like the other reasons for an unsent job, it is wrapped in an [*Error].
+	ErrIDInUse = errors.New("the id is in use")
 )
 
 // Publisher publishes messages and reconnects as needed. All methods are safe for concurrent use.

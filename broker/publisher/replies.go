@@ -32,6 +32,7 @@ type replies struct {
 	log        *slog.Logger
 	once       sync.Once
 	wanted     chan struct{} // closed by the first call
+	called     chan struct{} // capacity 1; each call sends without blocking
 
 	mu      sync.Mutex
 	waiting map[string]chan *broker.Delivery // by correlation id
@@ -40,12 +41,18 @@ type replies struct {
 func newReplies(log *slog.Logger) *replies {
 	return &replies{
 		readiness: newReadiness(), queue: replyPrefix + uuid.NewString(), log: log,
-		wanted: make(chan struct{}), waiting: map[string]chan *broker.Delivery{},
+		wanted: make(chan struct{}), called: make(chan struct{}, 1), waiting: map[string]chan *broker.Delivery{},
 	}
 }
 
 // want makes serve declare and consume the reply queue, on this and all later sessions.
-func (r *replies) want() { r.once.Do(func() { close(r.wanted) }) }
+func (r *replies) want() {
+	r.once.Do(func() { close(r.wanted) })
+	select {
+	case r.called <- struct{}{}:
+	default:
+	}
+}
 
 // expect registers a correlation id. It returns the channel that receives the reply, and a function
 // that removes the registration.
@@ -73,12 +80,30 @@ func (r *replies) serve(ctx context.Context, s broker.Session) {
 		if ctx.Err() != nil {
 			return
 		}
+		if errors.Is(err, broker.ErrForbidden) && !r.ready.Load() {
+			r.refuseUntilNextCall(ctx, err)
+			continue
+		}
 		r.finishAttempt(err)
 		r.log.Warn("cannot consume the reply queue for calls, retrying", "queue", r.queue, "err", cmp.Or(err, errors.New("the broker has ended the consumer")), "again_in", again)
 		select {
 		case <-time.After(again):
 		case <-ctx.Done():
 		}
+	}
+}
+
+// refuseUntilNextCall ends the waiting calls with err, and blocks until there is another one. A user who only sends jobs
+// needs no permission for reply queues, so retries would only fill the logs of this program and of the broker.
+func (r *replies) refuseUntilNextCall(ctx context.Context, err error) {
+	select {
+	case <-r.called:
+	default:
+	}
+	r.finishAttempt(err)
+	select {
+	case <-r.called:
+	case <-ctx.Done():
 	}
 }
 

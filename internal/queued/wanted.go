@@ -2,18 +2,28 @@ package queued
 
 import "context"
 
-// Wanted has the ids of the jobs that are to get records. A value is true if the application has chosen the id, which
-// may then have a record already. It travels in the context of a send, because an application may wrap the publisher.
-type Wanted map[string]bool
+// Wanted has the ids of the jobs that are checked or get records because of how the application has sent them. It
+// travels in the context of a send, because an application may wrap the publisher.
+type Wanted map[string]Reason
+
+// Reason says why a job is to get a record. The zero value means that it gets none.
+type Reason struct {
+	Asked    bool // the application has asked for it, and so is warned of failures
+	ChosenID bool // the application has chosen the id, which an earlier job may have
+	Delayed  bool
+}
 
 type wantedKey struct{}
 
-// With adds an id. Like append, it accepts nil.
-func (w Wanted) With(id string, chosen bool) Wanted {
+// With adds an id, unless its job gets no record. Like append, it accepts nil.
+func (w Wanted) With(id string, why Reason) Wanted {
+	if why == (Reason{}) {
+		return w
+	}
 	if w == nil {
 		w = Wanted{}
 	}
-	w[id] = chosen
+	w[id] = why
 	return w
 }
 

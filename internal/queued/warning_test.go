@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // failedCall is a request to an instance whose database is down.
@@ -31,7 +32,7 @@ func TestTheWarningLeavesOutTheRequestID(t *testing.T) {
 		}
 		var got []string
 		r := queued.NewReporter(begin, func(text string) { got = append(got, text) })
-		r.Record(t.Context(), []*queued.Job{queued.Describe("work", &task.Message{ID: "a", Name: "scan"}, time.Time{})})
+		r.Record(t.Context(), []*queued.Job{queued.Describe(codec.JSON{}, "work", &task.Message{ID: "a", Name: "scan"}, time.Time{}, queued.Reason{Asked: true})})
 		want := []string{"the request to the job store has failed: store_unavailable: disk full; check `magne-actors status`"}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("warnings (-want +got):\n%s", diff)

@@ -1,9 +1,10 @@
 'use strict'
 // The job records of the fake, with the lists and counts that an instance would make of them.
+const { isDeepStrictEqual } = require('node:util')
 const { internal } = require('./magne-worker')
 
 /** @typedef {import('./status').JobRecord} JobRecord */
-/** @typedef {import('./job').Options & {id: string, task: string}} Sent */
+/** @typedef {import('./job').Options & {id: string, task: string, args?: unknown[], then?: {task: string}[]}} Sent */
 
 /**
  * Records by job id. It notes when each was last replaced.
@@ -22,13 +23,36 @@ class Records extends Map {
   }
 
   /**
-   * Records a job that was sent with recordQueued. Of the existing records, only a failed one can change.
+   * Records a job when it is sent. Of the existing records, only a failed or dropped one can change.
    * @param {Sent} job @param {boolean} hasStepsOrSignals
    */
   noteQueued(job, hasStepsOrSignals) {
     const earlier = this.get(job.id)
     const mayReset = !hasStepsOrSignals && !this.#revised.has(job.id)
-    if (!earlier || (earlier.state === 'failed' && mayReset)) this.set(job.id, waiting(job))
+    if (!earlier || (['failed', 'dropped'].includes(earlier.state) && mayReset)) this.set(job.id, waiting(job))
+  }
+
+  /**
+   * Returns why an instance would refuse a job because of its id, or an empty string.
+   * @param {Sent} job
+   * @param {Sent} last the last job with that id in its queue
+   * @param {string} step the id of that job's current step
+   */
+  refusal(job, last, step) {
+    const earlier = this.get(job.id)
+    if (earlier?.cancel_requested && earlier.state !== 'done') {
+      return 'its id has been cancelled: use another id, or replace that job'
+    }
+    if (!earlier || earlier.queue !== job.queue || earlier.state === 'failed') return ''
+    if (!isDeepStrictEqual(identityOf(job), identityOf(last))) {
+      return 'a job with another task or other arguments has its id: use another id, or replace that job'
+    }
+    const state = this.get(step)?.state
+    if (step === job.id || !['failed', 'cancelled', 'dropped'].includes(state)) return ''
+    return (
+      `the chain with its id has ended in the step ${step}, whose state is ${state}: ` +
+      "replay that step's dead letter, or use another id"
+    )
   }
 
   /** Records a new job that was sent with replace or unlessPending. @param {Sent} job */
@@ -74,6 +98,11 @@ class Records extends Map {
       next: found.size > limit ? positions.at(-1) : undefined,
     }
   }
+}
+
+/** @param {Sent} job */
+function identityOf({ task, args, then = [] }) {
+  return [task, args, then.map((step) => step.task)]
 }
 
 /** @param {Sent} job */

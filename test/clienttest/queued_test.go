@@ -47,7 +47,7 @@ func queuedJobs(t *testing.T, r *instance.Queues, env []string, program ...strin
 		dead = append(dead, d.MessageId)
 	}
 	slices.Sort(dead)
-	if want := []string{"again", "failing", "scan-films", "scan-music"}; !slices.Equal(dead, want) {
+	if want := []string{"again", "chain.2", "failing", "scan-films", "scan-music"}; !slices.Equal(dead, want) {
 		t.Errorf("got the dead letters %q, want %q", dead, want)
 	}
 

@@ -10,6 +10,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/queued"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -24,11 +25,16 @@ type sender struct {
 	begun   *sync.WaitGroup // the simultaneous senders; one that began after the end of the job would rightly start another
 	shares  bool            // the store has found a pending job
 	err     error
+
+	asksStore bool // the id is checked, and the job gets a record
 }
 
 func (s *sender) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	if s.killed == beforePublish {
 		return errKilled
+	}
+	if !s.asksStore { // like the outbox and other clients
+		ctx = queued.Wanted{}.Context(ctx)
 	}
 	return s.runtime.Send(ctx, queue, m, opts...)
 }
@@ -71,19 +77,20 @@ func (s *session) send(ctx context.Context, m *magne.Runtime, e *event) {
 		by.runtime = m
 		by.begun = &begun
 		by.killed = e.killed
+		by.asksStore = f.RecordQueued
 		all.Go(func() { _, by.err = f.Send(ctx, by, arguments{e.job, original.fails, original.takes}, optionsOf(e)...) })
 	}
 	all.Wait()
 	shares := true
 	for _, by := range senders {
 		shares = shares && by.shares
-		if !errors.Is(by.err, errKilled) {
+		if !errors.Is(by.err, errKilled) && !errors.Is(by.err, publisher.ErrIDInUse) {
 			check(by.err)
 		}
 	}
 	e.state = s.stateFor(ctx, m, e)
 	switch {
-	case e.killed == beforePublish:
+	case e.killed == beforePublish, errors.Is(senders[0].err, publisher.ErrIDInUse):
 		e.op = unsent
 	case e.unlessPending && shares:
 		e.op = share

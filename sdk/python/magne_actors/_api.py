@@ -25,8 +25,9 @@ class Jobs(BaseJobs):
     to the default exchange. tls: the certificates for amqps://. max_body: the pool's max_body in
     bytes; a larger job raises ValueError.
 
-    record_queued: give each job a record when it is sent, so that `status` and `list` show it as
-    waiting. If no instance replies within 2 s, the job is still sent, and a warning is logged.
+    record_queued: give every job a record when it is sent, not only those with an id or a delay, so that
+    `status` and `list` show it as waiting. If no instance replies within 2 s, the job is still sent, and
+    a warning is logged.
     """
 
     @staticmethod

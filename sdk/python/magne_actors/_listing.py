@@ -39,7 +39,7 @@ def filters(state: Optional[str], task: Task, since: Since, limit: int, **texts:
     """Validate the arguments of Jobs.list, and convert them to the form that magne-actors reads."""
     if state and state not in _STATES:
         raise ValueError(
-            f"state {state!r}: want one of {', '.join(_STATES)}. A queued job is waiting if it was sent with record_queued"
+            f"state {state!r}: want one of {', '.join(_STATES)}. A queued job that has a record is waiting"
         )
     if type(limit) is not int or not 1 <= limit <= _LARGEST_PAGE:
         raise ValueError(f"limit {limit!r}: want 1 to {_LARGEST_PAGE}")

@@ -27,11 +27,29 @@ class Records(Dict[str, Record]):
         self._changes[id] = (str(next(self._countdown)), datetime.datetime.now(datetime.timezone.utc))
 
     def note_queued(self, job: Job, has_steps_or_signals: bool) -> None:
-        """Record a job that was sent with record_queued. Of the existing records, only a failed one can change."""
+        """Record a job when it is sent. Of the existing records, only a failed or dropped one can change."""
         earlier = self.get(job.id)
         may_reset = not has_steps_or_signals and job.id not in self._revised
-        if earlier is None or (earlier["state"] == "failed" and may_reset):
+        if earlier is None or (earlier["state"] in ("failed", "dropped") and may_reset):
             self[job.id] = _waiting(job)
+
+    def refusal(self, job: Job, is_repeat: bool) -> str:
+        """Return why an instance would refuse a job because of its id, or "". is_repeat: it equals the earlier job."""
+        earlier = self.get(job.id, {})
+        if earlier.get("cancel_requested") and _state(earlier) != "done":
+            return "its id has been cancelled: use another id, or replace that job"
+        if earlier.get("queue") != job.options.queue or earlier["state"] == "failed":
+            return ""
+        if not is_repeat:
+            return "a job with another task or other arguments has its id: use another id, or replace that job"
+        step = self.steps_of(job.id)[-1]
+        state = self.get(step, {}).get("state")
+        if step != job.id and state in ("failed", "cancelled", "dropped"):
+            return (
+                f"the chain with its id has ended in the step {step}, whose state is {state}: "
+                "replay that step's dead letter, or use another id"
+            )
+        return ""
 
     def note_revised(self, job: Job) -> None:
         """Record a new job that was sent with replace or unless_pending."""

@@ -7,7 +7,7 @@ import dataclasses
 import datetime
 import json
 import time
-from typing import Any, Dict, List, Optional
+from typing import Any, Dict, List, Optional, Sequence
 
 from .._job import Job
 
@@ -75,3 +75,13 @@ def _recorded(fields: Dict[str, Any]) -> Sent:
     if "expires" in fields:
         fields["expires"] = round(datetime.datetime.fromisoformat(fields["expires"]).timestamp() - time.time())
     return Sent(**fields)
+
+
+def repeats_last_job(new: Sent, sent: Sequence[Sent]) -> bool:
+    """Return whether a job has the task, arguments and later tasks of the last job with its id in its queue."""
+    last = next((job for job in reversed(sent) if (job.id, job.queue) == (new.id, new.queue)), new)
+    return _identity(last) == _identity(new)
+
+
+def _identity(job: Sent) -> str:
+    return json.dumps([job.task, job.args, job.kwargs, [step["task"] for step in job.then]], sort_keys=True)

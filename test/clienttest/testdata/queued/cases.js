@@ -109,12 +109,48 @@ function waitLonger() {
   Broker.prototype.waitFor = (publishing) => publishing
 }
 
+async function idsInUse(jobs) {
+  const inUse = (message) => ({ name: 'IdInUse', message })
+  const report = jobs.options({ id: 'report' })
+  const long = jobs.options({ id: 'long' })
+  command(jobs, 'pause', 'work')
+  await report.send('scan', { month: 'jan', year: 2027 })
+  await report.send('scan', { year: 2027, month: 'jan' })
+  await assert.rejects(report.send('scan', 'feb'), inUse(/other arguments/))
+  await long.send('scan', 'я'.repeat(3000))
+  await long.send('scan', 'я'.repeat(3000))
+  command(jobs, 'resume', 'work')
+  assert.equal((await jobs.wait('report'))[0].month, 'jan')
+  await jobs.wait('long')
+  await report.send('scan', { month: 'jan', year: 2027 })
+  const batch = ['report', 'report-2'].map((id) => job('scan', 'feb').options({ id }))
+  const { results } = await jobs.sendMany(batch).catch((e) => e)
+  assert.deepEqual([results[0].name, results[1]], ['IdInUse', 'report-2'])
+  assert.equal((await jobs.wait('report-2'))[0], 'feb')
+
+  const delayed = await jobs.options({ delay: 3600 }).send('scan', 'reminder')
+  assert.deepEqual(await waiting(jobs, { grep: 'reminder' }), [delayed])
+  await jobs.cancel(delayed)
+  await assert.rejects(jobs.options({ id: delayed }).send('scan', 'reminder'), inUse(/cancelled/))
+
+  const chain = jobs.options({ id: 'chain' }).chain(job('scan', 'found'), job('scan', 'missing'))
+  await assert.rejects(jobs.wait(await chain.send()), { name: 'JobFailed' })
+  await assert.rejects(chain.send(), inUse(/step chain.2/))
+}
+
 async function running(client) {
   waitLonger()
   for (const jobs of [Jobs.fake({ queue: 'work', recordQueued: true, worker }), client]) {
-    for (const run of [records, sentAgain, startListAndCancel, tenSenders, firstJobWins, batches]) await run(jobs)
+    for (const run of [records, startListAndCancel, tenSenders, firstJobWins, batches]) await run(jobs)
   }
   assert.equal((await client.status(await client.options({ queue: 'unrecorded' }).send('scan', 1))).state, 'unknown')
+  const byDefault = new Jobs(process.env.BROKER, { queue: 'work', timeout: 60 }).options({ wait: 60 })
+  for (const jobs of [Jobs.fake({ queue: 'work', worker }), byDefault]) {
+    await idsInUse(jobs)
+    await sentAgain(jobs)
+  }
+  for (const n of [1, 2]) await byDefault.options({ queue: 'unrecorded', id: 'repeated' }).send('scan', n)
+  await byDefault.close()
   return /store: true/
 }
 

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from unittest import mock
 
-from magne_actors import RESULT, Counts, Discard, FakeJobs, JobFailed, Jobs, StoreUnavailable, Worker, _recorder, job
+from magne_actors import RESULT, Counts, Discard, FakeJobs, IdInUse, JobFailed, Jobs, PartlySent, StoreUnavailable, Worker, _recorder, job
 
 t = unittest.TestCase()
 worker = Worker()
@@ -26,8 +26,8 @@ def scan(library):
     return [library, str(uuid.uuid4())]
 
 
-def client():
-    return Jobs(os.environ["BROKER"], "work", timeout=60, record_queued=True).options(wait=60)
+def client(record_queued=True):
+    return Jobs(os.environ["BROKER"], "work", timeout=60, record_queued=record_queued).options(wait=60)
 
 
 def command(jobs, *args):
@@ -125,11 +125,44 @@ def batches(jobs):
     t.assertEqual(waiting(bulk, grep="x😀"), sorted(large[::2]))
 
 
+def ids_in_use(jobs: Jobs) -> None:
+    report = jobs.options(id="report")
+    long = jobs.options(id="long")
+    with paused(jobs):
+        report.send(scan, {"month": "jan", "year": 2027})
+        report.send(scan, {"year": 2027, "month": "jan"})
+        t.assertRaisesRegex(IdInUse, "other arguments", report.send, scan, "feb")
+        long.send(scan, "я" * 3000)
+        long.send(scan, "я" * 3000)
+    t.assertEqual(jobs.wait("report")[0]["month"], "jan")
+    jobs.wait("long")
+    report.send(scan, {"month": "jan", "year": 2027})
+    with t.assertRaises(PartlySent) as raised:
+        jobs.send_many([job(scan, "feb").options(id="report"), job(scan, "feb").options(id="report-2")])
+    t.assertEqual([type(result) for result in raised.exception.results], [IdInUse, str])
+    t.assertEqual(jobs.wait("report-2")[0], "feb")
+
+    delayed = jobs.options(delay=3600).send(scan, "reminder")
+    t.assertEqual(waiting(jobs, grep="reminder"), [delayed])
+    jobs.cancel(delayed)
+    t.assertRaisesRegex(IdInUse, "cancelled", jobs.options(id=delayed).send, scan, "reminder")
+
+    chain = jobs.options(id="chain").chain(job(scan, "found"), job(scan, "missing"))
+    t.assertRaises(JobFailed, jobs.wait, chain.send())
+    t.assertRaisesRegex(IdInUse, "step chain.2", chain.send)
+
+
 def running():
-    _recorder._WAIT = 60  # a busy machine may need more than 2 s
+    _recorder._WAIT = _recorder._SHORT_WAIT = 60  # a busy machine may need more than 2 s
     for jobs in Jobs.fake("work", record_queued=True, worker=worker).options(wait=60), client():
-        for case in records, sent_again, start_list_and_cancel, ten_senders, first_job_wins, batches:
+        for case in records, start_list_and_cancel, ten_senders, first_job_wins, batches:
             case(jobs)
+    by_default = client(record_queued=False)
+    for sender in Jobs.fake("work", worker=worker).options(wait=60), by_default:
+        ids_in_use(sender)
+        sent_again(sender)
+    for n in 1, 2:
+        by_default.options(queue="unrecorded", id="repeated").send(scan, n)
     t.assertEqual(jobs.status(jobs.options(queue="unrecorded").send(scan, 1)).state, "unknown")
     return "store: true"
 

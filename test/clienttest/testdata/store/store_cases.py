@@ -252,7 +252,7 @@ class DjangoTasks(unittest.IsolatedAsyncioTestCase):
         with (
             mock.patch.object(_recorder, "_WAIT", 60),
             mock.patch.object(_recorder, "_request", wraps=_recorder._request) as request,
-            mock.patch.object(default_task_backend.jobs, "_recorder", _recorder.Recorder()),
+            mock.patch.object(default_task_backend.jobs, "_recorder", _recorder.Recorder(True, "")),
         ):
             result = add.using(run_after=timezone.now() + datetime.timedelta(hours=1)).enqueue(1, 2)
         result.refresh()
