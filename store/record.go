@@ -60,6 +60,8 @@ type Record struct {
 
 	// Now is the time by the database's clock. Only the reply to a TaskStatus that asks for it has it.
 	Now time.Time `json:"now,omitzero"`
+	// KeepSeconds is how long the record of any job is kept after its end. Like Now, it must be asked for.
+	KeepSeconds float64 `json:"keep,omitempty"`
 
 	Steps []Step `json:"steps,omitempty"` // the job's durable steps, oldest first; only Store.Get and Store.Signal set it
 

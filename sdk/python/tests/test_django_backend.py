@@ -25,6 +25,39 @@ moved = backend.to_result(invoice, Status(result.id, "running", queue="other"))
 print(fake.sent[0].task, result.task == invoice, moved.task.queue_name, invoice.queue_name)
 """
 
+WITHOUT_RECORDS = """
+import datetime, time
+from unittest import mock
+from django.conf import settings
+from django.tasks import task
+from django.tasks.exceptions import TaskResultDoesNotExist
+from django.utils import timezone
+
+backend = {"BACKEND": "magne_actors.django.backend.Backend", "OPTIONS": {"outbox": "default"}}
+settings.configure(TASKS={"default": backend})
+import django; django.setup()
+
+@task
+def invoice(): pass
+
+def after(result, hours, **reply):
+    async def request(task, id, blocking, options):
+        return {"id": id, "state": "unknown", **reply}
+    with mock.patch.object(jobs, "_request", request), mock.patch("time.time", return_value=began + 3600 * hours):
+        try:
+            return invoice.get_result(result.id).status
+        except TaskResultDoesNotExist:
+            return "missing"
+
+jobs = invoice.get_backend().jobs
+with jobs.use_fake():
+    plain = invoice.enqueue()
+    deferred = invoice.using(run_after=timezone.now() + datetime.timedelta(hours=48)).enqueue()
+began = time.time()
+print(after(plain, 23), after(plain, 24), after(plain, 1, keep=3600), after(plain, 25, state="waiting"))
+print(after(deferred, 71), after(deferred, 72), len(deferred.id) == len(plain.id))
+"""
+
 # The database "slow" answers only after "last" has been asked.
 UNREACHABLE = """
 import threading, django
@@ -52,6 +85,11 @@ class Backend(unittest.TestCase):
         python = python_with("django.tasks", needed=False)
         run = subprocess.run([python, "-B", "-c", WITHOUT_DECORATOR], cwd=SDK_DIR, capture_output=True, text=True)
         self.assertEqual(run.stdout, "__main__.send_invoice True other default\n", run.stderr)
+
+    def test_a_job_whose_record_may_have_expired_is_not_ready(self) -> None:
+        python = python_with("django.tasks", needed=False)
+        run = subprocess.run([python, "-B", "-c", WITHOUT_RECORDS], cwd=SDK_DIR, capture_output=True, text=True)
+        self.assertEqual(run.stdout, "READY missing missing READY\nREADY missing True\n", run.stderr)
 
     def test_a_database_that_does_not_answer_hides_no_other_outbox(self) -> None:
         python = python_with("django.tasks", needed=False)

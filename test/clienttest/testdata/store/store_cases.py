@@ -248,6 +248,10 @@ class DjangoTasks(unittest.IsolatedAsyncioTestCase):
         for id in "123", "0" * 12 + result.id[12:], 123:
             self.assertRaises(TaskResultDoesNotExist, add.get_result, id)
 
+    def test_the_instance_says_how_long_records_are_kept(self) -> None:
+        record = asyncio.run(jobs._request("magne.status", "unknown", False, options={"keep": True}))
+        self.assertEqual(record["keep"], 24 * 3600)
+
     def test_record_queued_needs_one_request(self):
         with (
             mock.patch.object(_recorder, "_WAIT", 60),
