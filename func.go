@@ -16,6 +16,7 @@ type Func[A, R any] struct {
 	Queue string // default: Name
 
 	Priorities          uint8         // see Job.Priorities
+	MaxBody             int           // see Job.MaxBody
 	Concurrency         int           // see Job.Concurrency
 	Timeout             time.Duration // see Job.Timeout
 	IgnoreUnknownFields bool          // see Job.IgnoreUnknownFields

@@ -61,6 +61,9 @@ func poolOf(jobs []role) (actors.Pool, error) {
 			errs = append(errs, fmt.Errorf("the jobs %q and %q share the workers of the queue %q, but have the Concurrency %d and %d: "+
 				"give them the same value, or different queues", first.name, r.name, r.queue, first.concurrency, r.concurrency))
 		}
+		if r.maxBody > actors.DefaultMaxBody {
+			p.MaxBody = max(p.MaxBody, r.maxBody)
+		}
 		if r.unique != "" {
 			p.Unique[r.name] = r.unique
 		}

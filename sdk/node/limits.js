@@ -1,21 +1,28 @@
 'use strict'
-// Warns about jobs that the broker accepts, but that will become dead letters.
+// Refuses jobs that the broker would accept, but that would become dead letters.
 
+const DEFAULT_MAX_BODY = 1 << 20 // bytes; the default of a pool's max_body
 const MAX_DEPTH = 64 // codec.MaxDepth
 const MAX_HEADERS = 65536 // the limit of a frame's header in the worker protocol
 
-/** @param {string} task @param {string} args as JSON @param {object} [headers] */
-function warnIfExceeded(task, args, headers) {
-  // The message itself is one level.
-  if (args.length > MAX_DEPTH && depthOf(args) + 1 > MAX_DEPTH) {
-    process.emitWarning(
-      `a job of ${task} will fail: it is nested deeper than 64 levels. Pass that argument as a JSON string`,
+/**
+ * @param {string} task
+ * @param {Buffer} body
+ * @param {object | undefined} headers
+ * @param {number} [maxBody]
+ */
+function checkLimits(task, body, headers, maxBody = DEFAULT_MAX_BODY) {
+  if (body.length > maxBody) {
+    throw new RangeError(
+      `a job of ${body.length} bytes, more than maxBody (${maxBody}): store the data elsewhere and send a reference, ` +
+        'or raise the limit in both the pool and Jobs',
     )
   }
+  if (body.length > 2 * MAX_DEPTH && depthOf(body.toString('latin1')) > MAX_DEPTH) {
+    throw new RangeError(`a job of ${task} is nested deeper than 64 levels: pass that argument as a JSON string`)
+  }
   if (headers && Buffer.byteLength(JSON.stringify(headers)) > MAX_HEADERS) {
-    process.emitWarning(
-      `a job of ${task} will fail in a worker process: its headers exceed 64 KiB. Pass the data as an argument`,
-    )
+    throw new RangeError(`the headers of a job of ${task} exceed 64 KiB: pass the data as an argument`)
   }
 }
 
@@ -35,4 +42,4 @@ function depthOf(json) {
   return deepest
 }
 
-module.exports = { warnIfExceeded }
+module.exports = { checkLimits }

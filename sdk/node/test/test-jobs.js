@@ -144,15 +144,16 @@ test('options are merged', async () => {
   assert.deepEqual(jobs.sent, [{ queue: 'images', task: 'resize', id: 'a', args: [], at, headers: { a: '1', b: '2' } }])
 })
 
-test('jobs above max_body', async (t) => {
-  const warn = t.mock.method(process, 'emitWarning', () => {})
+test('a job that no worker could run is refused', async () => {
+  const jobs = fake()
   const large = 'a'.repeat(1 << 20)
-  await assert.rejects(Jobs.fake({ queue: 'q', maxBody: 1 << 20 }).send('a', large), /more than maxBody/)
-  await fake().sendMany('a', [[large], [large]])
-  assert.deepEqual(
-    warn.mock.calls.map((call) => /becomes a dead letter/.test(String(call.arguments[0]))),
-    [true],
-  )
+  const deepest = JSON.parse('['.repeat(62) + ']'.repeat(62))
+  await assert.rejects(jobs.send('a', large), /more than maxBody/)
+  await assert.rejects(jobs.send('a', [deepest]), /deeper than 64 levels/)
+  await assert.rejects(jobs.chain(job('a'), job('b', deepest)).send(), /deeper than 64 levels/)
+  await assert.rejects(jobs.options({ headers: { a: large.slice(0, 70_000) } }).send('a'), /exceed 64 KiB/)
+  assert.deepEqual(jobs.sent, [])
+  await Jobs.fake({ queue: 'q', maxBody: 2 << 20 }).send('a', large, deepest, '['.repeat(100))
 })
 
 test('broker URLs', () => {

@@ -23,7 +23,7 @@ class Jobs(BaseJobs):
     timeout: how many seconds `send` waits for the broker. priorities: the highest priority of the
     queues, if they have been declared with x-max-priority. exchange: for users who may not write
     to the default exchange. tls: the certificates for amqps://. max_body: the pool's max_body in
-    bytes; a larger job raises ValueError.
+    bytes, 1 MiB by default; a larger job raises ValueError.
 
     record_queued: give every job a record when it is sent, not only those with an id or a delay, so that
     `status` and `list` show it as waiting. If no instance replies within 2 s, the job is still sent, and

@@ -64,7 +64,7 @@ func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, nam
 func (t *target) encode(name string, args json.RawMessage) (*task.Raw, error) {
 	raw, err := t.codec.Encode(&task.Message{Name: name, Queue: t.queue.Name, ID: cmp.Or(t.id, uuid.NewString()), Args: args, Kwargs: t.kwargs})
 	if err == nil && t.maxBody > 0 && len(raw.Body) > t.maxBody {
-		return nil, fmt.Errorf("the message has %d bytes, the pool takes %d (max_body)", len(raw.Body), t.maxBody)
+		return nil, fmt.Errorf("the message has %d bytes, the pool takes %d (max_body, or --max-body without a configuration)", len(raw.Body), t.maxBody)
 	}
 	return raw, err
 }
