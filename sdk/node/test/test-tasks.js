@@ -143,13 +143,10 @@ test('a schema that changes its own output gets one warning', async (t) => {
   assert.equal(warn.mock.callCount(), 1)
 })
 
-test('a name that no job can have gets a warning', (t) => {
-  const warn = t.mock.method(process, 'emitWarning', () => {})
+test('a name that no job can have is refused', () => {
   const worker = new Worker()
   worker.task('reports.daily', () => {})
-  worker.task('daily report', () => {})
-  assert.equal(warn.mock.callCount(), 1)
-  assert.match(String(warn.mock.calls[0].arguments[0]), /^task "daily report": want a name of .*rename it$/)
+  assert.throws(() => worker.task('daily report', () => {}), /task "daily report": want a name of/)
 })
 
 test('an overlong task name is shortened in the error', async () => {

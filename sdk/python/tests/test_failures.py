@@ -19,13 +19,10 @@ class Failures(unittest.TestCase):
         self.check_reason(ValueError("no"), RetryPolicy(retry_on=["Index*"]), "discarded")
         self.check_reason(ValueError("no"), RetryPolicy(discard_on=[LookupError]), "max_attempts")
 
-    def test_a_name_that_no_job_can_have_gets_a_warning(self) -> None:
+    def test_a_name_that_no_job_can_have_is_refused(self) -> None:
         worker = Worker()
-        with self.assertLogs("magne_worker") as logs:
-            worker.add(lambda: 1, "reports.daily")
-            worker.add(lambda: 2, "daily report")
-        (warning,) = logs.output
-        self.assertRegex(warning, "task 'daily report': want a name of .*rename it$")
+        worker.add(lambda: 1, "reports.daily")
+        self.assertRaisesRegex(ValueError, "task 'daily report': want a name of", worker.add, lambda: 2, "daily report")
         self.assertEqual(Jobs.fake("work", worker=worker).call("reports.daily"), 1)
 
     def check_reason(self, error: Exception, policy: RetryPolicy, reason: str) -> None:

@@ -173,17 +173,4 @@ function checkName(task) {
   }
 }
 
-/**
- * Warns of a name that no job can have. It is not an error, because the worker can still run its other tasks.
- * @param {string} name
- */
-function warnOfInvalidName(name) {
-  try {
-    checkName(name)
-  } catch (e) {
-    const { message } = /** @type {Error} */ (e)
-    process.emitWarning(`${message}; no job can be sent to this task until you rename it`, 'MagneActorsWarning')
-  }
-}
-
-module.exports = { checkInput, define, definitionOf, parse, parseInput, warnOfInvalidName }
+module.exports = { checkInput, define, definitionOf, parse, parseInput }

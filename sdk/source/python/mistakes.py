@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import inspect
-import logging
 import os
 import sys
 from typing import Any, Callable, Iterator, List, Mapping, NoReturn
 
 from .constants import _HOOK
-from .options import _check_name
 from .policies import _signature
 from .tasks import _Task
 
@@ -47,14 +45,6 @@ def _accepts(signature: inspect.Signature, given: List[inspect.Parameter]) -> bo
         except TypeError:
             pass
     return False
-
-
-def _warn_of_invalid_name(name: str) -> None:
-    """Warn of a name that no job can have. It is not an error, because the worker can still run its other tasks."""
-    try:
-        _check_name(name)
-    except ValueError as e:
-        logging.getLogger("magne_worker").warning("%s; no job can be sent to this task until you rename it", e)
 
 
 def _explain_celery_calls(function: Callable[..., Any]) -> None:
