@@ -11,6 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/refusal"
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/chans"
 )
@@ -177,7 +178,7 @@ func (o *confirmChannel) fail(rest []pending, reply *amqp091.Error, cause error)
 	for i := range rest {
 		x := &rest[i]
 		if x.acked {
-			x.done(x.outcome(true))
+			x.done(x.outcome(true, o.l.connection))
 		} else {
 			x.done(x.lost(reply, cause))
 		}
@@ -262,7 +263,7 @@ func (o *confirmChannel) settle(number uint64) {
 	o.first++
 	o.mu.Unlock()
 	ack := x.confirm.Acked()
-	x.done(x.outcome(ack))
+	x.done(x.outcome(ack, o.l.connection))
 	<-o.l.slots
 	o.retireIfRefused(ack)
 }
@@ -294,10 +295,12 @@ func (o *confirmChannel) retireIfRefused(ack bool) {
 	}
 }
 
-func (x *pending) outcome(ack bool) error {
+func (x *pending) outcome(ack bool, from *connection) error {
 	switch {
 	case x.returned != "":
 		return fmt.Errorf("amqp: publish to exchange %q, key %q: %w: %s", x.p.Exchange, x.p.RoutingKey, broker.ErrUnroutable, x.returned)
+	case !ack && !refusal.IsConclusive(from.isRabbitMQ(), x.p.Exchange):
+		return fmt.Errorf("amqp: publish to exchange %q, key %q: %w; %w", x.p.Exchange, x.p.RoutingKey, broker.ErrRefused, refusal.ErrInconclusive)
 	case !ack:
 		return fmt.Errorf("amqp: publish to exchange %q, key %q: %w", x.p.Exchange, x.p.RoutingKey, broker.ErrRefused)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/queued"
+	"github.com/magne-actors/magne-actors/internal/refusal"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spans"
@@ -171,7 +172,8 @@ func (p *Publisher) Connect(ctx context.Context) error {
 // retries after lost connections and refusals until ctx ends. The error is an [*Error] that wraps one
 // of:
 //   - [broker.ErrUnroutable], [broker.ErrForbidden] or [broker.ErrInvalid]: retrying does not help;
-//   - [broker.ErrUnknown] and ctx's error (or [ErrClosed]): the message may have arrived;
+//   - [broker.ErrUnknown] and ctx's error (or [ErrClosed]): the message may have arrived. That includes
+//     a refusal by RabbitMQ, or through an exchange of the application;
 //   - ctx's error (or [ErrClosed], [ErrBlocked]) without broker.ErrUnknown: the message has not
 //     arrived. The error also wraps the cause, such as [broker.ErrRefused] or
 //     [broker.ErrUnreachable].
@@ -209,6 +211,8 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 // complete stores the result of a publication in its Receipt and wakes the waiting caller.
 func (p *Publisher) complete(r *Receipt, a sendqueue.Result) {
 	switch {
+	case errors.Is(a.Err, refusal.ErrInconclusive) && !errors.Is(a.Err, broker.ErrUnknown):
+		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: maybeQueued{a.Err}}
 	case a.Err != nil:
 		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: a.Err}
 	case a.Release != nil:
