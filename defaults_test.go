@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -40,44 +39,20 @@ func TestRetryForADay(t *testing.T) {
 	})
 }
 
-func TestStartWarnsIfJobsAreInMemoryDespiteTheEnvironment(t *testing.T) {
+func TestStartNeedsNoOptionForABrokerThatConfigureHasChosen(t *testing.T) {
 	url, _ := serve(t)
-	for name, c := range map[string]struct {
-		variable string
-		options  magne.Options
-		warns    bool
-	}{
-		"broker":     {variable: "MAGNE_BROKER_URL", warns: true},
-		"directory":  {variable: "MAGNE_STATE_DIR", warns: true},
-		"neither":    {variable: "MAGNE_POOL"},
-		"magnetest":  {variable: "MAGNE_BROKER_URL"},
-		"Dir":        {variable: "MAGNE_BROKER_URL", options: magne.Options{Dir: t.TempDir()}},
-		"own dialer": {variable: "MAGNE_BROKER_URL", options: magne.Options{Configure: func(o *actors.Options) { o.Dialer = amqp.Dialer{URL: url} }}},
-	} {
-		var log strings.Builder
-		t.Run(name, func(t *testing.T) {
-			t.Setenv(c.variable, t.TempDir())
-			c.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			if name == "magnetest" {
-				magnetest.StartWith(t, c.options, resize.Do(ignore))
-				return
-			}
-			m, err := magne.Start(t.Context(), c.options, resize.Do(ignore))
-			if err == nil {
-				err = m.Stop(t.Context())
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		})
-		if got := strings.Contains(log.String(), "variable="+c.variable); got != c.warns {
-			t.Errorf("%s: got a warning: %v, want %v: %s", name, got, c.warns, &log)
-		}
+	o := magne.Options{Logger: quiet(t), Configure: func(o *actors.Options) { o.Dialer = amqp.Dialer{URL: url} }}
+	m, err := magne.Start(t.Context(), o, resize.Do(ignore))
+	if err == nil {
+		err = m.Stop(t.Context())
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 
 func TestErrorsWithoutAStoreSayHowToGetOne(t *testing.T) {
-	o := magne.Options{Logger: quiet(t)}
+	o := magne.Options{InMemory: true, Logger: quiet(t)}
 	_, unique := magne.Start(t.Context(), o, magne.Job[int]{Name: "a", Unique: "task"}.Do(ignore))
 	_, durable := magne.Start(t.Context(), o, magne.Job[int]{Name: "a", Durable: true}.Do(ignore))
 	_, wait := magne.Wait[int](t.Context(), magnetest.Start(t, resize.Do(ignore)), "id")

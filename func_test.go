@@ -55,7 +55,7 @@ func TestCall(t *testing.T) {
 func ExampleFunc() {
 	half := magne.Func[int, int]{Name: "half"}
 	ctx := context.Background()
-	m, err := magne.Start(ctx, magne.Options{}, half.Do(func(_ context.Context, n int) (int, error) { return n / 2, nil }))
+	m, err := magne.Start(ctx, magne.Options{InMemory: true}, half.Do(func(_ context.Context, n int) (int, error) { return n / 2, nil }))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -48,7 +48,7 @@ func TestOutbox(t *testing.T) {
 	must(nil, tx.Commit())
 
 	ran := make(chan *task.Message, 3)
-	m, err := magne.Start(ctx, magne.Options{Outbox: db, Logger: quiet(t)},
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, Outbox: db, Logger: quiet(t)},
 		split.Do(func(context.Context, string) ([]string, error) {
 			if time.Now().Before(due) {
 				t.Error("the delayed job started early")

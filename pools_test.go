@@ -64,7 +64,7 @@ func TestTimeoutsOfJobsInOneQueue(t *testing.T) {
 }
 
 func TestConflictingConcurrencyIsRefused(t *testing.T) {
-	_, err := magne.Start(t.Context(), magne.Options{Concurrency: 2},
+	_, err := magne.Start(t.Context(), magne.Options{InMemory: true, Concurrency: 2},
 		magne.Job[int]{Name: "a", Queue: "q", Concurrency: 9}.Do(ignore), magne.Job[int]{Name: "b", Queue: "q"}.Do(ignore),
 		magne.Job[int]{Name: "c", Timeout: -1}.Do(ignore))
 	for _, want := range []string{"Concurrency 9 and 2", `job "c": Concurrency (0) and Timeout (-1ns)`} {

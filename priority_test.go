@@ -16,7 +16,7 @@ func TestPriorities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, job, begun := t.Context(), magne.Job[uint8]{Name: "mail", Priorities: 3}, make(chan uint8)
 		do := job.Do(func(_ context.Context, n uint8) error { begun <- n; return nil })
-		m, err := magne.Start(ctx, magne.Options{Concurrency: 1}, do)
+		m, err := magne.Start(ctx, magne.Options{InMemory: true, Concurrency: 1}, do)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestPriorities(t *testing.T) {
 		if err := m.Send(ctx, "mail", &task.Message{Name: "mail", Priority: 4}); !errors.Is(err, broker.ErrInvalid) {
 			t.Errorf("the publisher: got %v, want ErrInvalid", err)
 		}
-		if _, err := magne.Start(ctx, magne.Options{}, do, magne.Job[int]{Name: "other", Queue: "mail"}); err == nil || !strings.Contains(err.Error(), "Priorities differ") {
+		if _, err := magne.Start(ctx, magne.Options{InMemory: true}, do, magne.Job[int]{Name: "other", Queue: "mail"}); err == nil || !strings.Contains(err.Error(), "Priorities differ") {
 			t.Errorf("got %v, want that the jobs of a queue agree", err)
 		}
 	})

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"runtime"
 	"slices"
 	"time"
@@ -29,10 +28,14 @@ import (
 // Store from the environment, and otherwise uses the directory magne-data.
 type Options struct {
 	URL         string        // RabbitMQ's URL, such as amqps://user:password@host/vhost; empty: the embedded broker
-	Dir         string        // the embedded broker's data directory; if it is empty, [Start] keeps jobs only in memory
+	Dir         string        // the embedded broker's data directory
 	Concurrency int           // how many jobs run concurrently per queue, unless a Job sets it; default: GOMAXPROCS
 	Timeout     time.Duration // the time limit for each attempt, unless a Job sets it; 0: none
 	Logger      *slog.Logger  // default: slog.Default()
+
+	// InMemory makes the embedded broker keep jobs only in memory, so they are lost when the process ends. [Start]
+	// needs one of URL, Dir and InMemory. Package instance does not support it.
+	InMemory bool
 
 	// TracerProvider, if not nil, turns on OpenTelemetry tracing of sends and attempts. It is usually
 	// otel.GetTracerProvider().
@@ -60,7 +63,7 @@ type Options struct {
 }
 
 // Start is the low-level form of instance.Start, which most programs should use. It takes no settings from the
-// environment, and without Options.URL or Options.Dir it keeps jobs only in memory.
+// environment, so it needs Options.URL, Options.Dir or Options.InMemory.
 //
 // Start starts running jobs and returns once all their queues are being consumed; jobs can be sent
 // from then on. If the broker is unreachable, Start waits until ctx ends. It fails immediately if the
@@ -85,9 +88,6 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	if err != nil {
 		return nil, fmt.Errorf("magne: start: %w", errors.Join(err, r.Stop(context.WithoutCancel(ctx))))
 	}
-	if o.URL == "" && o.Dir == "" && !startup.From(ctx).IsTest {
-		warnIfInMemory(system.Dialer, o.Logger)
-	}
 	return r, nil
 }
 
@@ -98,17 +98,19 @@ func needsStore(of Role) bool {
 	return r.handler != nil && (r.unique != "" || r.policy.Durable)
 }
 
-// warnIfInMemory warns if the environment shows that the user expects jobs to survive a restart.
-func warnIfInMemory(dialer broker.Dialer, log *slog.Logger) {
-	if d, ok := dialer.(amqp.Dialer); !ok || d.NetDial == nil || d.URL != amqp.Local(nil).URL {
-		return // Options.Configure has chosen another broker
+// checkStorage returns an error unless the options say where jobs are kept. dialer is the result of Options.Configure,
+// which may have chosen another broker.
+func (o *Options) checkStorage(dialer broker.Dialer) error {
+	d, ok := dialer.(amqp.Dialer)
+	isLocal := ok && d.NetDial != nil && d.URL == amqp.Local(nil).URL
+	isLasting := o.URL != "" || o.Dir != ""
+	switch {
+	case isLasting && o.InMemory:
+		return errors.New("the option InMemory cannot be combined with a broker's URL or a data directory")
+	case !isLasting && !o.InMemory && isLocal:
+		return errors.New("jobs would be lost when the process ends: set Options.Dir or Options.URL, use instance.Start, or accept that with Options.InMemory")
 	}
-	for _, name := range []string{"MAGNE_BROKER_URL", "MAGNE_BROKER_URLS", "MAGNE_BROKER_EMBEDDED_DIR", "MAGNE_STATE_DIR"} {
-		if os.Getenv(name) != "" {
-			log.Warn("jobs are kept only in memory, because magne.Start ignores this variable: use instance.Start, or set Options.URL or Options.Dir", "variable", name)
-			return
-		}
-	}
+	return nil
 }
 
 // systemOptions validates o and builds one pool for each queue that this process consumes. sent lists the
@@ -164,6 +166,7 @@ func (o *Options) systemOptions(to *Runtime, roles []Role, internal startup.Opti
 		o.Configure(&system)
 	}
 	enableAdaptivePrefetch(system.Pools)
+	errs = append(errs, o.checkStorage(system.Dialer))
 	if internal.Check != nil && errors.Join(errs...) == nil {
 		if err := internal.Check(&system, sent); err != nil {
 			return system, sent, err

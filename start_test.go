@@ -119,6 +119,8 @@ func TestMistakes(t *testing.T) {
 		"name":           {roles: []magne.Role{magne.Job[int]{Name: "send mail"}.Do(ignore)}, want: `job "send mail": want a task name of letters`},
 		"twice":          {roles: []magne.Role{other.Do(ignore), other.Do(ignore)}, want: `two functions for the job "other"`},
 		"two brokers":    {o: magne.Options{URL: "amqp://x", Dir: "y"}, roles: []magne.Role{other}, want: "Options.Dir is for"},
+		"nowhere":        {roles: []magne.Role{other.Do(ignore)}, want: "jobs would be lost when the process ends"},
+		"two places":     {o: magne.Options{Dir: t.TempDir(), InMemory: true}, roles: []magne.Role{other.Do(ignore)}, want: "cannot be combined"},
 		"negative":       {o: magne.Options{Concurrency: -1, Timeout: -1}, roles: []magne.Role{other.Do(ignore)}, want: "Options.Concurrency is -1, and must be positive\nOptions.Timeout"},
 		"no url":         {o: magne.Options{URL: "localhost"}, roles: []magne.Role{other}, want: "URL"},
 		"no url to run":  {o: magne.Options{URL: "localhost"}, roles: []magne.Role{other.Do(ignore)}, want: "URL"},
@@ -175,7 +177,7 @@ func TestCannotStart(t *testing.T) {
 // TestRefused: a wrong password is told at once, and Configure may change how to connect.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, err := magne.Start(t.Context(), magne.Options{Logger: quiet(t), Configure: func(o *actors.Options) {
+		_, err := magne.Start(t.Context(), magne.Options{InMemory: true, Logger: quiet(t), Configure: func(o *actors.Options) {
 			d := o.Dialer.(amqp.Dialer)
 			d.URL = "amqp://guest:wrong@embedded/"
 			o.Dialer = d
@@ -280,7 +282,7 @@ func TestStopReportsDiscardedJobs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
-			o := magne.Options{Dir: c.dir, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+			o := magne.Options{Dir: c.dir, InMemory: c.dir == "", Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 			job := magne.Job[int]{Name: "job"}
 			m, err := magne.Start(t.Context(), o, job.Do(ignore))
 			if err != nil {

@@ -27,7 +27,7 @@ func traced(t *testing.T, request func(context.Context, *magne.Runtime) error, r
 	recorder := tracetest.NewSpanRecorder()
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	ctx, span := provider.Tracer("test").Start(t.Context(), "request")
-	m, err := magne.Start(ctx, magne.Options{TracerProvider: provider, Logger: quiet(t)}, roles...)
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, TracerProvider: provider, Logger: quiet(t)}, roles...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	hello := magne.Job[string]{Name: "hello"}
-	m, err := magne.Start(ctx, magne.Options{Logger: slog.New(slog.DiscardHandler)}, hello.Do(func(context.Context, string) error { return nil }))
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, Logger: slog.New(slog.DiscardHandler)}, hello.Do(func(context.Context, string) error { return nil }))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -16,7 +16,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/queued"
-	"github.com/magne-actors/magne-actors/internal/startup"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -130,7 +129,8 @@ func Start(t testing.TB, roles ...magne.Role) *magne.Runtime {
 func StartWith(t testing.TB, o magne.Options, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.NewTextHandler(t.Output(), nil)))
-	m, err := magne.Start(startup.With(t.Context(), startup.Options{IsTest: true}), o, roles...)
+	o.InMemory = o.URL == "" && o.Dir == ""
+	m, err := magne.Start(t.Context(), o, roles...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 func Example() {
 	ctx := context.Background()
 	hello := magne.Job[string]{Name: "hello"}
-	m, err := magne.Start(ctx, magne.Options{Logger: slog.New(slog.DiscardHandler)}, hello.Do(func(context.Context, string) error { return nil }))
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, Logger: slog.New(slog.DiscardHandler)}, hello.Do(func(context.Context, string) error { return nil }))
 	if err != nil {
 		fmt.Println(err)
 		return

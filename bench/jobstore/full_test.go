@@ -130,7 +130,7 @@ func oldest(b *testing.B, db *sql.DB) time.Time {
 func startPool(b *testing.B, db *sql.DB, keep time.Duration, role magne.Role) *magne.Runtime {
 	s, err := store.Open(b.Context(), db, store.Options{Keep: keep})
 	check(b, err)
-	m, err := magne.Start(b.Context(), magne.Options{Store: s, Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, role)
+	m, err := magne.Start(b.Context(), magne.Options{InMemory: true, Store: s, Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, role)
 	check(b, err)
 	for first := oldest(b, db); keep != neverExpire && !testing.Short() && oldest(b, db).Equal(first); {
 		<-time.After(50 * time.Millisecond)

@@ -124,7 +124,7 @@ func BenchmarkLoop(b *testing.B) {
 	records, err := store.Open(b.Context(), open(b, "sqlite:"+filepath.Join(b.TempDir(), "jobs.db")), store.Options{})
 	check(b, err)
 	looper := magne.Func[loop, int]{Name: "loop", Durable: true}
-	m, err := magne.Start(b.Context(), magne.Options{Store: records, Logger: slog.New(slog.DiscardHandler)}, looper.Do(func(ctx context.Context, l loop) (int, error) {
+	m, err := magne.Start(b.Context(), magne.Options{InMemory: true, Store: records, Logger: slog.New(slog.DiscardHandler)}, looper.Do(func(ctx context.Context, l loop) (int, error) {
 		for i := range l.Rounds {
 			_, err := task.Step(ctx, "work", func(context.Context) (int, error) { return i, nil })
 			if err := errors.Join(err, task.Sleep(ctx, "pause", 0)); err != nil {

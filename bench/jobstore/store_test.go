@@ -108,7 +108,7 @@ func benchmarkFilled(b *testing.B, db *sql.DB) {
 func benchmarkRequests(b *testing.B, s *store.Store) {
 	ctx := b.Context()
 	mail := magne.Job[int]{Name: "mail"}.Do(func(context.Context, int) error { return nil })
-	m, err := magne.Start(ctx, magne.Options{Store: s, Logger: slog.New(slog.DiscardHandler)}, mail, magne.Job[int]{Name: "hooks"})
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, Store: s, Logger: slog.New(slog.DiscardHandler)}, mail, magne.Job[int]{Name: "hooks"})
 	check(b, err)
 	for _, limit := range []int{50, store.MaxLimit} {
 		benchmarkQuery(b, fmt.Sprint("request/list-", limit), func(int) error { _, err := magne.List(ctx, m, store.Filter{Queue: "mail", Limit: limit}); return err })

@@ -9,6 +9,7 @@ import (
 
 // start runs jobs on a broker in memory, without a log. Call stop at the end of the sample.
 func start(o magne.Options, roles ...magne.Role) (m *magne.Runtime, stop func()) {
+	o.InMemory = true
 	o.Logger = slog.New(slog.DiscardHandler)
 	m, err := magne.Start(context.Background(), o, roles...)
 	check(err)

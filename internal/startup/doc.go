@@ -1,3 +1,3 @@
-// Package startup lets the packages instance and magnetest pass settings to magne.Start that are not part of the
+// Package startup lets package instance pass settings to magne.Start that are not part of the
 // released API.
 package startup

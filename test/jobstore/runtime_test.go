@@ -63,7 +63,7 @@ func startBrokerWith(t *testing.T, o embedded.Options) string {
 
 func options(t *testing.T, url string, db *sql.DB) magne.Options {
 	s := must(store.Open(t.Context(), db, store.Options{Lease: time.Hour}))(t)
-	return magne.Options{URL: url, Store: s, Concurrency: 4, Logger: slog.New(slog.DiscardHandler), Configure: func(o *actors.Options) {
+	return magne.Options{URL: url, InMemory: url == "", Store: s, Concurrency: 4, Logger: slog.New(slog.DiscardHandler), Configure: func(o *actors.Options) {
 		o.Shutdown = time.Second
 		o.Pools[0].Retry = actors.Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: time.Millisecond, Max: time.Millisecond}}
 	}}
