@@ -11,6 +11,9 @@ import (
 	"testing"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -58,5 +61,28 @@ func TestAFailedWriteEndsTheRuntime(t *testing.T) {
 	}
 	if <-sent == nil {
 		t.Error("Send has succeeded without a write")
+	}
+}
+
+// The broker still delivers such a message, so a refusal would be untrue.
+func TestTheOutcomeOfAFailedWriteIsUnknown(t *testing.T) {
+	dir := t.TempDir()
+	b, err := embedded.Open(embedded.Options{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	session, err := amqp.Local(b.Dial).Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close(t.Context())
+	if err := session.Declare(t.Context(), amqp.QuorumQueue("work")); err != nil {
+		t.Fatal(err)
+	}
+	failWrites(t, filepath.Join(dir, "0000000001.seg"))
+	err = broker.PublishAndWait(t.Context(), session, &broker.Publication{RoutingKey: "work", Body: []byte("job")})
+	if !errors.Is(err, broker.ErrUnknown) {
+		t.Errorf("got %v, want an unknown outcome", err)
 	}
 }

@@ -124,7 +124,7 @@ func TestMistakes(t *testing.T) {
 		"negative":       {o: magne.Options{Concurrency: -1, Timeout: -1}, roles: []magne.Role{other.Do(ignore)}, want: "Options.Concurrency is -1, and must be positive\nOptions.Timeout"},
 		"no url":         {o: magne.Options{URL: "localhost"}, roles: []magne.Role{other}, want: "URL"},
 		"no url to run":  {o: magne.Options{URL: "localhost"}, roles: []magne.Role{other.Do(ignore)}, want: "URL"},
-		"name of a node": {roles: []magne.Role{magne.Job[int]{Name: "root"}.Do(ignore)}, want: `the name "root" is taken`},
+		"name of a node": {o: magne.Options{InMemory: true}, roles: []magne.Role{magne.Job[int]{Name: "root"}.Do(ignore)}, want: `the name "root" is taken`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/rabbitmq/amqp091-go"
+
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -13,7 +15,7 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: "work: {store: true, retry: {max_attempts: 1}, tasks: {hello: {builtin: echo}, fail: {builtin: fail}}}"})
 		for _, id := range []string{"runs", "cancelled"} {
 			a.Look(0, "job", "cancel", id)
-			a.Look(0, "publish", "--queue", "work", "--id", id, "hello", "17")
+			r.Publish("work", amqp091.Publishing{MessageId: id, Body: []byte(`{"task": "hello", "args": [17]}`)}) // publish would refuse it
 		}
 		a.Look(0, "publish", "--queue", "work", "--id", "fails", "fail")
 		a.Settled("work", 3)

@@ -106,7 +106,7 @@ func TestFrom(t *testing.T) {
 		"null":                 {text: "null", want: `:1: not a JSON array of arguments, as ["cat.png", 640]`},
 		"cut off":              {text: "[1]\n[1, ", good: 1, want: ":2: json: encode: args: not JSON: unexpected end of JSON input at byte 3: each job needs its whole array on one line, as `jq -c` writes it"},
 		"nested":               {text: strings.Repeat("[", 64) + strings.Repeat("]", 64), want: ":1: json: encode: args: nested deeper than 63 levels at byte 63"},
-		"larger than the pool": {text: "[1]\n[\"" + strings.Repeat("x", 1000) + "\"]", good: 1, want: ":2: the message has 1068 bytes, the pool takes 1000 (max_body)"},
+		"larger than the pool": {text: "[1]\n[\"" + strings.Repeat("x", 1000) + "\"]", good: 1, want: ":2: the message has 1068 bytes, the pool takes 1000 (max_body, or --max-body without a configuration)"},
 		"a line too long":      {text: "[1]\n" + strings.Repeat("x", maxLine+1), good: 1, want: ":2: the line is longer than 16 MiB"},
 		"an array of them":     {text: `[["a", 1], ["b", 2]]`, good: 1, said: " is one job with 2 lists as its arguments: for 2 jobs write each list on a line of its own\n"},
 	} {
