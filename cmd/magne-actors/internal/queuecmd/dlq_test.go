@@ -110,7 +110,7 @@ func TestGroupTable(t *testing.T) {
 }
 
 func TestOnlyAnEncodedTextIsDecoded(t *testing.T) {
-	for body, want := range map[string]string{"Zo\xeb": "Zoë", "Zo\xeb Doe": "Zoë...", "Zoë": ""} {
+	for body, want := range map[string]string{"Zo\xeb": "Zoë", "Zo\xeb Doe": "Zoë...", "Zoe": "", `"Zoë"`: ""} {
 		d := &broker.Delivery{Body: []byte(body), Properties: broker.Properties{ContentEncoding: "ISO-8859-1"}}
 		if got := decodedBody(d, 4); got != want {
 			t.Errorf("%q: got %q, want %q", body, got, want)
