@@ -23,7 +23,7 @@ type search struct {
 
 // in returns the path of the first part of v that has a problem, followed by that problem, or "".
 func (s *search) in(v reflect.Value, depth int) string {
-	if !v.IsValid() || depth > maxDepth || v.Kind() != reflect.Interface && s.isOpaque(v) {
+	if !v.IsValid() || depth > maxDepth || mayHaveMethods(v.Type()) && s.isOpaque(v) {
 		return ""
 	}
 	if problem := s.problem(v); problem != "" {
@@ -41,6 +41,13 @@ func (s *search) in(v reflect.Value, depth int) string {
 	default:
 		return ""
 	}
+}
+
+// mayHaveMethods saves the slow search for methods in types such as string and map[string]any. The methods of an
+// interface are those of its value.
+func mayHaveMethods(t reflect.Type) bool {
+	kind := t.Kind()
+	return kind == reflect.Pointer || kind == reflect.Struct || kind != reflect.Interface && t.PkgPath() != ""
 }
 
 func (s *search) inFields(v reflect.Value, depth int) string {
