@@ -308,12 +308,42 @@ test('Promise.all stops its branches beside a deadline, which stays open', async
   assert.deepEqual(calls, ['refund', 'expire'])
 })
 
-for (const wait of ['sleep', 'waitFor']) {
-  test(`a function that is still in ${wait} when the task returns is reported`, async () => {
-    const { jobs, id, calls } = await start((t) => ['a', 'b'].forEach(async (name) => await t[wait](name, 1)))
-    assert.deepEqual([(await jobs.status(id)).state, calls], ['done', ['warning']])
-  })
+for (const operations of [['sleep'], ['step', 'step'], ['step', 'sleep'], ['step', 'waitFor']]) {
+  for (const throwsOnSuspend of operations.length > 1 ? [false, true] : [false]) {
+    test(`forEach over ${operations.join(' and ')} fails the job, with throwOnSuspend ${throwsOnSuspend}`, async () => {
+      const started = start((t) => {
+        if (throwsOnSuspend) t.throwOnSuspend()
+        Array.of('a', 'b').forEach(async (name) => {
+          for (const [i, method] of operations.entries()) await t[method](name + i, method === 'step' ? () => 1 : 1)
+        })
+      })
+      await assert.rejects(started, /never runs: await that branch/)
+    })
+  }
 }
+
+test('a function that only waits for a signal when the task returns is reported', async () => {
+  const { jobs, id, calls } = await start((t) => ['a', 'b'].forEach(async (name) => await t.waitFor(name, 1)))
+  assert.deepEqual([(await jobs.status(id)).state, calls], ['done', ['warning']])
+})
+
+test('a loop of reminders may end with its task', async () => {
+  const { jobs, id, calls } = await start(async (t, calls) => {
+    const remind = async () => {
+      for (;;) {
+        await t.sleep('z', DAY)
+        await t.step('remind', () => calls.push('remind'))
+      }
+    }
+    void remind()
+    await t.waitFor('ok', 7 * DAY)
+    await t.step('ship', () => calls.push('ship'))
+  })
+  await jobs.advance(1.5 * DAY)
+  await jobs.signal(id, 'ok')
+  await jobs.wait(id)
+  assert.deepEqual(calls, ['remind', 'ship', 'warning'])
+})
 
 test('a listener that ends with its task is reported only once', async () => {
   const { jobs, calls, name } = await start(async (t) => {
@@ -325,7 +355,7 @@ test('a listener that ends with its task is reported only once', async () => {
   assert.deepEqual(calls, ['warning'])
 })
 
-test('a step that a background handler reaches after the return is reported', async () => {
+test('a step that a background handler reaches after the return fails the job', async () => {
   const { jobs, id, calls } = await start(async (t, calls) => {
     t.waitFor('address', DAY).then(async () => {
       await t.step('validate', () => nextTurn())
@@ -334,8 +364,8 @@ test('a step that a background handler reaches after the return is reported', as
     await t.waitFor('end', DAY)
   })
   for (const name of ['address', 'end']) await jobs.signal(id, name)
-  await jobs.wait(id)
-  assert.deepEqual(calls, ['warning'])
+  await assert.rejects(jobs.wait(id), /step "update" never runs/)
+  assert.deepEqual(calls, [])
 })
 
 test('work outside steps that continues beside a raced background wait is reported', async () => {

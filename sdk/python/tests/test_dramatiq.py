@@ -11,6 +11,7 @@ import unittest
 
 from .test_celery import answer, notes, python_with
 from .test_magne_worker import PATIENCE, SDK_DIR, Supervisor
+from .test_outcomes import FREED
 
 APP = """
     import os, time
@@ -106,6 +107,24 @@ class Dramatiq(DramatiqCase):
         s.task("x", body=b"{", ct="application/vnd.magne.raw", hdr={})
         self.assertEqual(answer(s)[1]["kind"], "DecodeError")
         self.assertEqual(s.end()[0], 0)
+
+    def test_the_variables_of_a_failed_actor_are_freed_before_the_next_one(self) -> None:
+        actors = """
+    @dramatiq.actor(max_retries=1)
+    def allocates():
+        allocate()
+    @dramatiq.actor
+    def count():
+        note(f"{len(blocks)} blocks")
+"""
+        for threads in "1", "2":
+            s = self.worker(FREED + actors, "--threads", threads)
+            for retries in 0, 1:
+                self.send(s, "allocates", retries=retries)
+                self.assertEqual(answer(s)[1]["kind"], "MemoryError")
+                self.send(s, "count")
+                answer(s)
+                self.assertEqual(self.notes()[-1], "0 blocks")
 
     def test_a_rate_limit_is_not_a_failure(self):
         s = self.worker()

@@ -5,6 +5,7 @@ import contextlib
 import sys
 import threading
 import unittest
+from typing import Any
 from unittest import mock
 
 from magne_actors import JobFailed, Retry, StepFailed, WaitTimeout, current, job
@@ -423,20 +424,56 @@ class Order(Case):
         self.jobs.drain()
         self.assertEqual(self.calls, [("cancelled", {"charge": 0})])
 
-    def warnings_for(self, *runs):
+    def pay(self, *runs: str) -> None:
         items = iter(runs)
 
-        def order():
+        def order() -> None:
             for item in next(items):
-                current().step("pay", str, item)
+                current().step("pay", self.calls.append, item)
                 current().sleep("z", 1)
 
-        with mock.patch("logging.Logger.warning") as warning:
-            self.jobs.wait(self.start(order))
-        return warning.call_count
+        self.jobs.wait(self.start(order))
 
-    def test_a_loop_whose_order_has_changed_is_reported(self):
-        self.assertEqual(self.warnings_for("ab", "ba", "ba"), 1)
+    def test_a_loop_whose_order_has_changed_fails_before_it_repeats_a_step(self) -> None:
+        with self.assertRaisesRegex(JobFailed, "sort the items.*random"):
+            self.pay("ab", "ba", "ba")
+        self.assertEqual(self.calls, ["a"])
 
-    def test_arguments_that_differ_in_each_run_are_not_reported(self):
-        self.assertEqual(self.warnings_for("ab", "cd", "ef"), 0)
+    def test_arguments_that_differ_in_each_run_are_allowed(self) -> None:
+        self.pay("ab", "cd", "ef")
+        self.assertEqual(self.calls, ["a", "d"])
+
+    def test_a_branch_that_the_task_has_forgotten_to_await_fails_the_job(self) -> None:
+        async def sleeps() -> None:
+            await self.later("ship", 1)
+
+        async def charges_and_waits() -> None:
+            await self.step("charge")
+            await current().await_for("packed", DAY)
+
+        for branch in sleeps, charges_and_waits:
+
+            async def order(branch: Any = branch) -> None:
+                asyncio.ensure_future(branch())
+                await asyncio.sleep(0)
+
+            self.worker.add(order, branch.__name__, durable=True)
+            with self.subTest(branch.__name__), self.assertRaisesRegex(JobFailed, "await that branch"):
+                self.jobs.call(branch.__name__)
+
+    def test_a_loop_of_reminders_may_end_with_its_task(self) -> None:
+        async def remind() -> None:
+            while True:
+                await self.later("remind", DAY)
+
+        async def order() -> None:
+            asyncio.ensure_future(remind())
+            await current().await_for("ok", 7 * DAY)
+            await self.step("ship")
+
+        id = self.start(order)
+        self.jobs.advance(1.5 * DAY)
+        self.jobs.signal(id, "ok")
+        with self.assertLogs("magne_worker"):
+            self.jobs.wait(id)
+        self.assertEqual(self.calls, ["remind", "ship"])

@@ -1,8 +1,7 @@
 import asyncio
+import concurrent.futures
 import inspect
-import logging
 import os
-import threading
 import unittest
 from unittest import mock
 
@@ -60,13 +59,18 @@ class Deployment(unittest.TestCase):
         with mock.patch.dict(os.environ, MAGNE_BROKER_URL="amqp://host:1/\r"):
             self.assertEqual(str(Jobs()._broker[0]), "host:1")
 
-    def test_a_schedule_in_a_request_logs_a_warning_and_one_in_a_module_does_not(self):
-        def define():
-            Worker().schedule("double", every=60)
+    def test_a_schedule_is_refused_in_a_request_and_allowed_in_a_module_or_a_factory(self) -> None:
+        def factory() -> Worker:
+            created = Worker()
+            created.schedule("double", every=60)
+            return created
 
-        with self.assertLogs("magne_actors", logging.WARNING) as logs:
-            exec("define()", {"define": define, "__name__": "tasks"})
-            request = threading.Thread(target=define)
-            request.start()
-            request.join()
-        self.assertEqual(len(logs.output), 1)
+        def request(shared: Worker) -> None:
+            shared.schedule("double", every=60)
+
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            shared = threads.submit(factory).result()
+            exec("request(shared)", {"request": request, "shared": shared, "__name__": "tasks"})
+            with self.assertRaisesRegex(RuntimeError, "cannot be used here"):
+                threads.submit(request, shared).result()
+        self.assertEqual(len(shared._schedules), 2)

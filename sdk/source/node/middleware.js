@@ -16,6 +16,7 @@ const { parseInput } = require('./tasks')
  */
 async function invoke({ definition: { name, input }, fn }, ctx) {
   const result = await (input ? fn(await parseInput(name, input, ctx.arguments(), Discard)) : fn(...ctx.arguments()))
+  ctx.throwIfStoppedEarly()
   if (util.types.isGeneratorObject(result)) {
     // calling a function* runs none of its code
     throw new Discard(

@@ -68,4 +68,22 @@ function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
   )
 }
 
-module.exports = { optionAdvice, warnOfExtraParameters, warnOfMilliseconds }
+/** Whether the caller is the top level of a module, or a function that the top level calls or awaits. */
+function isLoadingModule() {
+  const { prepareStackTrace } = Error
+  Error.prepareStackTrace = (_, calls) => calls
+  try {
+    const calls = /** @type {any} */ (new Error().stack)
+    return calls.some(
+      (/** @type {any} */ call) =>
+        call.getEnclosingLineNumber() === 1 &&
+        call.getEnclosingColumnNumber() === 1 &&
+        !call.getFunctionName() &&
+        !call.getFileName()?.startsWith('node:'),
+    )
+  } finally {
+    Error.prepareStackTrace = prepareStackTrace
+  }
+}
+
+module.exports = { isLoadingModule, optionAdvice, warnOfExtraParameters, warnOfMilliseconds }

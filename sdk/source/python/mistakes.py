@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import sys
+from types import CodeType
 from typing import Any, Callable, Iterator, List, Mapping, NoReturn
 
 from .constants import _HOOK
@@ -61,13 +62,15 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
             vars(function).setdefault(method, explain)
 
 
-_LATE_SCHEDULE = (
-    "worker.schedule has no effect here: only the schedules that a worker process defines while it starts are used. "
-    "To run a job later from a request or a task, send it with the option at or delay"
-)
+def _creator() -> CodeType:
+    """Return the code that is creating a Worker."""
+    frame = sys._getframe(1)
+    while frame.f_code.co_name == "__init__" and frame.f_back is not None:
+        frame = frame.f_back
+    return frame.f_code
 
 
-def _is_loading() -> bool:
+def _is_loading(creator: CodeType) -> bool:
     """Return whether the caller of Worker.schedule may be defining the worker, and is not handling a request."""
     if "MAGNE_DESCRIBE" in os.environ or "MAGNE_SLOT" in os.environ:
         return True
@@ -76,6 +79,8 @@ def _is_loading() -> bool:
         return True
     while frame is not None:
         if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") != "__main__":
+            return True
+        if frame.f_code is creator and creator.co_name != "<module>":  # a factory, or the fixture of a test
             return True
         frame = frame.f_back
     return False
