@@ -48,7 +48,7 @@ func TestSettlement(t *testing.T) {
 						return nil
 					}
 					<-time.After(10 * time.Second)
-					ctx.(process.SettlementObserver).Settlement(c.settlement)
+					ctx.Value(task.StepsKey{}).(process.SettlementObserver).Settlement(c.settlement)
 					return c.err
 				}
 				r := start(t, Pool{Slots: 2, Retry: Retry{MaxAttempts: 1}, Mux: handlers(map[string]task.HandlerFunc{"send": handle})})

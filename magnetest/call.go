@@ -29,7 +29,9 @@ func Stub[A, R any](r *Recorder, f magne.Func[A, R], do func(context.Context, A)
 	if f.Durable {
 		h = r.durableStub(f.Name, h, f.Retry)
 	} else {
-		h = limitChildren(h)
+		mux := task.NewMux() // it fails a handler that has stopped early
+		mux.Handle(f.Name, h)
+		h = limitChildren(task.HandlerFunc(mux.Run))
 	}
 	r.stubs[stubKey{cmp.Or(f.Queue, f.Name), f.Name}] = h
 }

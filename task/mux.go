@@ -102,7 +102,7 @@ func (x *Mux) Run(ctx context.Context, m *Message) (err error) {
 	return (*x.entry()).Handle(ctx, m)
 }
 
-// Prepare returns a Handler that does what Run does for m, and must be called with m. If the Mux has no
+// Prepare returns a Handler that does what Run does for m, and must be called once, with m. If the Mux has no
 // middleware and the task's handler is from [Func], Prepare decodes the arguments. The result can then
 // run on another goroutine, whose stack does not have to grow for the decoding.
 //
@@ -114,9 +114,9 @@ func (x *Mux) Prepare(m *Message) Handler {
 		return chain
 	}
 	if f, ok := h.(interface{ prepare(*Message) Handler }); ok {
-		return f.prepare(m)
+		h = f.prepare(m)
 	}
-	return h
+	return &watchedCall{handler: h}
 }
 
 // entry returns the middleware chain, and builds it on the first call. The chain is stored as a
@@ -150,7 +150,7 @@ func (x *Mux) dispatch(ctx context.Context, m *Message) (err error) {
 		return fmt.Errorf("%w %q", ErrUnknown, clip.Text(m.Name, 64))
 	}
 	defer recoverTo(&err)
-	return h.Handle(ctx, m)
+	return (&watchedCall{handler: h}).Handle(ctx, m)
 }
 
 func (x *Mux) mustBeOpen(method string) {

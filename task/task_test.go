@@ -183,13 +183,13 @@ func TestMuxConcurrentFirstRuns(t *testing.T) {
 	}
 }
 
-func TestMuxRunDoesNotAllocate(t *testing.T) {
+func TestMuxRunAllocatesOnlyTheHandlersContext(t *testing.T) {
 	mux := task.NewMux()
 	mux.Handle("a", handler(nil))
 	mux.Use(func(next task.Handler) task.Handler { return next })
 	m := &task.Message{Name: "a"}
-	if n := testing.AllocsPerRun(100, func() { _ = mux.Run(t.Context(), m) }); n != 0 {
-		t.Errorf("got %v allocations, want 0", n)
+	if n := testing.AllocsPerRun(100, func() { _ = mux.Run(t.Context(), m) }); n != 1 {
+		t.Errorf("got %v allocations, want 1", n)
 	}
 }
 

@@ -198,7 +198,8 @@ func (f *fixture) resume(t *testing.T) {
 func (f *fixture) checkStopped(j *job, want row) {
 	returned := (j.reaction == returns || j.reaction == ignores) && !f.kind.cutOff
 	outcome := want.raises // the call of a step raises after a stop, whatever its function does
-	if returned && j.task == "plain" {
+	sawStop := j.reaction == returns && f.kind.mode != "oneshot" // an exit status cannot tell that
+	if returned && j.task == "plain" && !sawStop {
 		outcome = want.returns
 	}
 	f.check(j, outcome, outcome != done || j.reaction != returns)

@@ -21,9 +21,9 @@ type reaction string
 
 const (
 	finishes reaction = "finishes" // before it is told to stop
-	returns  reaction = "returns"  // normally, with half of its work done
+	returns  reaction = "returns"  // normally, with half of its work done, after it has checked for the stop
 	raises   reaction = "raises"
-	ignores  reaction = "ignores" // finishes its work after it was told to stop
+	ignores  reaction = "ignores" // finishes its work after it was told to stop, without such a check
 	hangs    reaction = "hangs"
 	outlasts reaction = "outlasts" // works for longer than the timeout, and never checks for a stop
 )
@@ -73,7 +73,7 @@ func work(ctx context.Context, a arguments, attempt int) (string, error) {
 		case <-told:
 			told = nil
 		}
-		if a.reaction == returns {
+		if a.reaction == returns && ctx.Err() != nil {
 			return "partial", nil
 		}
 		if a.reaction == raises {

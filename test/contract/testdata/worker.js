@@ -16,10 +16,12 @@ async function work(path, reaction, size) {
     await pause(4200)
     waits = false
   }
+  let isTold = false
+  if (waits) t.signal.addEventListener('abort', () => (isTold = true))
   while (waits && !fs.existsSync(`${path}.go`)) {
     await pause(50)
-    if (!t.signal.aborted) continue
-    if (reaction === 'returns') return 'partial'
+    if (!isTold) continue
+    if (reaction === 'returns' && t.signal.aborted) return 'partial'
     if (reaction === 'raises') t.signal.throwIfAborted()
     waits = reaction === 'hangs'
   }

@@ -20,8 +20,9 @@ def note(path, line):
 
 def nap():
     time.sleep(0.05)
-    if current().cancelled:
-        raise Cancelled(current().cancelled)
+    if reason := current()._cancelled:  # the reaction ignores must not read cancelled
+        current().remaining()  # a step could stop early from now on, as after an interruption
+        raise Cancelled(reason)
 
 
 def work(path, reaction, size):
@@ -39,7 +40,7 @@ def work(path, reaction, size):
                 nap()
             break
         except Cancelled:
-            if reaction == "returns":
+            if reaction == "returns" and current().cancelled:
                 return "partial"
             if reaction == "raises":
                 raise
@@ -58,7 +59,7 @@ async def awork(path, reaction, size):
         try:
             await asyncio.sleep(0.05)
         except asyncio.CancelledError:
-            if reaction == "returns":
+            if reaction == "returns" and current().cancelled:
                 return "partial"
             if reaction == "raises":
                 raise
