@@ -272,7 +272,7 @@ func testStepMisuse(t *testing.T, db *sql.DB) {
 	}
 	cases := map[string]func(context.Context) error{ // by a part of the error
 		"has already used that name": func(ctx context.Context) error { return errors.Join(step(ctx, "a", "1"), step(ctx, "a", "2")) },
-		"8 MiB":           func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", store.MaxStepBytes)) },
+		"8 MiB":                      func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", store.MaxStepBytes)) },
 		"cannot be recorded":         func(ctx context.Context) error { return step(ctx, "a", math.NaN()) },
 		"1 to 100 bytes":             func(ctx context.Context) error { return step(ctx, "a\x00", "") },
 		"at most 366 days":           func(ctx context.Context) error { return task.Sleep(ctx, "a", 367*day) },

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -223,4 +224,19 @@ func TestRefundDoesNotStartInACancelledJob(t *testing.T) {
 		r.send(cancelled)
 		r.want("steps", &j, "ship")
 	})
+}
+
+func TestReplayWhoseStepsAreGoneIsRefusedUnlessItIsForced(t *testing.T) {
+	for _, policy := range []task.Policy{{Durable: true}, {}} {
+		var j steptest.Journal
+		withTask(t, policy, func(ctx context.Context) error { return j.Step(ctx, "charge", nil) }, func(r *rig) {
+			for count := 1; count <= 2; count++ {
+				r.deliver(durable.Replay{Count: count, HadSteps: true}, failed)
+			}
+			r.want("steps", &j, "")
+			r.deliver(durable.Replay{Count: 3, HadSteps: true, Forced: true}, done)
+			r.deliver(durable.Replay{Count: 4, HadSteps: true}, done)
+			r.want("steps", &j, "charge")
+		})
+	}
 }

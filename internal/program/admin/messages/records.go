@@ -111,16 +111,31 @@ func (r *records) call(ctx context.Context, name string, kwargs, result any) err
 	return r.callWithin(ctx, r.timeout, name, kwargs, result)
 }
 
+// status returns the record of an id, unless this request or an earlier one has failed.
+func (r *records) status(ctx context.Context, id string) (found store.Record, answered bool) {
+	if r.usable() && store.CheckID(id) == nil {
+		args, _ := json.Marshal([]string{id}) // it has only a string
+		r.err = r.request(ctx, r.timeout, &task.Message{Name: store.TaskStatus, Args: args}, &found)
+		answered = r.err == nil
+	}
+	return found, answered
+}
+
 func (r *records) callWithin(ctx context.Context, timeout time.Duration, name string, kwargs, result any) (err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
-	defer cancel()
-	m := &task.Message{Name: name, ID: uuid.NewString()}
+	m := &task.Message{Name: name}
 	if name == store.TaskStatus { // that request needs an id
 		m.Args = []byte(`["-"]`)
 	}
 	if m.Kwargs, err = json.Marshal(kwargs); err != nil {
 		return err
 	}
+	return r.request(ctx, timeout, m, result)
+}
+
+func (r *records) request(ctx context.Context, timeout time.Duration, m *task.Message, result any) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
+	defer cancel()
+	m.ID = uuid.NewString()
 	raw, err := r.caller.Call(ctx, store.Queue, m)
 	if err != nil && errors.Is(context.Cause(ctx), errNoReply) {
 		return r.timeoutError(err, timeout)
