@@ -72,7 +72,20 @@ func TestTheStepsOfADeadLetterAreKeptForKeepFailed(t *testing.T) {
 		r.want("charges after an early replay", charges.Load(), 1)
 		r.awaitState("a", store.Unknown)
 		r.replay("a", store.Failed)
-		r.want("charges after a late replay", charges.Load(), 2)
+		r.replay("a", store.Failed)
+		r.want("charges after two late replays", charges.Load(), 1)
+
+		r.awaitState("a", store.Unknown)
+		stored := r.replayed("dead", "")
+		delete(stored.Headers, job.HeaderSteps) // a stored dead letter may lack it
+		r.broker.Put("work", stored)
+		r.awaitState("a", store.Failed)
+		r.want("charges after a late replay without the header", charges.Load(), 1)
+
+		forced := r.replayed("dead", "")
+		forced.Headers[job.HeaderSteps] = job.StepsForced
+		r.broker.Put("work", forced)
+		r.within(time.Minute, "a forced replay repeats the charge", func() bool { return charges.Load() == 2 })
 	})
 }
 
