@@ -43,7 +43,7 @@ async function main() {
       .catch(() => {})
   }
   await fake.options({ queue: 'idle' }).sendMany('mail', [['x'], ['y']])
-  await fake.options({ queue: 'idle', delay: 60 }).send('mail', 'z')
+  await fake.within({}).options({ queue: 'idle', delay: 60 }).send('mail', 'z') // from the outbox, it has no record
   await check(fake)
   await check(new Jobs(process.env.BROKER, { queue: 'mail' }))
 }

@@ -24,7 +24,7 @@ for id, to in ("a1", "Ada"), ("a2", "nobody"), ("b3", "Bob"):
     with contextlib.suppress(JobFailed):
         fake.options(id=id).call(mail, to)
 fake.options(queue="idle").send_many(mail, [("x",), ("y",)])
-fake.options(queue="idle", delay=60).send(mail, "z")
+fake.within(object()).options(queue="idle", delay=60).send(mail, "z")  # from the outbox, it has no record
 
 filters: Any
 t = unittest.TestCase()
