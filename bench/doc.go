@@ -36,6 +36,7 @@
 // other tasks wait behind it or behind keys that an API refuses.
 // prefetch compares the fixed prefetch of declare: existing with the adaptive one.
 // backup measures what `magne-actors backup` costs a busy instance.
+// sends -against DIR compares the time of each way of sending with that in another checkout, such as the last release.
 //
 // # Output
 //

@@ -21,6 +21,7 @@ func subcommands() []subcommand {
 		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys", runBacklog},
 		{prefetchArg, "the rate of events with the fixed prefetch of declare: existing, compared with the adaptive one", runPrefetch},
 		{backupArg, "a backup of a busy instance: its duration and memory, and how much longer sends wait", runBackup},
+		{sendsArg, "the time of a send and of a batch, with and without ids, compared with other checkouts", runSends},
 		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }
