@@ -13,7 +13,20 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from unittest import mock
 
-from magne_actors import RESULT, Counts, Discard, FakeJobs, IdInUse, JobFailed, Jobs, PartlySent, StoreUnavailable, Worker, _recorder, job
+from magne_actors import (
+    RESULT,
+    Counts,
+    Discard,
+    FakeJobs,
+    IdInUse,
+    JobFailed,
+    Jobs,
+    PartlySent,
+    StoreUnavailable,
+    Worker,
+    _recorder,
+    job,
+)
 
 t = unittest.TestCase()
 worker = Worker()
