@@ -129,9 +129,11 @@ func (a *Admin) Declare(ctx context.Context, spec QueueSpec) (Counts, error) {
 		return Counts{}, fmt.Errorf("amqp: arguments of queue %q: %w", spec.Name, err)
 	}
 	var q amqp091.Queue
-	err = a.step(ctx, declaring(aQueue, spec.Name), func(ch *amqp091.Channel) (err error) {
-		q, err = ch.QueueDeclare(spec.Name, spec.Durable, spec.AutoDelete, false, false, args)
-		return err
+	_, err = a.connection.declareDeadLetters(spec.Name, args, func(args amqp091.Table) error {
+		return a.step(ctx, declaring(aQueue, spec.Name), func(ch *amqp091.Channel) (err error) {
+			q, err = ch.QueueDeclare(spec.Name, spec.Durable, spec.AutoDelete, false, false, args)
+			return err
+		})
 	})
 	return Counts{Name: q.Name, Ready: q.Messages, Consumers: q.Consumers}, err
 }

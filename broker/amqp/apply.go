@@ -144,10 +144,7 @@ func (a *applier) queue(q *broker.Queue) error {
 	if err := a.creator.create(q, args); err != nil {
 		return err
 	}
-	return a.step(declaring(aQueue, q.Name), func(ch *amqp091.Channel) error {
-		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, q.Exclusive, false, args)
-		return err
-	})
+	return a.s.declareQueue(q, args, a.step)
 }
 
 func (a *applier) bind(b *broker.Binding) error {

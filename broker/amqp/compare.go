@@ -34,6 +34,9 @@ type Seen struct {
 	Words string
 	// Ready and Consumers are the message and consumer counts of an existing queue.
 	Ready, Consumers int
+	// LacksLimit is true for a dead-letter queue on RabbitMQ that exists without [DeadLetterLimit].
+	// Its Presence is Same.
+	LacksLimit bool
 }
 
 // LookQueue compares a queue on the broker with want. It changes nothing, because it declares the
@@ -52,10 +55,13 @@ func (a *Admin) LookQueue(ctx context.Context, want QueueSpec) (Seen, error) {
 		seen.Consumers = q.Consumers
 		return err
 	})
-	return a.compare(ctx, what, seen, err, func(ch *amqp091.Channel) error {
-		_, err := ch.QueueDeclare(want.Name, want.Durable, want.AutoDelete, false, false, args)
-		return err
-	})
+	if err == nil {
+		seen.Exists = true
+		seen.LacksLimit, err = a.connection.declareDeadLetters(want.Name, args, func(args amqp091.Table) error {
+			return a.declareQueue(ctx, want, args)
+		})
+	}
+	return a.presence(what, seen, err)
 }
 
 // LookExchange is like LookQueue, for an exchange.
@@ -67,21 +73,21 @@ func (a *Admin) LookExchange(ctx context.Context, want broker.Exchange) (Seen, e
 	err = a.try(ctx, func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclarePassive(want.Name, want.Kind, want.Durable, false, false, false, nil)
 	})
-	return a.compare(ctx, newOperation(needsConfigure, "look at exchange %q", want.Name), Seen{}, err, func(ch *amqp091.Channel) error {
-		return ch.ExchangeDeclare(want.Name, want.Kind, want.Durable, false, false, false, args)
-	})
+	seen := Seen{Exists: err == nil}
+	if seen.Exists {
+		err = a.try(ctx, func(ch *amqp091.Channel) error {
+			return ch.ExchangeDeclare(want.Name, want.Kind, want.Durable, false, false, false, args)
+		})
+	}
+	return a.presence(newOperation(needsConfigure, "look at exchange %q", want.Name), seen, err)
 }
 
-// compare determines the Presence of an object. exists is the result of a passive declaration. If the
-// object exists, compare calls declare to check its settings.
-func (a *Admin) compare(ctx context.Context, what operation, seen Seen, exists error, declare func(*amqp091.Channel) error) (Seen, error) {
-	err := exists
+// presence sets the Presence of an object. err is the result of its passive declaration or, if that has
+// succeeded, of the ordinary one.
+func (a *Admin) presence(what operation, seen Seen, err error) (Seen, error) {
 	if err == nil {
-		seen.Exists = true
-		if err = a.try(ctx, declare); err == nil {
-			seen.Presence = Same
-			return seen, nil
-		}
+		seen.Presence = Same
+		return seen, nil
 	}
 	reply, ok := replyOf(err)
 	if !ok {

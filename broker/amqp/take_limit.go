@@ -78,13 +78,19 @@ func closePublisher(ctx context.Context, s *session) {
 // default arguments. Such a queue has no delivery limit, because that broker has neither policies nor
 // a default limit.
 func (a *Admin) isPlainEmbedded(ctx context.Context, queue string) bool {
+	return a.Picks() && a.KeepsDeadLetters(ctx, queue)
+}
+
+// KeepsDeadLetters reports whether a queue is a dead-letter queue whose arguments let it be read any number of
+// times. On RabbitMQ, a policy can still lower its delivery limit.
+func (a *Admin) KeepsDeadLetters(ctx context.Context, queue string) bool {
 	work, isDead := strings.CutPrefix(queue, DeadQueue(""))
-	if !isDead || !a.Picks() {
+	if !isDead {
 		return false
 	}
 	for _, q := range []*broker.Queue{deadQueue(work), expiringDeadQueue(work)} {
 		if seen, err := a.LookQueue(ctx, QueueSpec{Name: queue, Durable: true, Args: q.Args}); err == nil && seen.Presence == Same {
-			return true
+			return !seen.LacksLimit
 		}
 	}
 	return false

@@ -61,7 +61,7 @@ func TestMagneQueue(t *testing.T) {
 		arguments = `[{"x-queue-type","classic"}]`
 	}
 	wantLine(t, out, name+"\tfalse\tfalse\t"+arguments+"\tclassic")
-	wantLine(t, out, amqp.DeadQueue(name)+"\ttrue\tfalse\t[{\"x-queue-type\",\"quorum\"}]\tquorum")
+	wantLine(t, out, amqp.DeadQueue(name)+"\ttrue\tfalse\t[{\"x-delivery-limit\",1000000},{\"x-queue-type\",\"quorum\"}]\tquorum")
 	if out, err = n.Ctl(t.Context(), "list_exchanges", "name", "type", "durable", "auto_delete", "arguments"); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ const { randomUUID } = require('node:crypto')
 
 const LEVELS = 7
 const DELIVER = 'magne.v1.deliver'
+const DEAD = `magne.v1.dead.${DELIVER}`
 const UNDELIVERED = 'magne.v1.undelivered'
 
 /**
@@ -65,18 +66,27 @@ function spareQueues({ product }) {
 }
 
 /**
+ * Returns the declaration of the queue for jobs whose own queue is gone. It must exist before `declare`.
+ * Without the limit, RabbitMQ 4 would delete a job that has been read 21 times.
+ * @param {{product?: string}} server
+ * @returns {[string, import('amqplib').Options.AssertQueue]}
+ */
+function undeliveredQueue({ product }) {
+  const limit = product === 'RabbitMQ' ? { 'x-delivery-limit': 1_000_000 } : {}
+  return [DEAD, { arguments: { 'x-queue-type': 'quorum', ...limit } }]
+}
+
+/**
  * Declares the lowest count levels. Returns one promise for each request. A level's exchange follows its
  * queues and all lower levels, so that it accepts no job whose path is incomplete.
  * @param {import('amqplib').Channel} channel
  * @param {number} count
  */
 function declare(channel, count) {
-  const dead = `magne.v1.dead.${DELIVER}`
   /** @type {Promise<unknown>[]} */
   const all = [
-    channel.assertQueue(dead, { arguments: { 'x-queue-type': 'quorum' } }),
     channel.assertExchange(UNDELIVERED, 'fanout'),
-    channel.bindQueue(dead, UNDELIVERED, ''),
+    channel.bindQueue(DEAD, UNDELIVERED, ''),
     channel.assertExchange(DELIVER, 'topic', { arguments: { 'alternate-exchange': UNDELIVERED } }),
   ]
   let following = DELIVER
@@ -115,4 +125,4 @@ function declare(channel, count) {
   return all
 }
 
-module.exports = { declare, dueBinding, exit, levels, priority, route, spareQueues }
+module.exports = { declare, dueBinding, exit, levels, priority, route, spareQueues, undeliveredQueue }

@@ -59,6 +59,11 @@ class Delays {
       // Errors of the spare queues do not matter: the declaration reports its own, and they end with the connection.
       await link.ask(deadline, (channel) => spare.map((name) => channel.assertQueue(name, options))).catch(() => {})
       try {
+        await link
+          .ask(deadline, (channel) => [channel.assertQueue(...delayQueues.undeliveredQueue(link.server))])
+          .catch((e) => {
+            if (!e.message.includes("inequivalent arg 'x-delivery-limit'")) throw e // otherwise it is used as it is
+          })
         await link.ask(deadline, (channel) => delayQueues.declare(channel, levels))
       } finally {
         await link.ask(deadline, (channel) => spare.map((name) => channel.deleteQueue(name))).catch(() => {})

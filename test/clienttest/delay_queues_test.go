@@ -131,3 +131,22 @@ func TestClientsDeclareOnlyTheDelayQueuesThatTheyNeed(t *testing.T) {
 		})
 	}
 }
+
+func TestClientsUseAQueueOfUndeliveredJobsThatHasNoLimit(t *testing.T) {
+	t.Parallel()
+	needModule(t, "pika")
+	env := append(sdks(t), "NODE_PATH="+amqplib(t))
+	node := testenv.SharedNode(t)
+	for language, command := range map[string][]string{"python": {python, "-B", "testdata/queue_limit.py"}, "node": {"node", "testdata/queue_limit.js"}} {
+		t.Run(language, func(t *testing.T) {
+			_, url := node.VirtualHost(t)
+			r := instance.Dial(t, url)
+			r.Declare("work", nil)
+			r.Declare(delayqueue.UndeliveredQueue, map[string]any{"x-queue-type": "quorum"})
+			if got := script(t, env, append(command, url, "work", "0.5")...).([]any); got[0] != "sent" {
+				t.Errorf("got %q, want the job sent", got)
+			}
+			r.Holds("work", 1)
+		})
+	}
+}

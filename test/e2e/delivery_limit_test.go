@@ -342,7 +342,7 @@ func TestReadingWithoutWritePermission(t *testing.T) {
 	}
 	got = instance.Command(t, nil, "dlq", "show", p.queue, "--in-place", "--url", url).Want(t, 0)
 	instance.Contains(t, got.Stdout, "timeout")
-	instance.Contains(t, got.Stderr, "deletes a dead letter")
+	instance.Contains(t, got.Stderr, "deletes or dead-letters a message")
 	wantBodies(t, r, p.dead, dead)
 }
 

@@ -12,6 +12,7 @@ const channel = {
 }
 
 const [longest, delays] = process.argv.slice(2).map((text) => JSON.parse(text))
+channel.assertQueue(...delayQueues.undeliveredQueue({ product: 'RabbitMQ' }))
 delayQueues.declare(channel, delayQueues.levels(longest))
 const routes = delays.map((seconds) => delayQueues.route(seconds, 'a.queue'))
 console.log(JSON.stringify({ topology: lines, routes, exit: delayQueues.exit('a.queue')[2] }))

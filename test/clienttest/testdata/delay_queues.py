@@ -22,6 +22,7 @@ class Channel:
         lines.append(["binding", source, routing_key, destination])
 
 
+Channel().queue_declare(**delay_queues.undelivered_queue({"product": "RabbitMQ"}))
 delay_queues.declare(delay_queues.levels(float(sys.argv[1])), Channel(), print)
 routes = [delay_queues.route(seconds, "a.queue") for seconds in json.loads(sys.argv[2])]
 print(json.dumps({"topology": lines, "routes": routes, "exit": delay_queues.exit("a.queue")["routing_key"]}))

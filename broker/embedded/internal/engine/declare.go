@@ -92,6 +92,9 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrit
 		return nil, nil, errorf(wire.CodePreconditionFailed,
 			"cannot declare queue '%s': queue limit in vhost '/' (%d) is reached", spec.Name, limit)
 	}
+	if x, ok := table.Lookup(d.Name); ok {
+		d = d.ForMagne(x)
+	}
 	policy, err := queueargs.Declare(d)
 	if err != nil {
 		return nil, nil, err

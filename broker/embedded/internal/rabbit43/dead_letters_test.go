@@ -100,9 +100,27 @@ func TestReadingInPlaceWarnsBeforeItDeletesDeadLetters(t *testing.T) {
 	for _, command := range []string{"dlq groups work", "queue peek -n 30 " + deadQueue} {
 		p, _ := startWithDeadLetters(t, 30)
 		r := instance.Command(t, nil, strings.Fields(command+" --in-place --url "+p.dialer().URL)...).Want(t, 0)
-		instance.Contains(t, r.Stderr, "From RabbitMQ 4.3 on, the first read deletes")
+		instance.Contains(t, r.Stderr, "each read counts towards the queue's delivery limit")
 		p.stillHas(nil)
 	}
+}
+
+func TestAQueueWithOurLimitKeepsDeadLettersWithoutCopies(t *testing.T) {
+	p, bodies := startWithDeadLetters(t, 30)
+	p.mu.Lock()
+	p.queues[deadQueue].limit = amqp.DeadLetterLimit
+	p.mu.Unlock()
+	err := messages.Open(t.Context(), messages.Options{Dialer: p.dialer()}, func(c *messages.Client) error {
+		_, err := c.Drop(t.Context(), deadQueue, &dlq.Filter{All: true}, messages.DropOptions{Confirm: func(int, int) error {
+			p.cutConnections()
+			return context.Canceled
+		}})
+		return err
+	})
+	if err == nil {
+		t.Error("got no error")
+	}
+	p.stillHas(bodies)
 }
 
 // The signal arrives while the broker hands out the first dead letter.

@@ -406,6 +406,10 @@ func (ch *channel) settle(m wire.Method) {
 func (ch *channel) declare(m *wire.QueueDeclare) {
 	p := ch.conn.p
 	q := p.queues[m.Queue]
+	limit, ok := wire.Integer(m.Arguments["x-delivery-limit"])
+	if !ok {
+		limit = 20
+	}
 	switch {
 	case p.foreign != "" && strings.HasPrefix(m.Queue, p.foreign):
 		ch.close(wire.CodeAccessRefused, "configure access to queue '"+m.Queue+"' in vhost '/' refused for user 'guest'")
@@ -419,11 +423,10 @@ func (ch *channel) declare(m *wire.QueueDeclare) {
 	case !m.Passive && m.Arguments["x-queue-master-locator"] != nil:
 		ch.conn.fail(wire.CodeInternalError, "Feature `queue_master_locator` is deprecated")
 		return
+	case q != nil && !m.Passive && m.Queue == deadQueue && q.limit != int(limit):
+		ch.close(wire.CodePreconditionFailed, "inequivalent arg 'x-delivery-limit' for queue '"+m.Queue+"' in vhost '/'")
+		return
 	case q == nil:
-		limit, ok := wire.Integer(m.Arguments["x-delivery-limit"])
-		if !ok {
-			limit = 20
-		}
 		q = &queue{name: m.Queue, limit: int(limit)}
 		p.queues[m.Queue] = q
 	}

@@ -25,8 +25,7 @@ func explainScan(err error) error {
 
 // explainRepublish adds advice to the error of a queue that was not safe to read.
 func explainRepublish(err error) error {
-	const inPlace = "if you know that the queue has no delivery limit, --in-place reads it without republishing.\n" +
-		"  On RabbitMQ 4, dead-letter queues have a limit of 20 by default, and from 4.3 on one such read can delete dead letters"
+	const inPlace = "if you know that the queue has no delivery limit, --in-place reads it without republishing; `magne-actors doctor` names low limits"
 	if errors.Is(err, broker.ErrDenied) {
 		return exit.Failed(exit.CodeError, err, "grant that permission or use another user; "+inPlace)
 	}

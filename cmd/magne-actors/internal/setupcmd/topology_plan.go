@@ -16,7 +16,6 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -158,10 +157,7 @@ func (s *comparison) planned(ctx context.Context, withPolicy bool) *planned {
 	}
 	o.Product, o.Version = s.Admin.Product()
 	if withPolicy && o.Product == "RabbitMQ" {
-		o.Policy = planPolicies(ctx, s.Broker)
-		if !dlq.KeepsDeliveryCounts(o.Product, o.Version) {
-			o.Policy.DeadLetters = nil
-		}
+		o.Policy = planPolicies(ctx, s.Broker, p.NeedsDeadLetterPolicy(o.Version))
 	}
 	return o
 }

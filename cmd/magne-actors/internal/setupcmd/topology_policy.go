@@ -13,7 +13,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 )
@@ -21,12 +20,10 @@ import (
 func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "policy",
-		Short: "Print the RabbitMQ policies that protect the queues magne.v1.*",
+		Short: "Print the RabbitMQ policy that protects the queues magne.v1.*",
 		Long: "policy prints the command that sets one policy for the dead-letter queues, the delay queues and the other\n" +
 			"objects named magne.v1.*. It has a high priority, so a policy for all queues no longer applies to them.\n" +
-			"From RabbitMQ 4.3 on, the dead-letter queues need a second policy. Its command is printed as a comment,\n" +
-			"unless the management API reports such a version.\n" +
-			"policy changes nothing. `topology apply` sets the policies if it has the management API.\n\n" +
+			"policy changes nothing. `topology apply` sets the policy if it has the management API.\n\n" +
 			"Exit status: 0 ok, 2 usage or configuration.",
 		Example: "  magne-actors topology policy\n  magne-actors topology policy -o json",
 		Args:    connect.NoFile,
@@ -42,8 +39,8 @@ func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := planPolicies(cmd.Context(), q)
-		return e.Print(p, p.commands(needsDeadLetterPolicy(cmd.Context(), q)))
+		p := planPolicies(cmd.Context(), q, false)
+		return e.Print(p, p.Command+"\n")
 	}
 	return cmd
 }
@@ -51,7 +48,7 @@ func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 // plannedPolicies is the output of `topology policy -o json`, and a part of that of plan and apply.
 type plannedPolicies struct {
 	plannedPolicy
-	DeadLetters *plannedPolicy `json:"dead_letters,omitempty"` // plan and apply have it only from RabbitMQ 4.3 on
+	DeadLetters *plannedPolicy `json:"dead_letters,omitempty"` // only if a dead-letter queue needs it
 }
 
 // plannedPolicy is a policy with its state on the broker.
@@ -65,7 +62,7 @@ type plannedPolicy struct {
 }
 
 // planPolicies compares the policies with those of the broker, if there is a management API.
-func planPolicies(ctx context.Context, q *connect.Broker) *plannedPolicies {
+func planPolicies(ctx context.Context, q *connect.Broker, forDeadLetters bool) *plannedPolicies {
 	missing := plannedPolicy{VHost: q.Vhost(), State: topology.Unknown}
 	var existing []management.Policy
 	if q.ManagementURL() != "" {
@@ -88,28 +85,11 @@ func planPolicies(ctx context.Context, q *connect.Broker) *plannedPolicies {
 		}
 		return p
 	}
-	return &plannedPolicies{plan(topology.Policy(existing)), new(plan(topology.DeadLetterPolicy(existing)))}
-}
-
-// needsDeadLetterPolicy is false if the management API cannot tell the broker's version.
-func needsDeadLetterPolicy(ctx context.Context, q *connect.Broker) bool {
-	if q.ManagementURL() == "" {
-		return false
+	all := &plannedPolicies{plannedPolicy: plan(topology.Policy(existing))}
+	if forDeadLetters {
+		all.DeadLetters = new(plan(topology.DeadLetterPolicy(existing)))
 	}
-	api, _, err := q.API(ctx)
-	if err != nil {
-		return false
-	}
-	overview, err := api.Overview(ctx)
-	return err == nil && dlq.KeepsDeliveryCounts("RabbitMQ", overview.Version)
-}
-
-// commands returns a shell script. It must also run on old brokers, which refuse the second policy.
-func (p *plannedPolicies) commands(needsBoth bool) string {
-	if needsBoth {
-		return p.Command + "\n" + p.DeadLetters.Command + "\n"
-	}
-	return p.Command + "\n# On RabbitMQ 4.3 and later, also set the policy for dead letters:\n# " + p.DeadLetters.Command + "\n"
+	return all
 }
 
 // apply sets the policies that are missing. p may be nil.
@@ -127,7 +107,7 @@ func (p *plannedPolicies) text() string {
 	}
 	const (
 		general     = "keeps other policies from dropping dead letters and delayed jobs"
-		deadLetters = "keeps RabbitMQ 4.3 from dropping dead letters at a delivery limit"
+		deadLetters = "keeps RabbitMQ from deleting a dead letter that has been read 21 times"
 	)
 	return p.plannedPolicy.text(general, "magne.v1.*", "If the virtual host has policies, also set this one") +
 		p.DeadLetters.text(deadLetters, "the dead-letter queues", "Set this policy unless it exists")

@@ -13,10 +13,10 @@ import (
 // rate limit or the reader of its output.
 //
 // From RabbitMQ 4.3 on, a message that has exceeded the delivery limit of its queue keeps its count as a dead letter.
-// The broker then deletes it at its first return, such as when the reader is suspended or loses its connection.
+// A queue with the default limit then deletes it at its first return, such as when the reader loses its connection.
 // Any scan replaces such a message with a copy that has no count, so a quick scan comes first.
 func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
-	if c.opts.InPlace || !dlq.KeepsDeliveryCounts(c.admin.Product()) {
+	if c.opts.InPlace || !dlq.KeepsDeliveryCounts(c.admin.Product()) || c.admin.KeepsDeadLetters(ctx, queue) {
 		return nil
 	}
 	// The other fields of c select messages, and must not see them twice.

@@ -69,6 +69,8 @@ type Change struct {
 	// Ready and Consumers count the waiting messages and the consumers of an existing queue.
 	Ready     *int `json:"ready,omitempty"`
 	Consumers *int `json:"consumers,omitempty"`
+	// LacksLimit is true for a dead-letter queue on RabbitMQ that exists without its delivery limit.
+	LacksLimit bool `json:"lacks_limit,omitempty"`
 }
 
 // Plan lists the wanted objects with their states, which decide what [Apply] does.
@@ -90,6 +92,12 @@ func (p *Plan) Count(s State) int {
 // Blocked reports whether the plan cannot be applied, because the broker would refuse part of it.
 func (p *Plan) Blocked() bool { return p.Count(Differs)+p.Count(Forbidden) > 0 }
 
+// NeedsDeadLetterPolicy reports whether a dead-letter queue has the default delivery limit of RabbitMQ 4, unless
+// a policy lifts it. version is that of RabbitMQ.
+func (p *Plan) NeedsDeadLetterPolicy(version string) bool {
+	return !strings.HasPrefix(version, "3.") && slices.ContainsFunc(p.Changes, func(c Change) bool { return c.LacksLimit })
+}
+
 // Compare compares the wanted objects with the facts about a broker, and returns the plan.
 func Compare(want []Object, f Facts) Plan {
 	listed := map[string]*Object{}
@@ -110,6 +118,7 @@ func Compare(want []Object, f Facts) Plan {
 		default:
 			seen := f.Queues[o.Name]
 			c = existing(o, seen, have)
+			c.LacksLimit = seen.LacksLimit || seen.Presence == amqp.Hidden && have != nil && lacksLimit(&o, have)
 			if seen.Exists {
 				c.Ready = &seen.Ready
 				c.Consumers = &seen.Consumers
@@ -184,6 +193,7 @@ func existing(o Object, seen amqp.Seen, have *Object) Change {
 	case amqp.Same:
 		c.State = Same
 		c.Why = ""
+		c.Differences = nil // the broker accepts the declaration
 	case amqp.Differs:
 		c.State = Differs
 	case amqp.Hidden:
@@ -239,9 +249,18 @@ func differences(want, have *Object) []Difference {
 		if name == "x-queue-type" && kind(want.Args) == kind(have.Args) {
 			continue // the API reports x-queue-type even if the queue was declared without it
 		}
-		note(name, want.Args[name], have.Args[name])
+		if name != deliveryLimit || !lacksLimit(want, have) {
+			note(name, want.Args[name], have.Args[name])
+		}
 	}
 	return all
+}
+
+const deliveryLimit = "x-delivery-limit"
+
+// lacksLimit reports whether have is a dead-letter queue without the wanted delivery limit. It is used as it is.
+func lacksLimit(want, have *Object) bool {
+	return strings.HasPrefix(want.Name, amqp.DeadQueue("")) && want.Args[deliveryLimit] != nil && have.Args[deliveryLimit] == nil
 }
 
 // kind returns the queue type in args, which is "classic" by default.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/admin/management"
 )
@@ -12,8 +13,6 @@ import (
 const (
 	// PolicyName is the name of the policy that [Policy] returns.
 	PolicyName = "magne-actors"
-	// DeadLetterLimit is the delivery limit that [DeadLetterPolicy] sets. No message reaches it.
-	DeadLetterLimit = 1_000_000
 	// OwnPrefix begins the names of the queues and exchanges that the runtime owns.
 	OwnPrefix = "magne.v1."
 
@@ -36,9 +35,10 @@ func Policy(others []management.Policy) management.Policy {
 	return p
 }
 
-// DeadLetterPolicy returns the policy that keeps RabbitMQ 4 from dropping dead letters at a delivery limit. It
-// takes the place of [Policy] for the dead-letter queues. The limit cannot be a part of that policy, which
-// would then no longer apply to classic queues. It keeps the keys that an administrator has added to that policy.
+// DeadLetterPolicy returns the policy that lifts the delivery limit of dead-letter queues that were declared
+// without [amqp.DeadLetterLimit]. It takes the place of [Policy] for the dead-letter queues. The limit cannot be a
+// part of that policy, which would then no longer apply to classic queues. It keeps the keys that an administrator
+// has added to that policy.
 func DeadLetterPolicy(others []management.Policy) management.Policy {
 	p := Policy(others)
 	for _, other := range others {
@@ -51,7 +51,7 @@ func DeadLetterPolicy(others []management.Policy) management.Policy {
 	p.Pattern = `^magne\.v1\.dead\.`
 	p.ApplyTo = "quorum_queues"
 	p.Priority++
-	p.Definition["delivery-limit"] = DeadLetterLimit
+	p.Definition["delivery-limit"] = amqp.DeadLetterLimit
 	return p
 }
 

@@ -64,12 +64,20 @@ def spare_queues(server: Dict[str, Any]) -> List[str]:
     return [f"magne.v1.room.{uuid.uuid4().hex}" for _ in range(8)] if server.get("product") == "RabbitMQ" else []
 
 
+def undelivered_queue(server: Dict[str, Any]) -> Dict[str, Any]:
+    """Return the declaration of the queue for jobs whose own queue is gone. It must exist before `declare`.
+
+    Without the limit, RabbitMQ 4 would delete a job that has been read 21 times.
+    """
+    limit = {"x-delivery-limit": 1_000_000} if server.get("product") == "RabbitMQ" else {}
+    return {"queue": _DEAD, "durable": True, "arguments": {"x-queue-type": "quorum", **limit}}
+
+
 def declare(count: int, channel: Any, then: Callable[[Any], None]) -> None:
     """Declare the lowest count levels without waiting. `then` is called after the last declaration.
 
     A level's exchange follows its queues and all lower levels, so that it accepts no job whose path is incomplete.
     """
-    channel.queue_declare(_DEAD, durable=True, arguments={"x-queue-type": "quorum"})
     channel.exchange_declare(_UNDELIVERED, "fanout", durable=True)
     channel.queue_bind(_DEAD, _UNDELIVERED, "")
     channel.exchange_declare(_DELIVER, "topic", durable=True, arguments={"alternate-exchange": _UNDELIVERED})
