@@ -1,7 +1,6 @@
 package amqp
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -99,10 +98,11 @@ func (a *applier) tolerate(r role, err error, exists func(*amqp091.Channel) erro
 // tolerateBinding is like tolerate. If this user may declare the delay exchanges, nothing suggests that
 // somebody else has bound them, and RabbitMQ would drop each retry silently.
 func (a *applier) tolerateBinding(b *broker.Binding, err error) error {
-	if isCeleryDelay(cmp.Or(b.ToExchange, b.Queue)) && !a.delaysAreForeign {
-		return err
+	r := a.roles.ofBinding(b)
+	if err != nil && r == roleDelay && !a.delaysAreForeign {
+		return fmt.Errorf("amqp: Celery's retries would be lost without this binding: %w", err)
 	}
-	return a.tolerate(a.roles.ofBinding(b), err, nil)
+	return a.tolerate(r, err, nil)
 }
 
 // warnOnce logs only the session's first refusal for a role, because a missing permission causes up to a hundred.

@@ -7,11 +7,14 @@ import (
 )
 
 func TestARefusedDelayBindingIsToleratedOnlyIfTheDelaysAreForeign(t *testing.T) {
-	binding := &broker.Binding{Exchange: "celery_delayed_1", ToExchange: "celery_delayed_0"}
-	for _, foreign := range []bool{false, true} {
-		a := &applier{s: &session{d: Dialer{}.withDefaults()}, roles: celeryRoles{queues: []string{"celery"}}, delaysAreForeign: foreign}
-		if err := a.tolerateBinding(binding, broker.ErrForbidden); (err == nil) != foreign {
-			t.Errorf("got %v, want it tolerated: %v", err, foreign)
+	roles := celeryRoles{queues: []string{"celery"}, exchanges: []string{"tasks"}}
+	for _, to := range []string{"celery_delayed_0", "tasks"} {
+		binding := &broker.Binding{Exchange: "celery_delayed_1", ToExchange: to}
+		for _, foreign := range []bool{false, true} {
+			a := &applier{s: &session{d: Dialer{}.withDefaults()}, roles: roles, delaysAreForeign: foreign}
+			if err := a.tolerateBinding(binding, broker.ErrForbidden); (err == nil) != foreign {
+				t.Errorf("to %s: got %v, want it tolerated: %v", to, err, foreign)
+			}
 		}
 	}
 }

@@ -166,6 +166,18 @@ func TestCeleryRunsNoJobIfItMayCreateItsDelayExchangesButNotBindThem(t *testing.
 	})
 }
 
+func TestCeleryRunsNoJobIfItMayNotBindItsOwnExchangeToTheDelays(t *testing.T) {
+	t.Parallel()
+	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {
+		script := `rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<%q>>, <<".*">>, <<"^(?!tasks$)">>, <<".*">>, <<"test">>)`
+		if _, err := testenv.SharedNode(t).Eval(t.Context(), fmt.Sprintf(script, s.vhost)); err != nil {
+			t.Fatal(err)
+		}
+		s.Env = append(s.Env, "EXCHANGE=tasks")
+		s.runsNoJob(t, "retries would be lost|permissions for celery_delayed_").Says("exchange 'tasks'")
+	})
+}
+
 func TestCeleryAsksForAHigherQueueLimit(t *testing.T) {
 	t.Parallel()
 	byInstanceAndByWorker(t, func(t *testing.T, s firstStart) {

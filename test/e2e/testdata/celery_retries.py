@@ -10,10 +10,15 @@ from typing import Any
 from celery import Celery
 from kombu import Exchange, Queue
 
+
+def exchange_of(queue: str) -> Exchange:
+    return Exchange(os.environ.get("EXCHANGE", queue), type=os.environ.get("KIND", "topic"))
+
+
 app = Celery("celery_retries", broker=os.environ["AMQP_URL"])
 app.conf.task_default_queue = "first"
 app.conf.task_queues = [
-    Queue(name, Exchange(name, type=os.environ.get("KIND", "topic")), name, queue_arguments={"x-queue-type": "quorum"})
+    Queue(name, exchange_of(name), name, queue_arguments={"x-queue-type": "quorum"})
     for name in ("first", "second")
 ]
 app.conf.broker_native_delayed_delivery_queue_type = "classic"  # they are created much faster

@@ -98,6 +98,8 @@ def _send(connection: Any, topology: Topology) -> None:
     channel = connection.channel()
     refusals: Dict[bool, Exception] = {}  # the first one for the delay exchanges, and the first one for anything else
     are_foreign = False  # whether this user may not declare the delay exchanges
+    # The exchanges of the queues that this instance consumes.
+    consumed = {b["Exchange"] for b in topology["Bindings"] if b.get("Queue") in declarations.requested()}
     for method, arguments in declarations.calls(topology):
         name = arguments.get("queue") or arguments.get("destination") or arguments["exchange"]
         is_delay = name.startswith(_PREFIX)
@@ -112,7 +114,8 @@ def _send(connection: Any, topology: Topology) -> None:
                 ) from None
         except AccessRefused as e:
             are_foreign = are_foreign or (is_delay and method == "exchange_declare")
-            if is_delay and method.endswith("_bind") and not are_foreign:
+            is_needed = is_delay or (name in consumed and arguments.get("source", "").startswith(_PREFIX))
+            if is_needed and method.endswith("_bind") and not are_foreign:
                 raise  # this user has declared them, so nothing suggests that somebody else has bound them
             refusals.setdefault(is_delay, e)
         except NotFound as e:
