@@ -46,6 +46,9 @@ func (l *sessionLog) prepare(ctx context.Context, conn *sql.Conn) error {
 	return cmp.Or(err, unlocked)
 }
 
+// mayHaveGap reports whether the log is waiting to be written again.
+func (l *sessionLog) mayHaveGap() bool { return l.path != "" && !l.complete }
+
 // note takes the error of a write. It returns that, or the error of an earlier write that the commit depends on.
 func (l *sessionLog) note(err error, durable bool) error {
 	if err == nil && durable {
