@@ -219,13 +219,14 @@ func (b *Broker) connections() []*conn {
 // Close shuts the broker down. It stops all deliveries, closes all connections with 320
 // CONNECTION_FORCED, waits briefly for the clients to reply, and writes pending data to disk. Unacked
 // deliveries return to their queues. Messages that are only in memory are discarded, with a warning.
-// Further calls do nothing.
-func (b *Broker) Close() error {
+// Further calls only wait for the first.
+func (b *Broker) Close() (err error) {
+	b.closing.Do(func() { err = b.close() })
+	return err
+}
+
+func (b *Broker) close() error {
 	b.mu.Lock()
-	if b.closed {
-		b.mu.Unlock()
-		return nil
-	}
 	b.closed = true
 	stopDeliveries(maps.Keys(b.conns)) // before cancel, which makes Serve close its connections
 	b.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -20,14 +21,19 @@ const (
 
 func urlOfEmbedded(a *instance.App) string { return "amqp://guest:guest@" + a.Listen + "/" }
 
-// expectExitAtAFailedWrite makes every write to a file fail, and publishes a job to the queue "kept".
-func expectExitAtAFailedWrite(t *testing.T, p *instance.Process, url string) {
+// failWrites makes every write to a file fail, and publishes a job to the queue "kept".
+func failWrites(t *testing.T, p *instance.Process, url string) {
 	t.Helper()
 	limit := instance.Prepare(t.TempDir(), "prlimit", "--fsize=0", "--pid", strconv.Itoa(p.Cmd.Process.Pid))
 	if out, err := limit.CombinedOutput(); err != nil {
 		t.Fatalf("prlimit: %v: %s", err, out)
 	}
 	instance.Spawn(t, t.TempDir(), nil, nil, "publish", "--url", url, "--queue", "kept", "hello")
+}
+
+func expectExitAtAFailedWrite(t *testing.T, p *instance.Process, url string) {
+	t.Helper()
+	failWrites(t, p, url)
 	if code := p.Wait(); code != 70 {
 		t.Errorf("got exit status %d, want 70", code)
 	}
@@ -49,6 +55,40 @@ func TestAFailedWriteEndsTheInstance(t *testing.T) {
 			instance.Contains(t, a.Look(0, "queue", "purge", "--yes", "kept"), "7 messages gone")
 		})
 	}
+}
+
+func TestAJobWhoseChildCannotBeStoredDoesNotDelayTheExit(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	const program = `
+import os, time
+from magne_worker import Worker, current
+worker = Worker()
+
+@worker.task
+def parent():
+    print("began")
+    while not os.path.exists("go"):
+        time.sleep(0.02)
+    current().send("parent")
+    print("ended")
+
+worker.run()
+`
+	p := newProject(t, sourceProgram{file: "tasks.py", text: program}, "MAGNE_SHUTDOWN=1h")
+	p.run("tasks.py")
+	p.command(0, "queue", "declare", "kept")
+	p.command(0, "publish", "parent")
+	p.Says("began")
+	failWrites(t, p.Process, "amqp://guest:guest@"+p.Listen+"/")
+	p.Says("only a restart recovers the embedded broker")
+	if err := os.WriteFile(filepath.Join(p.Dir, "go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code := p.Wait(); code != 70 {
+		t.Errorf("got exit status %d, want 70", code)
+	}
+	p.Says("ended")
 }
 
 func TestAFailedWriteEndsTheStandaloneBroker(t *testing.T) {
