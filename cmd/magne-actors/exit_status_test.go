@@ -124,9 +124,7 @@ func (s *scene) try(c change, f fault, line string) {
 	end()
 	output := outputOf(p)
 	s.Logf("exit status %d:\n%s", code, output)
-	// The broker disconnects a frozen instance. Without an instance, commands that delete messages only warn, as the manual says.
-	onlyWarns := strings.Contains(output, "no instance with the job store is running")
-	if code == 0 && !onlyWarns {
+	if code == 0 {
 		s.await("all of the request is done, as status 0 says", c.done)
 		return
 	}

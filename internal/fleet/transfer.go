@@ -2,6 +2,8 @@ package fleet
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -12,8 +14,36 @@ import (
 // the number of starts that it did not know yet.
 const OpAddUsed = "add_used"
 
-// UsedQuotas returns the value of Command.Used for the messages in the LeaderQueue of a fleet that has stopped.
-func UsedQuotas(stored []*broker.Delivery, now time.Time) ([]throttle.Grant, error) {
+// Stopped is the last state of a fleet that has stopped.
+type Stopped struct{ state *state }
+
+// UsedQuotas returns the value of Command.Used.
+func (s Stopped) UsedQuotas(now time.Time) []throttle.Grant {
+	return s.state.Parts.UsedQuotas(s.state.limits(), now)
+}
+
+// PausedSchedules returns the schedules whose pause has not ended.
+func (s Stopped) PausedSchedules(now time.Time) (all []ScheduleStatus) {
+	for _, key := range slices.Sorted(maps.Keys(s.state.Progress)) {
+		if p := s.state.Progress[key].Pause; p != nil && (p.Until.IsZero() || p.Until.After(now)) {
+			all = append(all, s.state.scheduleStatus(key, now))
+		}
+	}
+	return all
+}
+
+// SameSchedule returns the schedule of a list that another fleet has as old, or nil. Its queue may have changed.
+func SameSchedule(all []ScheduleStatus, old *ScheduleStatus) *ScheduleStatus {
+	for _, name := range []string{old.QualifiedName(), nameOf(old.Name)} {
+		if found := SchedulesNamed(all, name); len(found) == 1 {
+			return &found[0]
+		}
+	}
+	return nil
+}
+
+// ReadStopped reads the messages in the LeaderQueue of a fleet that has stopped.
+func ReadStopped(stored []*broker.Delivery) (Stopped, error) {
 	newest := emptyState()
 	var updates []*update
 	for _, d := range stored {
@@ -21,7 +51,7 @@ func UsedQuotas(stored []*broker.Delivery, now time.Time) ([]throttle.Grant, err
 		case kindState:
 			s, err := readState(d.Body)
 			if err != nil {
-				return nil, fmt.Errorf("read the state of the fleet: %w", err)
+				return Stopped{}, fmt.Errorf("read the state of the fleet: %w", err)
 			}
 			if s.after(newest.version) {
 				newest = s
@@ -29,11 +59,10 @@ func UsedQuotas(stored []*broker.Delivery, now time.Time) ([]throttle.Grant, err
 		case kindUpdate:
 			u, err := readUpdate(d.Body)
 			if err != nil {
-				return nil, fmt.Errorf("read an update of the fleet's state: %w", err)
+				return Stopped{}, fmt.Errorf("read an update of the fleet's state: %w", err)
 			}
 			updates = append(updates, u)
 		}
 	}
-	s := newest.replay(updates)
-	return s.Parts.UsedQuotas(s.limits(), now), nil
+	return Stopped{newest.replay(updates)}, nil
 }

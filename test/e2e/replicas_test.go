@@ -340,8 +340,8 @@ func TestReplicasReload(t *testing.T) {
 	}
 	a.Rewrite("high: 20", "high: 30")
 	a.Rewrite("processes: 2", "processes: 3")
-	for _, command := range [][]string{{"diff", "-c", a.Config}, {"reload"}} {
-		if got := fmt.Sprint(a.Changes(command...)); got != "map[:manual p:limit]" {
+	for code, command := range [][]string{{"diff", "-c", a.Config}, {"reload"}} {
+		if got := fmt.Sprint(a.ChangesWith(code, command...)); got != "map[:manual p:limit]" {
 			t.Errorf("%v: got %s", command, got)
 		}
 	}

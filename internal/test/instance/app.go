@@ -296,8 +296,14 @@ type Change struct{ Pool, Action, Text string }
 // Changes runs diff or reload and returns the action for each pool, keyed by pool name.
 func (a *App) Changes(args ...string) map[string]string {
 	a.T.Helper()
+	return a.ChangesWith(0, args...)
+}
+
+// ChangesWith is like Changes, for a command that exits with that code.
+func (a *App) ChangesWith(code int, args ...string) map[string]string {
+	a.T.Helper()
 	var list []Change
-	if err := json.Unmarshal([]byte(a.Look(0, append(args, "-o", "json")...)), &list); err != nil {
+	if err := json.Unmarshal([]byte(a.Look(code, append(args, "-o", "json")...)), &list); err != nil {
 		a.T.Fatal(err)
 	}
 	actions := map[string]string{}

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -36,7 +38,8 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			"reload waits until the pools that it has added or restarted run, for as long as their start_timeout\n" +
 			"allows. It fails if one of them has no worker or cannot consume its queue, and so does each further\n" +
 			"reload until that pool runs.\n\n" +
-			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",
+			"Exit status: 0 all changes are applied, 1 some failed or need a restart, 2 the file has errors, 3 no instance\n" +
+			"answers, 75 a task has run the command, and the reload continues.",
 		Example: "  magne-actors diff -c magne.yaml && magne-actors reload",
 		Args:    term.NoArgs,
 	}
@@ -49,7 +52,8 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		defer cancel()
 		r, err := l.client.Do(asked, control.Command{Verb: "reload", Wait: true})
 		if asked.Err() != nil && ctx.Err() == nil {
-			return l.Print([]control.Change{}, "the reload continues in the background, because it may wait for this task to finish; `magne-actors logs` shows what it changes\n")
+			return exit.Failed(exit.CodeTemporary, errors.New("the reload continues in the background, because it may wait for this task to finish"),
+				"`magne-actors logs` shows what it changes")
 		}
 		list := r.Changes
 		if err != nil && len(list) == 0 {
@@ -64,6 +68,9 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		}
 		if err != nil {
 			return exit.Failed(exit.CodeError, err, "the listed changes were applied; `magne-actors logs` says more")
+		}
+		if slices.ContainsFunc(list, func(c control.Change) bool { return c.Action == config.ActionManual }) {
+			return exit.Failed(exit.CodeError, errors.New("the changes that are listed as manual were not applied"), "restart the instance to apply them")
 		}
 		return nil
 	})

@@ -33,11 +33,11 @@ import (
 func NewMigrateCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "migrate DIR", Short: "Move the jobs of an old data directory to this instance", Args: term.Exactly("a data directory"),
-		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records and the used quotas to the broker and the\n" +
-			"job store that the instance uses now, such as RabbitMQ and PostgreSQL. Stop the old instance and start\n" +
-			"the new one first. A job leaves DIR only when it is safe in its new place, so you can repeat the command\n" +
-			"after a failure. See docs/deploy.md.\n\n" +
-			"Exit status: 0 no job is left, 1 some are, 2 DIR has no data that is unused, 3 a server does not answer.",
+		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records, the used quotas and the pauses of schedules\n" +
+			"to the broker and the job store that the instance uses now, such as RabbitMQ and PostgreSQL. Stop the old\n" +
+			"instance and start the new one first. A job leaves DIR only when it is safe in its new place, so you can\n" +
+			"repeat the command after a failure. See docs/deploy.md.\n\n" +
+			"Exit status: 0 all is moved, 1 a job or a pause is left, 2 DIR has no data that is unused, 3 a server does not answer.",
 		Example: "  magne-actors migrate magne-data\n  magne-actors migrate /srv/shop/releases/17/magne-data",
 	}
 	flags := &connect.BrokerFlags{AskWithoutFile: true}
@@ -66,6 +66,8 @@ type migration struct {
 	to   *connect.Broker
 	dir  string
 	from localdata.Source
+
+	notPaused error // why the pauses of schedules were not moved
 }
 
 func (m *migration) findSource(oldStore string) error {
@@ -106,6 +108,10 @@ func (m *migration) run(ctx context.Context) error {
 			parts = append(parts, display.Printable(queue)+": "+jobs)
 		}
 	}
+	if len(parts) == 0 && m.notPaused != nil {
+		return exit.Failed(exit.CodeError, fmt.Errorf("all jobs were moved, but not the pauses of all schedules: %w", m.notPaused),
+			"run the command again when the workers with these schedules have started; if they are gone, nothing is left to do")
+	}
 	if len(parts) == 0 {
 		return nil
 	}
@@ -127,14 +133,30 @@ func (m *migration) move(ctx context.Context) (err error) {
 	dialer := amqp.Dialer{URL: "amqp://guest:guest@localhost/", NetDial: func(ctx context.Context, _, _ string) (net.Conn, error) { return old.Dial(ctx) }}
 	return messages.Open(ctx, messages.Options{Dialer: dialer, InPlace: true}, func(from *messages.Client) error {
 		to := clientOn(ctx, m.to)
-		if err := to.TransferQuotas(ctx, from); err != nil { // the jobs matter more, and the new instance may have no limits
-			fmt.Fprintf(m.to.Env.Stderr, "The used quotas were not moved, so they may count from zero: %v. If that matters, run the command again while an instance with the limits runs.\n", err)
-		}
+		m.moveFleetState(ctx, from, to)
 		if err := m.moveRecords(ctx); err != nil {
 			return err
 		}
 		return m.moveMessages(ctx, old, from, to)
 	})
+}
+
+// moveFleetState moves the used quotas and the pauses of schedules. A failure does not hold up the jobs, which matter
+// more, and the new instance may have no limits and no schedules.
+func (m *migration) moveFleetState(ctx context.Context, from, to *messages.Client) {
+	stopped, err := from.StoppedFleet(ctx)
+	if err != nil {
+		m.notPaused = err
+		return
+	}
+	if err := to.TransferQuotas(ctx, stopped); err != nil {
+		fmt.Fprintf(m.to.Env.Stderr, "The used quotas were not moved, so they may count from zero: %v. If that matters, run the command again while an instance with the limits runs.\n", err)
+	}
+	missing, err := to.TransferPauses(ctx, stopped)
+	m.notPaused = err
+	if err == nil && len(missing) > 0 {
+		m.notPaused = fmt.Errorf("the new instance has no schedule %s", display.Printable(strings.Join(missing, ", ")))
+	}
 }
 
 // moveMessages moves the jobs of the broker old, of which from is a client.

@@ -90,7 +90,7 @@ func TestRequestsToTheFleetWaitOnlyForAConnectedMember(t *testing.T) {
 			inScene(t, func(s *scene) {
 				c.member.join(s)
 				defer s.took(time.Now(), c.wait)
-				if err := s.sendToLeader(s.Context(), fleet.Command{Op: fleet.OpAddUsed}); (err == nil) != c.succeeds {
+				if _, err := s.askLeader(s.Context(), fleet.Command{Op: fleet.OpAddUsed}); (err == nil) != c.succeeds {
 					s.Errorf("got %v, want success: %v", err, c.succeeds)
 				}
 			})

@@ -200,9 +200,14 @@ func TestMessagesAndRecordsEndTogether(t *testing.T) {
 		run("stopped", func(s *scene) {
 			s.check(s.session.Declare(s.Context(), broker.Queue{Name: store.Queue, Durable: true}))
 			defer s.took(time.Now(), 0)
-			s.expect(command, 1, exit.CodeOK)
-			s.opts.KeepsRecords = map[string]bool{"work": true}
+			s.expect(command, 1, exit.CodeError)
+			s.opts.WithoutStore = true
 			s.expect(command, 0, exit.CodeOK)
+			if name == "purge" {
+				s.opts.WithoutStore = false
+				s.opts.KeepsRecords = map[string]bool{"work": false}
+				s.expect(command, 0, exit.CodeOK)
+			}
 		})
 	}
 }
