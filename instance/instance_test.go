@@ -2,17 +2,18 @@ package instance_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 var report = magne.Func[string, string]{Name: "report"}
@@ -111,18 +112,34 @@ func TestStartRefusesWhatWouldNotWork(t *testing.T) {
 	}
 }
 
-func TestADeletedStoreIsAWarning(t *testing.T) {
+func TestADeletedStoreIsRefusedUntilItsIDIsDeleted(t *testing.T) {
 	isolate(t)
-	for _, deleted := range []bool{false, false, true} {
-		if deleted {
-			check(t, os.Remove("magne-data/jobs.db"))
+	for _, c := range []struct{ deleted, want string }{{"", "<nil>"}, {"", "<nil>"}, {"jobs.db", "cancelled jobs would run"}, {"store-id", "<nil>"}} {
+		if c.deleted != "" {
+			check(t, os.Remove("magne-data/"+c.deleted))
 		}
 		m, err := instance.Start(t.Context(), magne.Options{}, report.Do(write))
-		check(t, err)
-		testenv.Eventually(t, fmt.Sprint("store_lost is ", deleted), func() (bool, any) {
-			got := fmt.Sprint(supervisor.Warnings(m.System().Tree()))
-			return strings.Contains(got, "store_lost") == deleted, got
-		})
-		check(t, m.Stop(t.Context()))
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Fatalf("without %q: got %v, want %s", c.deleted, err, c.want)
+		}
+		if err == nil {
+			check(t, m.Stop(t.Context()))
+		}
 	}
+}
+
+func TestDataInAReleaseIsRefused(t *testing.T) {
+	isolate(t)
+	check(t, errors.Join(os.MkdirAll("releases/1", 0o700), os.Symlink("releases/1", "current")))
+	state := t.TempDir()
+	link, err := filepath.Abs("current")
+	check(t, err)
+	t.Chdir(link)
+	if _, err := instance.Start(t.Context(), magne.Options{}, report.Do(write)); !strings.Contains(fmt.Sprint(err), "set MAGNE_STATE_DIR") {
+		t.Fatalf("got %v, want an error that names the variable", err)
+	}
+	check(t, os.Symlink(state, "magne-data"))
+	m, err := instance.Start(t.Context(), magne.Options{}, report.Do(write))
+	check(t, err)
+	check(t, m.Stop(t.Context()))
 }

@@ -12,19 +12,29 @@ const Variable = "MAGNE_LINKED_DIR"
 // releaseLink is what deployment tools call the link to the newest release.
 const releaseLink = "current"
 
-// Pin sets Variable, and makes filepath.Abs return paths without the link. Call it once, at the start.
-func Pin() {
+// Linked returns the path of the working directory with its links, or "" if it has none.
+func Linked() string {
 	named, err := os.Getwd()
 	if err != nil {
-		return
+		return ""
 	}
 	resolved := Resolve(named)
 	if named != filepath.Clean(os.Getenv("PWD")) { // systemd and supervisord do not say which path they have used
 		named = throughReleaseLink(resolved)
 	}
 	if named == resolved {
+		return ""
+	}
+	return named
+}
+
+// Pin sets Variable, and makes filepath.Abs return paths without the link. Call it once, at the start.
+func Pin() {
+	named := Linked()
+	if named == "" {
 		return
 	}
+	resolved := Resolve(named)
 	// Setenv fails only for a NUL byte.
 	_ = os.Setenv(Variable, named)
 	_ = os.Setenv("PWD", resolved)

@@ -30,6 +30,13 @@ func newDeployment(t *testing.T, env ...string) *deployment {
 	return d
 }
 
+// withoutLink makes the commands run in the first release, where they may keep their data.
+func (d *deployment) withoutLink() *deployment {
+	d.Dir = filepath.Join(d.root, "releases/1")
+	d.env = append(d.env, "PWD="+d.Dir)
+	return d
+}
+
 // pathWithPika returns a PATH whose python3 can send jobs.
 func pathWithPika(t *testing.T) string {
 	needPika(t)
@@ -155,7 +162,7 @@ func TestThreeDeploymentsFailNoRequestAndRepeatNoJob(t *testing.T) {
 }
 
 func TestAJobWaitsForItsTaskOnlyForALimitedTime(t *testing.T) {
-	d := newDeployment(t, "MAGNE_POOLS_WORK_UNKNOWN_TASK_WAIT=1s")
+	d := newDeployment(t, "MAGNE_POOLS_WORK_UNKNOWN_TASK_WAIT=1s").withoutLink()
 	d.run("tasks:worker")
 	d.command(0, "publish", "recrod")
 	d.Says(`the nearest is \"record\"`)
@@ -174,6 +181,8 @@ func (d *deployment) leaveJobs() (delayed string) {
 	d.shows("waiting", "job", "status", "second")
 	d.command(4, "publish", "--wait", "--id", "dead", "fragile")
 	d.command(0, "publish", "--in", "30d", "--id", "reminder", "record", "reminder")
+	d.shows("yearly", "schedule", "list")
+	d.command(0, "schedule", "pause", "yearly", "--reason", "stock-taking")
 	d.command(0, "pause", "work")
 	d.command(0, "publish", "record", "queued")
 	d.command(0, "publish", "--id", "cancelled", "record", "cancelled")
@@ -199,10 +208,13 @@ func (d *deployment) migrate(due string) {
 	d.env = append(d.env, "REPAIRED=1", "LIMIT=100/s")
 	d.run("tasks:worker")
 	dir := regexp.MustCompile("magne-actors migrate ([^`]+)").FindStringSubmatch(d.shows(leftJobs, "status"))[1]
+	d.shows("yearly", "schedule", "list")
 	d.command(0, "job", "signal", "early", "approved", `"before"`)
 	d.command(0, "job", "cancel", "unwanted")
 	instance.Contains(d.t, d.command(0, "migrate", dir), "moved 2 queued jobs, 1 delayed job, 2 suspended jobs, 1 job waiting for a limit, 1 dead letter")
 	instance.Contains(d.t, d.command(0, "migrate", dir), "moved no jobs and 0 records")
+	instance.Contains(d.t, d.command(0, "schedule", "list"), "paused", "stock-taking")
+	d.command(0, "schedule", "resume", "yearly")
 
 	if got := d.dueTime(); got != due {
 		d.t.Errorf("got %s, want %s", got, due)
@@ -233,15 +245,16 @@ func TestAProjectMovesToRabbitMQAndPostgreSQLWithAllItsJobs(t *testing.T) {
 func TestJobsInAnOldReleaseAreReportedAndMoved(t *testing.T) {
 	d := newDeployment(t)
 	d.env = append(d.env, "PWD="+d.Dir)
-	d.run("tasks:worker")
-	d.Says("stay behind when")
-	d.release("2")
-	d.command(0, "publish", "--queue", "work", "--in", "1h", "--id", "x", "record", "x") // the link does not disturb the broker
-	d.command(0, "delayed", "cancel", "x")
-	d.remove("current")
-	d.check(os.Symlink("releases/1", d.Dir))
+	instance.Contains(t, d.command(2, "run", "tasks:worker"), "stay behind when", "set MAGNE_STATE_DIR")
+	if _, err := os.Stat(filepath.Join(d.Dir, "magne-data")); err == nil {
+		t.Error("the refused start has created magne-data")
+	}
+	link := d.Dir
+	d.withoutLink().run("tasks:worker")
 	due := d.leaveJobs()
-	d.release("3")
+	d.Dir = link
+	d.env = append(d.env, "PWD="+link, "MAGNE_STATE_DIR="+filepath.Join(d.root, "state"))
+	d.release("2")
 	d.migrate(due)
 }
 
@@ -268,7 +281,7 @@ func TestJobsOfARenamedQueueAreReported(t *testing.T) {
 }
 
 func TestANewStoreBesideTheOldQueuesWaitsForTheRecords(t *testing.T) {
-	d := newDeployment(t)
+	d := newDeployment(t).withoutLink()
 	d.run("tasks:worker")
 	d.command(0, "publish", "--id", "order", "order", "once")
 	d.shows("approved", "job", "status", "order")
@@ -288,7 +301,7 @@ func TestANewStoreBesideTheOldQueuesWaitsForTheRecords(t *testing.T) {
 }
 
 func TestMigrateKeepsAUsedQuota(t *testing.T) {
-	d := newDeployment(t, "LIMIT=2/d")
+	d := newDeployment(t, "LIMIT=2/d").withoutLink()
 	_, broker := testenv.SharedNode(t).VirtualHost(t)
 	d.run("tasks:worker")
 	d.command(0, "publish", "--wait", "limited", "first")

@@ -61,9 +61,11 @@ func TestDeletedFile(t *testing.T) {
 	a.Stop()
 	removeFiles(t, files...)
 	a.Again(t, defaultSetup())
-	awaitWarning(a, "store_lost")
+	want(t, "exit status without the store", a.Wait(), 2)
+	a.Says("cancelled jobs would run")
 	removeFiles(t, filepath.Join(a.Data(), "store-id"))
-	a.Until("the warning has ended", func(root *supervisor.Node, _ int) bool { return len(supervisor.Warnings(root)) == 0 })
+	a.Again(t, defaultSetup())
+	a.Healthy()
 }
 
 func TestNoDurableWriteSucceedsInAMovedFile(t *testing.T) {

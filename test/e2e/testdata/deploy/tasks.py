@@ -65,6 +65,8 @@ def fragile():
     return "repaired"
 
 
+worker.schedule(record, name="yearly", cron="0 0 29 2 *", args=["yearly"])
+
 if RELEASE != "1":
     worker.add(lambda: "deployed", "new")
 
