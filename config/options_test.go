@@ -119,7 +119,11 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 		Schedules: []task.Schedule{{
 			Name: "nightly", Task: "send.Mail", Queue: "mail", Cron: "30 2 * * *", Timezone: "Europe/Berlin", Jitter: 30 * time.Second, SkipMissed: true,
 			Args: []byte(`["daily",12345678901234567890,"2027-01-01",null]`), Kwargs: []byte(`{"To":{"all":true}}`),
-		}, {Name: "sweep", Task: "sweep", Queue: "elsewhere", Every: 15 * time.Minute, Expires: 10 * time.Minute, Priority: 3, Headers: map[string]string{"shard": "7", "tenant": "acme"}, Disabled: true}},
+			Overrides: []string{"cron", "timezone", "task", "args", "kwargs", "missed", "jitter"},
+		}, {
+			Name: "sweep", Task: "sweep", Queue: "elsewhere", Every: 15 * time.Minute, Expires: 10 * time.Minute, Priority: 3, Headers: map[string]string{"shard": "7", "tenant": "acme"}, Disabled: true,
+			Overrides: []string{"every", "queue", "expires", "priority", "headers", "enabled"},
+		}},
 		PoolsSupervisor: supervise(supervisor.Spec{Strategy: supervisor.OneForAll, Intensity: 2, Period: 20 * time.Second}),
 	}
 	ignore := cmp.Options{cmpopts.IgnoreFields(actors.Options{}, "Dialer", "Logger"), cmpopts.IgnoreFields(actors.Pool{}, "Mux"), cmpopts.IgnoreFields(process.Options{}, "Logger")}

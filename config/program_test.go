@@ -123,9 +123,9 @@ func TestAVariableForAnotherPoolIsOnlyAWarning(t *testing.T) {
 	}
 }
 
-func TestADisabledScheduleNeedsNoTimeAndNoQueue(t *testing.T) {
+func TestAnEntryThatOverridesAScheduleNeedsNoTimeAndNoQueue(t *testing.T) {
 	const pools = "{program: \"a:w\"}\n  slow: {program: \"a:w\"}\nschedules:\n  sweep: "
-	for entry, valid := range map[string]bool{"{enabled: false}": true, "{enabled: false, every: 1h}": true, "{enabled: true, every: 1h}": false, "{queue: fast}": false} {
+	for entry, valid := range map[string]bool{"{enabled: false}": true, "{enabled: false, every: 1h}": true, "{enabled: true, every: 1h}": false, "{queue: fast}": true, "{timezone: Nowhere}": false} {
 		if _, err := parsePool("magne.yaml", pools+entry); (err == nil) != valid {
 			t.Errorf("%s: got %v, want valid = %t", entry, err, valid)
 		}

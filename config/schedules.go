@@ -59,8 +59,9 @@ func fleetKeys() []key {
 			doc: "Periodic jobs (cron). Only one of all instances sends each job. See docs/schedules.md.",
 		},
 		{
-			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"}, eitherUnless: "enabled",
-			doc: "A name identifies one schedule across the whole virtual host.",
+			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule,
+			doc: "A name identifies one schedule across the whole virtual host. An entry needs cron or every, unless the workers' code has a schedule " +
+				"of that name. It then overrides only the keys that it sets.",
 		},
 		{
 			path: each + ".cron", kind: text, shown: `"30 2 * * *"`, aliases: []string{"schedule", "crontab", "at"},
@@ -100,8 +101,7 @@ func scheduleOptionKeys(each string) []key {
 		},
 		{
 			path: each + ".enabled", kind: boolean, rule: "true", shown: "true",
-			doc: "If false, the schedule sends nothing. When it is enabled again, it resumes at its next scheduled time. " +
-				"This key alone disables the schedule of the same name in the workers' code.",
+			doc: "If false, the schedule sends nothing. When it is enabled again, it resumes at its next scheduled time.",
 		},
 	}
 }
@@ -123,9 +123,23 @@ func (f *File) fleetOptions() actors.FleetOptions {
 // TaskSchedules returns the schedules in the form that a System takes, sorted by name.
 func (f *File) TaskSchedules() (all []task.Schedule) {
 	for _, name := range sortedNames(f.Schedules) {
-		all = append(all, f.Schedules[name].named(name))
+		all = append(all, f.entry(name, f.Schedules[name]))
 	}
 	return all
+}
+
+// entry is like Schedule.named. If workers may declare a schedule of that name, it also lists the keys that are set.
+func (f *File) entry(name string, s Schedule) task.Schedule {
+	entry := s.named(name)
+	if !slices.ContainsFunc(f.Pools, func(p Pool) bool { return p.Mode == modeProcess && !p.passesOn() }) {
+		return entry
+	}
+	for _, key := range f.read.root.child("schedules").each.known() {
+		if f.read.given("schedules" + component(name) + "." + key) {
+			entry.Overrides = append(entry.Overrides, key)
+		}
+	}
+	return entry
 }
 
 func (s Schedule) named(name string) task.Schedule {
@@ -173,7 +187,8 @@ func (c *checker) schedules() {
 		if s.Enabled != nil && *s.Enabled {
 			s.Enabled = nil // so that a reload does not treat an explicit default as a change
 		}
-		if fleet.OnlyDisables(s.named(name)) {
+		if fleet.OnlyOverrides(c.file.entry(name, s)) {
+			c.partialSchedule(s, name, at)
 			c.file.Schedules[name] = s
 			continue
 		}
@@ -190,6 +205,13 @@ func (c *checker) schedules() {
 		}
 		c.file.Schedules[name] = s
 	}
+}
+
+// partialSchedule checks an entry without a time, as far as that is possible without the workers' schedule.
+func (c *checker) partialSchedule(s Schedule, name, at string) {
+	s.Cron = "@daily"
+	c.scheduleTimes(s.named(name), at)
+	c.scheduleOptions(s, codec.JSON{}.Name(), at)
 }
 
 func (c *checker) scheduleTimes(s task.Schedule, at string) {
@@ -210,7 +232,7 @@ func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
 	for i := range c.file.Pools {
 		p := &c.file.Pools[i]
 		q := p.BrokerQueue()
-		leftToApp := p.App != "" && q.MaxPriority() == 0 // the instance checks the priority once the application has reported its queue
+		leftToApp := p.App != "" && q.MaxPriority() == 0 || c.file.LeavesPriorities(p) // the instance checks the priority once the application has reported its queue
 		if p.Queue == s.Queue && !p.usesQueueAsItIs() && !leftToApp {
 			if err := q.CheckPriority(s.Priority); err != nil {
 				c.read.addError(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
@@ -266,12 +288,16 @@ func DiffSchedules(old, next *File) []Change {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(sortedNames(old.Schedules), sortedNames(next.Schedules)...)))) {
 		was, had := old.Schedules[name]
 		is, has := next.Schedules[name]
+		before := old.entry(name, was)
+		after := next.entry(name, is)
 		switch {
-		case reflect.DeepEqual(was, is):
+		case reflect.DeepEqual(was, is) && (before.Overrides == nil || after.Overrides == nil || slices.Equal(before.Overrides, after.Overrides)):
 			continue
-		case fleet.OnlyDisables(is.named(name)):
+		case reflect.DeepEqual(was, is):
+			parts = append(parts, name+" overrides "+enumerate(after.Overrides, "and"))
+		case after.Disabled && fleet.OnlyOverrides(after):
 			parts = append(parts, name+" is disabled")
-		case !has && fleet.OnlyDisables(was.named(name)):
+		case !has && before.Disabled && fleet.OnlyOverrides(before):
 			parts = append(parts, name+" is no longer disabled")
 		case !had:
 			parts = append(parts, name+" is new")

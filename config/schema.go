@@ -98,10 +98,6 @@ func (n *node) sectionSchema(s *schema) {
 		s.Type = "object"
 		s.OneOf = append(s.OneOf, &schema{Required: []string{name}})
 	}
-	if n.eitherUnless != "" {
-		s.AnyOf = []*schema{{OneOf: s.OneOf}, {Required: []string{n.eitherUnless}}}
-		s.OneOf = nil
-	}
 	if n.shorthand != "" { // allow the single-value form; the constraints on keys apply only to an object
 		s.AnyOf = []*schema{{Type: s.Type}, n.child(n.shorthand).schema()}
 		s.Type = nil

@@ -20,10 +20,15 @@ func (s *Status) ScheduleDifference(own task.Schedule, queues []string) string {
 	i := slices.IndexFunc(all, func(other ScheduleStatus) bool {
 		return other.Queue == own.Queue || slices.Contains(queues, other.Queue)
 	})
-	if i < 0 && len(all) != 1 || OnlyDisables(own) {
+	if i < 0 && len(all) != 1 || OnlyOverrides(own) {
 		return ""
 	}
 	winner := all[max(i, 0)]
+	if own.Overrides != nil { // the code may have set the rest
+		inForce := winner.Times()
+		inForce.Task = winner.Task
+		own = Override(inForce, own)
+	}
 	if winner.Versions <= 1 || i >= 0 && winner.When == When(own) && winner.Task == own.Task && winner.Queue == cmp.Or(own.Queue, winner.Queue) {
 		return ""
 	}

@@ -46,9 +46,6 @@ type written struct {
 	Times *task.Schedule `json:"times,omitempty"`
 }
 
-// OnlyDisables reports whether s is no definition, and only disables the workers' schedule of the same name.
-func OnlyDisables(s task.Schedule) bool { return s.Disabled && s.Cron == "" && s.Every == 0 }
-
 // Define validates a schedule and encodes it for an Offer. codecName is the codec of the schedule's
 // queue.
 func Define(s task.Schedule, codecName string) (json.RawMessage, error) {
