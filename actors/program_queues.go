@@ -6,9 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // This file chooses between the queues of a worker program that runs in several pools.
@@ -50,6 +52,19 @@ func (own scheduleSource) queueOf(s task.Schedule, all []scheduleSource) string 
 		}
 	}
 	return queue
+}
+
+// awaitsProgram reports whether a worker that has not started yet may declare a schedule for the queue. For a queue
+// without a pool, that is any worker, so the wait is limited.
+func awaitsProgram(queue string, all []scheduleSource) bool {
+	own := slices.DeleteFunc(slices.Clone(all), func(s scheduleSource) bool { return s.pool.Queue.Name != queue })
+	if len(own) == 0 {
+		return slices.ContainsFunc(all, func(s scheduleSource) bool { return s.starting })
+	}
+	return !slices.ContainsFunc(own, func(s scheduleSource) bool {
+		isApp := s.pool.Codec == codec.Celery{App: true} || s.pool.Codec == codec.Dramatiq{App: true}
+		return s.declared != nil || !s.pool.expectsProgram() || isApp
+	})
 }
 
 // shares reports whether another pool runs the same program, and declares s too. The commands of one program may have
@@ -104,16 +119,25 @@ func (f *Fleet) warnOfUniqueTasks(p *pool, program *declarations) {
 	}
 }
 
-// ProgramSettings returns what the newest worker process of each pool has reported about its code. Only the runtime can
-// call it.
-func (s *System) ProgramSettings(private.Access) map[string]mwp.Settings {
-	all := map[string]mwp.Settings{}
+// OnProgramSettings makes the System call f with what each worker process reports about its code. f must not block.
+// Only the runtime can call it, before Run.
+func (s *System) OnProgramSettings(_ private.Access, f func(pool string, queue *broker.Queue, settings mwp.Settings)) {
+	s.onProgramSettings = f
+}
+
+// maxBody returns the limit on bodies and results that is in force.
+func (p *pool) maxBody() int {
+	if program := p.processes.program.Load(); program != nil {
+		return max(p.MaxBody, min(program.Settings.MaxBody, p.MaxBodyOfProgram))
+	}
+	return p.MaxBody
+}
+
+// MaxBodies returns the limit on bodies that is in force in each pool. Only the runtime can call it.
+func (s *System) MaxBodies(private.Access) map[string]int {
+	all := map[string]int{}
 	for _, p := range s.pools.all() {
-		if program := p.processes.program.Load(); program != nil {
-			settings := program.Settings
-			settings.DefaultQueue = program.DefaultQueue
-			all[p.Name] = settings
-		}
+		all[p.Name] = p.maxBody()
 	}
 	return all
 }

@@ -128,14 +128,57 @@ func TestAnEntryWithoutATimeDisablesTheScheduleInTheCode(t *testing.T) {
 	pools := []*pool{programPool("fast", "shop", shopProgram("fast", nil))}
 	for name, exists := range map[string]bool{"sweep": true, "sweeep": false} {
 		var s schedules
-		s.given.Store(&scheduleSet{disabled: []string{name}})
+		s.given.Store(entries(t, pools, task.Schedule{Name: name, Disabled: true}))
 		m := s.merge(pools)
-		if disabled, warnings := offeredSweep(t, m).Disabled, m.unknownNameWarnings(); disabled != exists || (warnings == nil) != exists {
+		if disabled, warnings := offeredSweep(t, m).Disabled, m.entryWarnings(); disabled != exists || (warnings == nil) != exists {
 			t.Errorf("%s: got disabled = %t and the warnings %v, want disabled = %t, or else a warning", name, disabled, warnings, exists)
 		}
-		if got := s.merge([]*pool{programPool("fast", "shop", nil)}).unknownNameWarnings(); got != nil {
+		if got := s.merge([]*pool{programPool("fast", "shop", nil)}).entryWarnings(); got != nil {
 			t.Errorf("%s: got %v while the workers start, want no warning", name, got)
 		}
+	}
+}
+
+func entries(t *testing.T, pools []*pool, list ...task.Schedule) *scheduleSet {
+	t.Helper()
+	given, err := givenSchedules(list, pools)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return given
+}
+
+func TestAnEntryKeepsTheOtherSettingsOfTheCode(t *testing.T) {
+	shop := shopProgram("fast", nil)
+	shop.Schedules[0].Timezone = "Asia/Tokyo"
+	shop.Schedules[0].Args = json.RawMessage(`["trial accounts"]`)
+	entry := task.Schedule{Name: "sweep", Task: "sweep", Cron: "0 4 * * *", Overrides: []string{"cron"}}
+	starting := []*pool{programPool("fast", "shop", nil)}
+	var s schedules
+	s.given.Store(entries(t, starting, entry))
+	if m := s.merge(starting); m.defs["sweep"] != nil || !slices.Contains(m.notes.Awaited, "sweep") {
+		t.Errorf("before the first worker: got %s and the awaited schedules %q, want it only awaited", m.defs["sweep"], m.notes.Awaited)
+	}
+	got := offeredSweep(t, s.merge([]*pool{programPool("fast", "shop", shop)}))
+	want := task.Schedule{Name: "sweep", Task: "sweep", Queue: "fast", Cron: "0 4 * * *", Timezone: "Asia/Tokyo", Args: shop.Schedules[0].Args}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	got = offeredSweep(t, s.merge([]*pool{programPool("fast", "shop", &declarations{tasks: shop.tasks})}))
+	if got.Cron != entry.Cron || got.Args != nil {
+		t.Errorf("without a schedule in the code: got %+v, want the entry", got)
+	}
+}
+
+func TestAnEntryThatDoesNotFitTheCodeSendsNothing(t *testing.T) {
+	shop := shopProgram("fast", nil)
+	shop.Schedules[0] = task.Schedule{Task: "sweep", Every: time.Hour}
+	pools := []*pool{programPool("fast", "shop", shop)}
+	var s schedules
+	s.given.Store(entries(t, pools, task.Schedule{Name: "sweep", Timezone: "Asia/Tokyo", Overrides: []string{"timezone"}}))
+	m := s.merge(pools)
+	if w := m.entryWarnings(); m.defs["sweep"] != nil || len(w) != 1 || !strings.Contains(w[0].Cause, "every does not use a time zone") {
+		t.Errorf("got %s and the warnings %v, want only a warning about the time zone", m.defs["sweep"], w)
 	}
 }
 

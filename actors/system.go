@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/logtap"
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/sdkenv"
 	"github.com/magne-actors/magne-actors/internal/spans"
@@ -29,6 +31,8 @@ import (
 // each pool, a router and its workers.
 type System struct {
 	warnings atomic.Pointer[[]supervisor.Warning] // see SetWarnings
+
+	onProgramSettings func(string, *broker.Queue, mwp.Settings) // may be nil
 
 	opts         Options
 	system       *supervisor.System

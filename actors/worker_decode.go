@@ -85,8 +85,8 @@ func (p *pool) withdrawUnstarted(x *run) {
 // unread returns the disposition for attempt n of a message that is rejected without decoding its body,
 // or the zero disposition.
 func unread(p *pool, d *broker.Delivery, n int) disposition {
-	if len(d.Body) > p.MaxBody {
-		err := fmt.Errorf("the body has %d bytes, and the pool's limit is %d (max_body)", len(d.Body), p.MaxBody)
+	if len(d.Body) > p.maxBody() {
+		err := fmt.Errorf("the body has %d bytes, and the pool's limit is %d (max_body)", len(d.Body), p.maxBody())
 		return deadLetter(n, reasonOversize, err)
 	}
 	if why, ok := d.Headers[broker.HeaderDropped]; ok {
@@ -120,7 +120,7 @@ func unreadable(p *pool, err error, n int) disposition {
 // rawOf converts a delivery to the input of a codec.
 func rawOf(p *pool, d *broker.Delivery) *task.Raw {
 	raw := job.Raw(d)
-	raw.MaxBody = p.MaxBody
+	raw.MaxBody = p.maxBody()
 	if _, plain := p.Codec.(codec.JSON); p.Mode == Process && !plain { // JSON never passes them on
 		raw.Properties = &task.Properties{
 			CorrelationID: d.CorrelationID, ReplyTo: d.ReplyTo, Expiration: d.Expiration, AppID: d.AppID, Timestamp: d.Timestamp,

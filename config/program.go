@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/workerprogram"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // This file handles pools that have the key program.
@@ -44,6 +45,20 @@ func (r *reader) programs(settings map[string]any) error {
 	}
 	return nil
 }
+
+// LeavesPriorities reports whether the pool's queue gets the priorities of its program.
+func (f *File) LeavesPriorities(p *Pool) bool {
+	hasOwn := f.read.given(poolPath(p.Name)+".priorities") || p.Arguments[maxPriority] != nil || p.asksForQuorum()
+	return p.Program != "" && !hasOwn && p.Codec == (codec.JSON{}).Name() && !p.usesQueueAsItIs()
+}
+
+// LeavesMaxBody reports whether the pool's program may raise its max_body.
+func (f *File) LeavesMaxBody(p *Pool) bool {
+	return p.Program != "" && !f.read.given(poolPath(p.Name)+".max_body")
+}
+
+// RefusesOutboxes reports whether the key outboxes is empty, which turns off those of the programs too.
+func (f *File) RefusesOutboxes() bool { return f.read.given("outboxes") && len(f.Outboxes) == 0 }
 
 // setDefault gives a key below n a value, unless settings has one.
 func (n *node) setDefault(settings map[string]any, key, text string) (err error) {

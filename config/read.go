@@ -38,6 +38,7 @@ type reader struct {
 	poolless     bool              // the pools are skipped; see LoadControl
 	unread       bool              // the file could not be read as a mapping, so no further checks run
 	warns        []*FieldError
+	outboxURL    Secret        // see File.OutboxOfVariable
 	runErrs      []*FieldError // errors that only prevent running the configuration; see addRunError
 	errs         []*FieldError
 	chosen       map[string][]string // by path: the user-chosen names below it, in file order

@@ -332,6 +332,7 @@ components:
         broker_only: {type: boolean, description: There are no pools.}
         socket_only: {type: boolean, description: The broker inside is reached by this socket only.}
         task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task of a worker program, as far as the instance knows it."}
+        max_bodies: {type: object, additionalProperties: {type: integer}, description: "The max_body of each pool in bytes, which its program may have raised."}
         library: {type: boolean, description: "The instance is a Go program, so the text is generated."}
         tunnel_url: {type: string, description: "The URL with which to log in to the broker through /v1/broker/amqp, if a Go program has its own way to connect."}
     Storage:
@@ -385,7 +386,6 @@ components:
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         troubles: {type: array, items: {type: string}, description: What is wrong with the instance as a whole.}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Of all pools, schedules and throttles."}
-        notices: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Like warnings, but their cause may be intended."}
         connected: {type: string, format: date-time, description: Since when there is a session with the broker.}
         asked: {type: string, format: date-time, description: When the broker last said what waits.}
     PoolWork:
@@ -774,7 +774,6 @@ components:
             dead_lettered: {type: integer}
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: They do not change health.}
-        notices: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Like warnings, but their cause may be intended."}
         problems: {type: array, items: {$ref: "#/components/schemas/Unhealthy"}, description: All nodes that are not healthy.}
         suspended: {type: array, description: Routers that take nothing because somebody wants it so., items: {$ref: "#/components/schemas/Unhealthy"}}
     Unhealthy:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"syscall"
 	"time"
 )
@@ -98,3 +99,11 @@ func SignalName(s syscall.Signal) string { return s.String() }
 
 // BecomeUser returns an error that wraps ErrNotSupported.
 func BecomeUser(string, string) error { return fmt.Errorf("osproc: %w", ErrNotSupported) }
+
+// RunAs is supported only without a user and a group.
+func RunAs(_ *exec.Cmd, name, group string, _ *os.File) error {
+	if name+group == "" {
+		return nil
+	}
+	return fmt.Errorf("osproc: %w", ErrNotSupported)
+}

@@ -1,9 +1,11 @@
 package clienttest_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -94,7 +96,7 @@ func TestDjangoTasksAndTheOutboxNeedNoConfigurationFile(t *testing.T) {
 	checkDjangoWithAFile(t, dir, append(env, "DJANGO_SETTINGS_MODULE=settings"))
 }
 
-// checkDjangoWithAFile moves the project to a magne.yaml, and adds the lines that the instance names.
+// checkDjangoWithAFile moves the project to a magne.yaml, which must relay the same outboxes.
 func checkDjangoWithAFile(t *testing.T, dir string, env []string) {
 	t.Helper()
 	configure := func(text string) {
@@ -104,23 +106,27 @@ func checkDjangoWithAFile(t *testing.T, dir string, env []string) {
 	}
 	configure("pools: {other: {program: '--settings settings'}}")
 	p := instance.Spawn(t, dir, env, nil, "run")
-	p.Says(`"kind":"outbox_missing","name":"default"`)
 	p.Says("control socket open")
-	status := instance.CommandIn(t, dir, env, nil, "status").Stdout
-	instance.Contains(t, status, "`priorities: 4`")
-	var entries []string
-	for _, found := range regexp.MustCompile("Add `(.*?)` under the key outboxes").FindAllStringSubmatch(status, -1) {
-		entries = append(entries, found[1])
+	relays := func(want ...string) {
+		t.Helper()
+		testenv.Eventually(t, fmt.Sprint("the relays are ", want), func() (bool, any) {
+			tree := instance.CommandIn(t, dir, env, nil, "tree").Stdout
+			return slices.Equal(slices.Sorted(slices.Values(regexp.MustCompile(`outbox:\w+`).FindAllString(tree, -1))), want), tree
+		})
 	}
-	if len(entries) != 2 || regexp.MustCompile(`p(@|%40)ss`).MatchString(status+p.Stderr.String()) {
-		t.Fatalf("got\n%swant the outboxes default and archive, and no password there or in the log", status)
+	relays("outbox:archive", "outbox:default")
+	testenv.Eventually(t, "the relays work", func() (bool, any) {
+		r := instance.CommandIn(t, dir, env, nil, "status", "--strict")
+		return r.Code == 0, r.Stdout
+	})
+	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "diff", "-c", "magne.yaml").Want(t, 0).Stdout, "nothing")
+	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "publish", "--priority", "5", "any").Want(t, 2).Stderr, "4")
+	if regexp.MustCompile(`p(@|%40)ss`).MatchString(p.Stderr.String()) {
+		t.Errorf("the log has a password:\n%s", p.Stderr.String())
 	}
 
-	configure("pools: {urgent: {program: '--settings settings', priorities: 4}}\noutboxes: {" + strings.Join(entries, ", ") + "}")
+	configure("pools: {other: {program: '--settings settings'}}\noutboxes: {}")
 	instance.CommandIn(t, dir, env, nil, "reload").Want(t, 0)
-	testenv.Eventually(t, "status names nothing that is missing", func() (bool, any) {
-		r := instance.CommandIn(t, dir, env, nil, "status", "--strict")
-		return r.Code == 0 && !strings.Contains(r.Stdout, "_missing"), r.Stdout
-	})
+	relays()
 	p.Stop()
 }

@@ -57,8 +57,8 @@ var healthyWorkloads = map[string]func(*scene){
 		s.attempted("quick", "succeeded", 4)
 		s.staysHealthy(time.Second)
 	},
-	"the file has the body limit of the code": func(s *scene) {
-		s.runProgramWithLargeJobs("max_body: 2MiB, ")
+	"the code raises the body limit": func(s *scene) {
+		s.runProgramWithLargeJobs()
 		s.staysHealthy(2 * time.Second)
 	},
 	"a debounced task": func(s *scene) {

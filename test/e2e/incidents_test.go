@@ -56,14 +56,14 @@ func (s *scene) launch(setup instance.Setup, options string) {
 }
 
 // runProgramWithLargeJobs starts a pool with the key program, whose Jobs has a body limit of 2 MiB.
-func (s *scene) runProgramWithLargeJobs(options string) {
+func (s *scene) runProgramWithLargeJobs() {
 	dir := s.t.TempDir()
 	const program = "from magne_actors import *\nworker = Worker(jobs=Jobs(max_body=2 << 20))\nworker.add(lambda: None, 'quick')\n"
 	if err := os.WriteFile(filepath.Join(dir, "tasks.py"), []byte(program), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
-	s.launch(instance.Setup{}, fmt.Sprintf("%sprogram: 'tasks:worker', process: {cwd: %q, env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: '1'}}",
-		options, dir, testenv.File(s.t, "sdk/python")))
+	s.launch(instance.Setup{}, fmt.Sprintf("program: 'tasks:worker', process: {cwd: %q, env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: '1'}}",
+		dir, testenv.File(s.t, "sdk/python")))
 	s.Healthy()
 }
 
@@ -305,13 +305,6 @@ var incidents = []incident{
 		s.Look(0, "dlq", "list", "work")
 		instance.Contains(s.t, s.command("status").Stdout, "jobs_undelivered")
 		s.Look(0, "dlq", "drop", "work", "--all", "--yes")
-		s.cleared()
-	}},
-	{"the file lacks the body limit of the code", func(s *scene) {
-		s.runProgramWithLargeJobs("")
-	}, "setting_missing", []string{"up to 2.0 MiB", "above 1.0 MiB"}, func(s *scene) {
-		s.Rewrite("work: {", "work: {max_body: 2MiB, ")
-		s.Look(0, "reload")
 		s.cleared()
 	}},
 	{"a replica keeps crashing", func(s *scene) {

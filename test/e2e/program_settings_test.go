@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -39,60 +38,131 @@ func (p *project) statusUntil(code int, text string) (output string) {
 	return output
 }
 
-func TestSettingsOfTheCodeThatTheFileLacks(t *testing.T) {
+// runFile starts an instance for the project's magne.yaml, and waits until its worker runs.
+func (p *project) runFile() {
+	p.t.Helper()
+	p.Process = instance.Spawn(p.t, p.Dir, p.env, nil, "run")
+	p.Says(`"msg":"consuming","pool":"work"`)
+	p.Says("control socket open")
+}
+
+func TestAPoolWithAProgramHasTheSettingsOfItsCode(t *testing.T) {
 	t.Parallel()
 	eachProgram(t, func(t *testing.T, source sourceProgram) {
 		p := newProject(t, withSettings(source))
-		p.run(source.argument)
-		p.Says(`"msg":"a schedule sends its jobs to this queue","schedule":"tick","queue":"work"`)
-		p.statusUntil(0, "HEALTHY")
-		p.Stop()
-
-		const lines = "`priorities: 5` and `max_body: 2097152B` under pools.work"
 		p.configure("pools: {work: {program: '" + source.argument + "'}}")
-		p.command(0, "check")
-		p.Process = instance.Spawn(t, p.Dir, p.env, nil, "run")
-		p.Says(lines)
-		p.Says("give the pool priorities: 5 ")
-		p.Says("control socket open")
-		if status := instance.CommandIn(t, p.Dir, p.env, nil, "status").Stdout; !strings.Contains(status, lines) || strings.Contains(status, "declare: existing") {
-			t.Errorf("got\n%swant %s, and no advice to use declare: existing", status, lines)
+		for range 2 { // the queue is new, and then it exists
+			p.runFile()
+			p.statusUntil(0, "HEALTHY")
+			instance.Contains(t, p.command(0, "topology", "plan", "--verbose"), "x-max-priority=5", " 0 differ")
+			instance.Contains(t, p.command(2, "publish", "--priority", "6", "flaky"), "5")
+			instance.Contains(t, p.command(0, "publish", "--wait", "--priority", "5", "flaky"), "hello")
+			instance.Contains(t, p.command(0, "reload"), "nothing differs")
+			p.command(0, "doctor")
+			p.Stop()
 		}
-		instance.Contains(t, instance.CommandIn(t, p.Dir, p.env, nil, "topology", "plan").Stdout, "set priorities: 5 in pools.work")
-
-		p.configure("pools: {work: {program: '" + source.argument + "', priorities: 5, max_body: 2097152B}}")
-		p.command(0, "reload")
+		p.run(source.argument) // it declares the same queue
 		p.statusUntil(0, "HEALTHY")
 		p.Stop()
 	})
 }
 
-func TestTheOutboxVariableIsReportedUntilTheFileHasIt(t *testing.T) {
+// countingProgram notes each time that it is loaded.
+const countingProgram = `
+import os
+from magne_actors import Jobs, Worker
+with open("loads", "a") as file:
+    file.write("x")
+worker = Worker(jobs=Jobs(queue="work", priorities=int(os.environ.get("PRIORITIES", 0)), max_body=2 << 20))
+
+@worker.task
+def size(text):
+    return len(text)
+
+@worker.task
+def note(whom="all"):
+    print("noted", whom)
+
+worker.schedule(note, cron="0 3 29 2 *", timezone="Asia/Tokyo", args=["trial accounts"])
+`
+
+func (p *project) hasLoaded(times int) {
+	p.t.Helper()
+	if text, _ := os.ReadFile(filepath.Join(p.Dir, "loads")); len(text) != times {
+		p.t.Errorf("the program was loaded %d times, want %d", len(text), times)
+	}
+}
+
+func TestAProgramIsLoadedSeparatelyOnlyForANewQueue(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t))
+	p.configure("pools: {work: {program: 'tasks:worker'}}")
+	p.command(0, "check")
+	p.hasLoaded(0)
+	p.runFile()
+	p.hasLoaded(2)
+	p.Stop()
+
+	p.env = append(p.env, "PRIORITIES=5")
+	p.runFile()
+	p.Says("the queue exists with fewer priorities")
+	p.statusUntil(0, "HEALTHY")
+	p.command(0, "reload")
+	p.command(0, "doctor")
+	p.hasLoaded(3)
+
+	p.configure("pools: {work: {program: 'tasks:worker'}, urgent: {program: 'tasks:worker'}}")
+	p.command(0, "reload")
+	p.hasLoaded(5)
+	p.command(0, "publish", "--queue", "urgent", "--priority", "5", "--wait", "size", "abc")
+	p.Stop()
+}
+
+func TestAKeyOverridesTheBodyLimitOfTheCode(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t))
+	call := func() string {
+		output, _ := p.program(python, "-c", "from tasks import *; print(worker.jobs.call(size, 'x' * 1_500_000))").CombinedOutput()
+		return string(output)
+	}
+	p.configure("pools: {work: {program: 'tasks:worker'}}")
+	p.runFile()
+	instance.Contains(t, call(), "1500000")
+	p.configure("pools: {work: {program: 'tasks:worker', max_body: 1100KiB}}")
+	p.command(0, "reload")
+	instance.Contains(t, call(), "max_body")
+	p.Stop()
+}
+
+func TestAnEntryForAScheduleKeepsTheArgumentsOfTheCode(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t))
+	p.configure("pools: {work: {program: 'tasks:worker'}}\nschedules: {note: {cron: '0 4 29 2 *'}}")
+	p.runFile()
+	p.shows("Asia/Tokyo", "schedule", "list")
+	instance.Contains(t, p.command(0, "schedule", "preview", "note", "-o", "json"), "T04:00:00+09:00")
+	p.command(0, "schedule", "trigger", "note")
+	p.Says("noted trial accounts")
+	p.configure("pools: {work: {program: 'tasks:worker'}}\nschedules: {note: {every: 1s, args: []}}")
+	p.command(0, "reload")
+	p.Says("noted all")
+	p.Stop()
+}
+
+func TestTheOutboxVariableAppliesBesideAFile(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "python3")
 	for _, top := range []string{"processes: 1", "processes: 2"} {
 		t.Run(top, func(t *testing.T) {
 			p := newProject(t, sourceProgram{file: "tasks.py", text: pythonProgram}, "MAGNE_OUTBOX_URL=sqlite:app.db")
-			file := top + "\npools: {work: {program: 'tasks:worker'}}\n"
-			p.configure(file)
+			p.configure(top + "\npools: {work: {program: 'tasks:worker'}}\n")
 			script := "import sqlite3, sys; from tasks import *; db = sqlite3.connect('app.db'); db.executescript(sys.argv[1]); jobs.within(db).options(id='boxed').send(flaky); db.commit()"
 			if output, err := p.program(python, "-c", script, p.command(0, "outbox", "schema", "sqlite")).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, output)
 			}
-			p.Process = instance.Spawn(t, p.Dir, p.env, nil, "run")
-			p.Says(`"kind":"outbox_missing"`)
-			status := p.statusUntil(0, "MAGNE_OUTBOX_URL is set") // another instance may relay it
-			lines := regexp.MustCompile("`(outboxes: .*?)`").FindAllStringSubmatch(status, -1)
-			if len(lines) != 1 {
-				t.Fatalf("got\n%swant one line to add", status)
-			}
-
-			p.configure(file + lines[0][1])
-			p.command(0, "reload")
+			p.runFile()
 			instance.Contains(t, p.command(0, "job", "wait", "boxed"), "hello")
-			if status := p.statusUntil(0, "HEALTHY"); strings.Contains(status, "outbox_missing") {
-				t.Errorf("got a notice after the reload:\n%s", status)
-			}
+			p.statusUntil(0, "HEALTHY")
 			p.Stop()
 		})
 	}

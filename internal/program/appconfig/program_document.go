@@ -23,7 +23,7 @@ const usualQueue = "work"
 const mostFixed = 3
 
 // OutboxVariable names the database of an outbox for `run PROGRAM`.
-const OutboxVariable = "MAGNE_OUTBOX_URL"
+const OutboxVariable = config.OutboxVariable
 
 // Layout holds the choices for a program's configuration that do not come from its code.
 type Layout struct {

@@ -136,11 +136,17 @@ func (d *Declarations) Apply(q broker.Queue, codecName string) broker.Queue {
 // nothing about the queue, the codec's defaults are only a guess, so an existing queue is used as it is.
 func AcceptExisting(q broker.Queue, codecName string) broker.Queue {
 	if LeftToApp(&q, codecName) {
-		t := new(broker.Topology)
-		addQueue(t, q)
-		addQueue(t, *q.Dead)
-		q.Topology = t
+		return asItExists(q)
 	}
+	return q
+}
+
+// asItExists returns q as a declaration that accepts an existing queue with other arguments.
+func asItExists(q broker.Queue) broker.Queue {
+	t := new(broker.Topology)
+	addQueue(t, q)
+	addQueue(t, *q.Dead)
+	q.Topology = t
 	return q
 }
 

@@ -25,10 +25,11 @@ type Configuration struct {
 	TunnelURL string `json:"tunnel_url,omitempty"`
 
 	TaskQueues map[string]string `json:"task_queues,omitempty"` // the queue of each task of a worker program, as far as it is known
+	MaxBodies  map[string]int    `json:"max_bodies,omitempty"`  // the max_body of each pool, which its program may have raised
 }
 
-// AddTaskQueues makes s.Configuration take the tasks' queues from announced, unless it knows them itself.
-func (s *Source) AddTaskQueues(announced func() map[string]string) {
+// AddPrograms makes s.Configuration include what the workers have announced, unless it knows the tasks' queues itself.
+func (s *Source) AddPrograms(taskQueues func() map[string]string, maxBodies func() map[string]int) {
 	read := s.Configuration
 	if read == nil {
 		return
@@ -36,7 +37,8 @@ func (s *Source) AddTaskQueues(announced func() map[string]string) {
 	s.Configuration = func() (*Configuration, error) {
 		c, err := read()
 		if err == nil && len(c.TaskQueues) == 0 {
-			c.TaskQueues = announced()
+			c.TaskQueues = taskQueues()
+			c.MaxBodies = maxBodies()
 		}
 		return c, err
 	}

@@ -33,8 +33,6 @@ type Status struct {
 	Pools []PoolWork `json:"pools,omitempty"`
 	// Warnings do not change Health, because restarting the instance would not help.
 	Warnings []supervisor.Warning `json:"warnings,omitempty"`
-	// Notices are as in Work.
-	Notices []supervisor.Warning `json:"notices,omitempty"`
 	// Problems are the nodes that are not healthy, in the order of the tree.
 	Problems []Problem `json:"problems"`
 	// Suspended lists the routers that an operator has paused. They do not affect Health. Their
@@ -79,7 +77,6 @@ func (src Source) status() (Status, error) {
 	s := summary(src.Version, os.Getpid(), root)
 	s.Origin = src.Origin
 	s.Stopping = src.Stopping != nil && src.Stopping()
-	s.Notices = work.Notices
 	for _, p := range work.Pools {
 		p.Hour = nil
 		s.Pools = append(s.Pools, p)

@@ -19,8 +19,6 @@ type Work struct {
 	Troubles []string `json:"troubles,omitempty"`
 	// Warnings are those of all pools, schedules and throttles.
 	Warnings []supervisor.Warning `json:"warnings,omitempty"`
-	// Notices are like warnings, but their cause may be intended. They fail no check, and have no metric.
-	Notices []supervisor.Warning `json:"notices,omitempty"`
 
 	Connected time.Time `json:"connected,omitzero"` // when the broker connection was established; zero while disconnected
 	Asked     time.Time `json:"asked,omitzero"`     // when the broker last reported the queue lengths

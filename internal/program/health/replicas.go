@@ -20,7 +20,6 @@ func AddReplica(all *control.Work, number int, one control.Work, now time.Time) 
 		all.Troubles = append(all.Troubles, fmt.Sprintf("copy/%d: %s", number, trouble))
 	}
 	all.Warnings = control.Distinct(append(all.Warnings, one.Warnings...))
-	all.Notices = control.Distinct(append(all.Notices, one.Notices...))
 	for _, p := range one.Pools {
 		p.Nodes = []string{control.At(p.Pool, number)}
 		if i := slices.IndexFunc(all.Pools, func(q control.PoolWork) bool { return q.Pool == p.Pool }); i >= 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -23,22 +24,27 @@ type outboxes struct {
 	system *actors.System // set before it runs
 	log    *slog.Logger
 
+	programs *programs
+	file     *config.File // the configuration that the last reload has applied; only the reloader uses it
+
 	mu        sync.Mutex // guards the maps, which `diff` reads during a reload
 	running   map[string]config.Outbox
 	databases map[string]*sql.DB
 }
 
-// openOutboxes sets the databases of the outboxes in o, without connecting to them.
-func openOutboxes(f *config.File, o *actors.Options, log *slog.Logger) (*outboxes, error) {
-	all := &outboxes{log: log, running: map[string]config.Outbox{}, databases: map[string]*sql.DB{}}
-	for i, box := range o.Outboxes {
-		db, err := openOutbox(f, box.Name)
+// openOutboxes puts the outboxes of f and its programs into o, without connecting to their databases.
+func openOutboxes(f *config.File, p *programs, o *actors.Options, log *slog.Logger) (*outboxes, error) {
+	all := &outboxes{log: log, programs: p, file: f, running: map[string]config.Outbox{}, databases: map[string]*sql.DB{}}
+	f = p.withOutboxes(f)
+	o.Outboxes = nil
+	for _, name := range slices.Sorted(maps.Keys(f.Outboxes)) {
+		db, err := openOutbox(f, name)
 		if err != nil {
 			all.close()
 			return nil, exit.UsageError(err, "correct the outbox's url")
 		}
-		o.Outboxes[i].DB = db
-		all.set(box.Name, f.Outboxes[box.Name], db)
+		o.Outboxes = append(o.Outboxes, actors.Outbox{Name: name, DB: db, SendTo: f.Outboxes[name].SendTo})
+		all.set(name, f.Outboxes[name], db)
 	}
 	return all, nil
 }
@@ -85,6 +91,11 @@ func (b *outboxes) plan(next *config.File) (changes []control.Change, names []st
 	if b == nil {
 		return nil, nil
 	}
+	return b.planFor(b.programs.withOutboxes(next))
+}
+
+// planFor is like plan, for a configuration that includes the outboxes of the programs.
+func (b *outboxes) planFor(next *config.File) (changes []control.Change, names []string) {
 	running := b.current()
 	both := maps.Clone(running)
 	maps.Copy(both, next.Outboxes)
@@ -99,7 +110,12 @@ func (b *outboxes) plan(next *config.File) (changes []control.Change, names []st
 
 // reload starts, replaces and stops relays so that they match next. b may be nil.
 func (b *outboxes) reload(ctx context.Context, next *config.File) (done []control.Change, errs []error) {
-	changes, names := b.plan(next)
+	if b == nil {
+		return nil, nil
+	}
+	b.file = next
+	next = b.programs.withOutboxes(next)
+	changes, names := b.planFor(next)
 	for i, c := range changes {
 		if err := b.replace(ctx, names[i], next); err != nil {
 			errs = append(errs, err)
@@ -109,6 +125,13 @@ func (b *outboxes) reload(ctx context.Context, next *config.File) (done []contro
 		done = append(done, c)
 	}
 	return done, errs
+}
+
+// follow applies what the workers have last reported about their outboxes.
+func (b *outboxes) follow(ctx context.Context) {
+	if _, errs := b.reload(ctx, b.file); len(errs) > 0 && !b.system.ShuttingDown(private.Access{}) {
+		b.log.Error("cannot relay an outbox of a program", "err", joined(errs), "do", "name its database under outboxes in the configuration")
+	}
 }
 
 // replace opens the new database first, so that a mistake in its URL leaves the old relay running.

@@ -100,7 +100,7 @@ func parsed(t *testing.T, pools ...string) *config.File {
 // reloading is a reloader of a System that runs with f, and reads *next.
 func reloading(t *testing.T, f *config.File, system *fakePools, next **config.File) *reloader {
 	t.Helper()
-	r := newReloader(&instance{file: "magne.yaml", config: f, log: slog.New(slog.DiscardHandler), watch: &watch{}})
+	r := newReloader(&instance{file: "magne.yaml", config: f, log: slog.New(slog.DiscardHandler), watch: &watch{}, programs: &programs{}})
 	r.system, r.begin = system, func() func() { return func() {} }
 	r.read = func() (*config.File, error) { return *next, nil }
 	return r

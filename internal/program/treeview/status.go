@@ -110,9 +110,6 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	for _, w := range s.Warnings {
 		fmt.Fprintf(&b, "\n%s\n  %s\n", Warning(w), clean(w.Remedy))
 	}
-	for _, n := range s.Notices {
-		fmt.Fprintf(&b, "\n%s\n  %s\n", clean(fmt.Sprintf("Notice (%s, %s): %s", n.Name, n.Kind, n.Cause)), clean(n.Remedy))
-	}
 	if len(s.Problems) == 0 {
 		return b.String()
 	}

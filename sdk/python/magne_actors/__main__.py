@@ -67,11 +67,11 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
             lambda: importlib.import_module("magne_actors.django._run").add_tasks(worker),
         )
     if settings and "MAGNE_DESCRIBE" in os.environ:
-        worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes()
+        worker._described["outboxes"] = importlib.import_module("magne_actors.django._outboxes").outboxes(wait=10)
         if not target and worker._tasks:
             worker._described.update(importlib.import_module("magne_actors.django._run").description(worker))
-    if settings and "MAGNE_REPORT_SETTINGS" in os.environ:
-        worker._settings["outboxes"] = importlib.import_module("magne_actors.django._outboxes").reported_outboxes()
+    elif settings and "MAGNE_REPORT_SETTINGS" in os.environ:
+        worker._settings["outbox_urls"] = importlib.import_module("magne_actors.django._outboxes").outboxes(wait=2)
         if not target and worker._tasks:
             worker._settings.update(importlib.import_module("magne_actors.django._run").reported_settings())
     if not worker._tasks and not worker._schedules:

@@ -65,6 +65,7 @@ from django.conf import settings
 
 names = "default", "down", "slow", "last"
 databases = {name: {"ENGINE": "django.db.backends.sqlite3", "NAME": name + ".db"} for name in names}
+databases["unused"] = {"ENGINE": "a_driver_that_is_not_installed"}
 settings.configure(INSTALLED_APPS=["magne_actors.django"], DATABASES=databases)
 django.setup()
 from magne_actors.django import _outboxes
@@ -74,9 +75,9 @@ def has_own_table(connection):
     if connection.alias == "last":
         answers["last"].set()
         answers["slow"].set()
-    return answers[connection.alias].wait()
+    return answers[connection.alias].wait() and connection.alias != "slow"
 _outboxes._has_own_table = has_own_table
-print(list(_outboxes.reported_outboxes()))
+print(list(_outboxes.outboxes(wait=2)))
 """
 
 
@@ -94,4 +95,4 @@ class Backend(unittest.TestCase):
     def test_a_database_that_does_not_answer_hides_no_other_outbox(self) -> None:
         python = python_with("django.tasks", needed=False)
         run = subprocess.run([python, "-B", "-c", UNREACHABLE], cwd=SDK_DIR, capture_output=True, text=True)
-        self.assertEqual(run.stdout, "['default', 'slow', 'last']\n", run.stderr)
+        self.assertEqual(run.stdout, "['default', 'down', 'last']\n", run.stderr)

@@ -68,18 +68,28 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 // QueueOfTask asks the instance that runs q.File for the queue of a task. It returns "" if no instance answers,
 // or if the instance does not know the queue.
 func (q *Broker) QueueOfTask(ctx context.Context, task string) string {
+	return q.inForce(ctx).TaskQueues[task]
+}
+
+// MaxBodyOf is like QueueOfTask, for the max_body of a pool. It returns 0 if that is unknown.
+func (q *Broker) MaxBodyOf(ctx context.Context, pool string) int {
+	return q.inForce(ctx).MaxBodies[pool]
+}
+
+// inForce returns an empty configuration if no instance answers.
+func (q *Broker) inForce(ctx context.Context) *control.Configuration {
 	client := control.Client{Socket: q.Flags.Socket}
+	var err error
 	if client.Socket == "" {
-		var err error
 		if client, err = FindInstance(ctx, q.File); err != nil {
-			return ""
+			return new(control.Configuration)
 		}
 	}
 	c, err := client.Configuration(ctx)
 	if err != nil {
-		return ""
+		return new(control.Configuration)
 	}
-	return c.TaskQueues[task]
+	return c
 }
 
 // mergeEnvironments adds the caller's variables to the instance's, because an application may need them to be

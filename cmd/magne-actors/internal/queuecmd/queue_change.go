@@ -218,7 +218,7 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 						"leave it out, or see pools.<pool>.declare")
 				}
 				declare = func() (amqp.Counts, error) {
-					return declareLikeRun(ctx, q, new(connect.DeclaredQueues(ctx, e, q.File)(own)))
+					return declareLikeRun(ctx, q, new(q.WithPriorities(ctx, connect.DeclaredQueues(ctx, e, q.File))(own)))
 				}
 			}
 			counts, err := declare()

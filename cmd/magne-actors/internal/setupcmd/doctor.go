@@ -114,7 +114,7 @@ type examination struct {
 
 // examine reads the configuration and collects the facts that need no broker.
 func examine(ctx context.Context, e *term.Env, f *doctorFlags) (*examination, error) {
-	q, want, err := wanted(e, f.topologyFlags, nil) //nolint:contextcheck // it has its own timeouts
+	q, want, err := wanted(e, f.topologyFlags, nil, true) //nolint:contextcheck // it has its own timeouts
 	if err != nil {
 		return nil, err
 	}

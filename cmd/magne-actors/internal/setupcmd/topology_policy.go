@@ -30,7 +30,7 @@ func newTopologyPolicyCmd(e *term.Env) *cobra.Command {
 	}
 	f := addTopologyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		q, _, err := wanted(e, f, nil)
+		q, _, err := wanted(e, f, nil, false)
 		url := cmp.Or(f.URL, os.Getenv("MAGNE_BROKER_URL"))
 		if errors.Is(err, fs.ErrNotExist) && !f.given("config") && url != "" { // a Go program has no file
 			f.URL = url

@@ -128,7 +128,7 @@ func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "magne-", "prefix for the user names")
 	term.MayBeEmpty(cmd, "prefix")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		q, want, err := wanted(e, f, args)
+		q, want, err := wanted(e, f, args, false)
 		if err != nil {
 			return err
 		}

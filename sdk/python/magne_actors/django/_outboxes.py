@@ -7,11 +7,12 @@ import os
 import sys
 import threading
 import time
-from typing import Any, Callable, Dict, List, Set
+from typing import Any, Dict, List
 from urllib.parse import quote, urlencode
 
 from django.apps import apps
-from django.db import DEFAULT_DB_ALIAS, Error, connections, router
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS, connections, router
 
 # The OPTIONS that say how to connect. The others configure psycopg.
 _OPTIONS = (
@@ -29,47 +30,37 @@ _OPTIONS = (
     "sslrootcert",
     "sslpassword",
 )
-_REPORT_TIME = 2  # seconds for which a starting worker waits for all databases together
 
 
-def outboxes() -> Dict[str, str]:
-    """Return the URLs of the databases that need a relay, by their alias."""
-    return _find(_may_have_own_table)
+def outboxes(wait: float) -> Dict[str, str]:
+    """Return the URLs of the databases that need a relay, by their alias.
 
-
-def reported_outboxes() -> Dict[str, str]:
-    """Like outboxes, but for the hello frame: without passwords, and without the databases that do not answer."""
-    try:
-        known = _known_to_have_own_table([c for c in _candidates() if c.alias != DEFAULT_DB_ALIAS])
-        found = _find(lambda connection: connection.alias in known)
-        return {alias: _public_url(connections[alias]) for alias in found}
-    except Exception:  # such as the missing driver of an unused database; the report must not stop a worker
-        return {}
-
-
-def _public_url(connection: Any) -> str:
-    settings = connection.settings_dict
-    options = {key: value for key, value in settings["OPTIONS"].items() if key in ("host", "port", "user")}
-    return url_of(connection.vendor, {**settings, "PASSWORD": "", "OPTIONS": options})
+    A further database that has not answered after `wait` seconds gets one, because it may have an outbox.
+    """
+    candidates = _candidates()
+    answers = _ask([c for c in candidates if c.alias != DEFAULT_DB_ALIAS], wait)
+    urls: Dict[str, str] = {}
+    for connection in candidates:
+        url = url_of(connection.vendor, connection.settings_dict)
+        if url in urls.values() or answers.get(connection.alias) is False:
+            continue
+        if connection.alias != DEFAULT_DB_ALIAS and connection.alias not in answers:
+            warning = f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay (warning)"
+            print(warning, file=sys.stderr)
+        urls[connection.alias] = url
+    return urls
 
 
 def _candidates() -> List[Any]:
     """Return the connections whose databases a relay can read, and which may have the outbox's table."""
     if not apps.is_installed("magne_actors.django"):
         return []
-    readable = [c for c in connections.all() if url_of(c.vendor, c.settings_dict)]
+    usable = []
+    for alias in connections:
+        with contextlib.suppress(ImproperlyConfigured):  # the missing driver of an unused database
+            usable.append(connections[alias])
+    readable = [c for c in usable if url_of(c.vendor, c.settings_dict)]
     return [c for c in readable if router.allow_migrate(c.alias, "magne_actors")]
-
-
-def _find(has_table: Callable[[Any], bool]) -> Dict[str, str]:
-    urls: Dict[str, str] = {}
-    for connection in _candidates():
-        url = url_of(connection.vendor, connection.settings_dict)
-        if url in urls.values():
-            continue
-        if connection.alias == DEFAULT_DB_ALIAS or has_table(connection):
-            urls[connection.alias] = url
-    return urls
 
 
 def url_of(vendor: str, settings: Dict[str, Any]) -> str:
@@ -118,26 +109,19 @@ def _has_own_table(connection: Any) -> bool:
         return bool(cursor.fetchone()[0])
 
 
-def _may_have_own_table(connection: Any) -> bool:
-    try:
-        return _has_own_table(connection)
-    except Error as e:
-        print(
-            f"cannot tell whether the database {connection.alias} has an outbox, so it gets a relay: {type(e).__name__} (warning)",
-            file=sys.stderr,
-        )
-        return True
+def _ask(candidates: List[Any], wait: float) -> Dict[str, bool]:
+    """Return whether each database that has answered has its own table.
 
-
-def _known_to_have_own_table(candidates: List[Any]) -> Set[str]:
-    """Ask all servers at once, so that an unreachable one neither delays the worker for long nor hides the others."""
-    deadline = time.monotonic() + _REPORT_TIME
-    aliases: List[str] = []
+    All servers are asked at once, so that an unreachable one neither delays the worker for long nor hides the others.
+    """
+    deadline = time.monotonic() + wait
+    answers: Dict[str, bool] = {}
 
     def ask_in_turn(server: str) -> None:  # a server with many databases must not run out of connections
         for connection in candidates:
-            if _server_of(connection) == server and time.monotonic() < deadline and _ask_on_new_connection(connection):
-                aliases.append(connection.alias)
+            if _server_of(connection) == server and time.monotonic() < deadline:
+                with contextlib.suppress(Exception):  # it stays without an answer
+                    answers[connection.alias] = _ask_on_new_connection(connection)
 
     servers = {_server_of(connection) for connection in candidates}
     threads = [threading.Thread(target=ask_in_turn, args=(server,), daemon=True) for server in servers]
@@ -145,7 +129,7 @@ def _known_to_have_own_table(candidates: List[Any]) -> Set[str]:
         thread.start()
     for thread in threads:
         thread.join(max(0, deadline - time.monotonic()))
-    return set(aliases)
+    return dict(answers)
 
 
 def _server_of(connection: Any) -> str:
@@ -157,7 +141,6 @@ def _server_of(connection: Any) -> str:
 
 def _ask_on_new_connection(connection: Any) -> bool:
     """The connections of the tasks keep their options, and stay closed."""
-    with contextlib.suppress(Exception), contextlib.closing(connection.copy()) as own:
+    with contextlib.closing(connection.copy()) as own:
         own.settings_dict["OPTIONS"].pop("pool", None)  # Django shares a pool between all connections of an alias
         return _has_own_table(own)
-    return False

@@ -1,0 +1,141 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/chans"
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
+)
+
+// This file gives the pools with the key program the priorities and outboxes of their code.
+
+// dialTimeout limits how long a start or a reload waits for a connection, to ask which queues exist.
+const dialTimeout = 5 * time.Second
+
+// programs holds what is known about the code of the pools.
+type programs struct {
+	log      *slog.Logger
+	dialer   broker.Dialer
+	reported chan struct{} // note sends without blocking, and the reloader receives
+
+	mu         sync.Mutex // guards the rest, which `diff` reads during a reload
+	priorities appconfig.Priorities
+	outboxes   map[string]map[string]string // by pool; see mwp.Settings
+	warned     map[[2]string]bool           // by pool and message
+}
+
+func newPrograms(in *instance) *programs {
+	return &programs{
+		log: in.log, dialer: in.options.Dialer, reported: make(chan struct{}, 1),
+		outboxes: map[string]map[string]string{}, warned: map[[2]string]bool{},
+	}
+}
+
+// find learns the priorities of the queues that f adds, and reports whether there are any. It may load programs. Only
+// one goroutine may call it.
+func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool) bool {
+	p.mu.Lock()
+	found := p.priorities.Clone()
+	p.mu.Unlock()
+	if len(found.Unknown(f)) == 0 {
+		return false
+	}
+	var looker appconfig.QueueLooker
+	dialer, _ := p.dialer.(amqp.Dialer) // the program has no other kind
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if admin, err := dialer.Admin(dialing); err == nil { // otherwise the pools report the error
+		defer admin.Close(ctx)
+		looker = admin
+	}
+	found.Find(ctx, looker, f, pools, func(pool string) {
+		p.log.Warn("the program could not be loaded to find its priorities, so a new queue gets none", "pool", pool)
+	})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.priorities = found
+	return true
+}
+
+// findOutboxes loads the programs, because a burst could end before their workers have reported them.
+func (p *programs) findOutboxes(ctx context.Context, f *config.File, pools []actors.Pool) {
+	var loaded appconfig.Programs
+	for i := range pools {
+		if pool := poolIn(f, pools[i].Name); pool != nil && pool.Program != "" {
+			if program := loaded.Of(ctx, pools, pool.Name); program != nil {
+				p.note(f, pool.Name, &pools[i].Queue, mwp.Settings{Outboxes: program.Outboxes})
+			}
+		}
+	}
+}
+
+// attach gives the pools of f their priorities.
+func (p *programs) attach(f *config.File, pools []actors.Pool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range pools {
+		if pool := poolIn(f, pools[i].Name); pool != nil && f.LeavesPriorities(pool) {
+			pools[i].Queue = p.priorities.Queue(f, pool)
+		}
+	}
+}
+
+// note takes the report of a worker that has started. It does not block.
+func (p *programs) note(f *config.File, name string, q *broker.Queue, s mwp.Settings) {
+	pool := poolIn(f, name)
+	if pool == nil || pool.Program == "" {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f.LeavesPriorities(pool) && int(q.MaxPriority()) < min(s.Priorities, math.MaxUint8) {
+		p.warnOnce(pool, "the queue exists with fewer priorities than the program's Jobs has, so urgent jobs may not run first",
+			"queue", q.Name, "priorities", q.MaxPriority(), "wanted", s.Priorities,
+			"do", "give the pool and the code a new queue, or delete this one while it is empty and no instance consumes it")
+	}
+	if pool.Process.User != "" && len(s.Outboxes) > 0 { // the instance would open what a less privileged user has named
+		if len(f.Outboxes) == 0 && f.OutboxOfVariable() == "" && !f.RefusesOutboxes() {
+			p.warnOnce(pool, "the outbox of a pool with process.user is relayed only if the configuration names it",
+				"do", "add it under outboxes, or write `outboxes: {}` if it is unused or another instance relays it")
+		}
+		return
+	}
+	if !maps.Equal(p.outboxes[pool.Name], s.Outboxes) {
+		p.outboxes[pool.Name] = s.Outboxes
+		chans.Notify(p.reported)
+	}
+}
+
+func (p *programs) warnOnce(pool *config.Pool, message string, attributes ...any) {
+	if key := [2]string{pool.Name, message}; !p.warned[key] {
+		p.warned[key] = true
+		p.log.Warn(message, append([]any{"pool", pool.Name}, attributes...)...) //nolint:sloglint // the callers pass constants
+	}
+}
+
+// withOutboxes returns f with the outboxes of its programs.
+func (p *programs) withOutboxes(f *config.File) *config.File {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var code []map[string]string
+	for i := range f.Pools {
+		if f.Pools[i].Program != "" {
+			code = append(code, p.outboxes[f.Pools[i].Name])
+		}
+	}
+	all := *f
+	if !f.RefusesOutboxes() {
+		all.Outboxes = appconfig.AllOutboxes(f.Outboxes, f.OutboxOfVariable().Reveal(), code)
+	}
+	return &all
+}
