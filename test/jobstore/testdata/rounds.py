@@ -1,7 +1,7 @@
 """The worker of arguments_program_test.go and upgrade_program_test.go. It uses only what the previous release has."""
 
 import os
-from typing import List
+from typing import Any, List
 
 from magne_actors import Discard, Retry, Worker, current, job
 
@@ -43,7 +43,7 @@ def resize(size: int) -> int:
 
 
 @worker.task(durable=True)
-def thumbnails(size: int, owner: str) -> List[int]:
+def thumbnails(size: int, owner: str) -> List[Any]:
     t = current()
     members = t.gather("sizes", [job(resize, size)], 3600)
     if owner == "waits":
