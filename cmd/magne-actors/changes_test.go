@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rabbitmq/amqp091-go"
+
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -113,7 +115,9 @@ func runningJob(s *scene) {
 
 func deadLetters(s *scene) {
 	for i := range jobCount {
-		s.do(fmt.Sprint("job cancel j", i), fmt.Sprintf("publish hook before%[1]d --id j%[1]d", i))
+		s.do(fmt.Sprint("job cancel j", i))
+		body := fmt.Appendf(nil, `{"task":"hook","id":"j%[1]d","args":["before%[1]d"]}`, i)
+		s.queues.Publish("work", amqp091.Publishing{MessageId: fmt.Sprint("j", i), Type: "hook", Body: body}) // publish would refuse the id
 	}
 	s.app.Settled("work", jobCount)
 }
