@@ -119,7 +119,7 @@ func checkDjangoWithAFile(t *testing.T, dir string, env []string) {
 		r := instance.CommandIn(t, dir, env, nil, "status", "--strict")
 		return r.Code == 0, r.Stdout
 	})
-	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "diff", "-c", "magne.yaml").Want(t, 0).Stdout, "nothing")
+	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "reload").Want(t, 0).Stdout, "nothing differs")
 	instance.Contains(t, instance.CommandIn(t, dir, env, nil, "publish", "--priority", "5", "any").Want(t, 2).Stderr, "4")
 	if regexp.MustCompile(`p(@|%40)ss`).MatchString(p.Stderr.String()) {
 		t.Errorf("the log has a password:\n%s", p.Stderr.String())

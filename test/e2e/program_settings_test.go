@@ -61,6 +61,9 @@ func TestAPoolWithAProgramHasTheSettingsOfItsCode(t *testing.T) {
 			p.command(0, "doctor")
 			p.Stop()
 		}
+		if err := os.Remove(filepath.Join(p.Dir, "magne.yaml")); err != nil {
+			t.Fatal(err)
+		}
 		p.run(source.argument) // it declares the same queue
 		p.statusUntil(0, "HEALTHY")
 		p.Stop()
@@ -95,7 +98,7 @@ func (p *project) hasLoaded(times int) {
 
 func TestAProgramIsLoadedSeparatelyOnlyForANewQueue(t *testing.T) {
 	t.Parallel()
-	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t))
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t), "MAGNE_POOLS_WORK_WORKERS=1")
 	p.configure("pools: {work: {program: 'tasks:worker'}}")
 	p.command(0, "check")
 	p.hasLoaded(0)
