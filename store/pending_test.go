@@ -3,6 +3,8 @@ package store
 import (
 	"testing"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
 // unstarted makes the record that of a job which was sent with unless_pending, and has just become due.
@@ -127,10 +129,10 @@ func TestOnlyAnEqualDuplicateResumesAJobWithSteps(t *testing.T) {
 }
 
 func TestASenderDoesNotReuseTheRecordOfAReplacement(t *testing.T) {
-	if (copies{recordIn(Failed)}).reusableIn("q") == nil {
+	if (copies{recordIn(Failed)}).reusableBy(&jobrecord.SentJob{Queue: "q"}) == nil {
 		t.Error("got no record, want that of the failed job")
 	}
-	if got := (copies{recordIn(Failed, ofTheReplacement)}).reusableIn("q"); got != nil {
+	if got := (copies{recordIn(Failed, ofTheReplacement)}).reusableBy(&jobrecord.SentJob{Queue: "q"}); got != nil {
 		t.Errorf("got %+v, want no record", got)
 	}
 }
