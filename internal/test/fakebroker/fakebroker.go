@@ -65,11 +65,18 @@ func New() *Broker {
 }
 
 // Put appends a message to a queue.
-func (b *Broker) Put(queue string, p broker.Publication) {
+func (b *Broker) Put(queue string, p broker.Publication) { b.PutReturned(queue, p, false) }
+
+// PutReturned is like Put. If returned is true, a consumer has returned the message once.
+func (b *Broker) PutReturned(queue string, p broker.Publication, returned bool) {
+	m := &message{pub: p}
+	if returned {
+		m.returns = 1
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queue(queue)
-	q.ready.PushBack(&message{pub: p})
+	q.ready.PushBack(m)
 	q.deliver(b)
 }
 
