@@ -18,8 +18,7 @@ def exchange_of(queue: str) -> Exchange:
 app = Celery("celery_retries", broker=os.environ["AMQP_URL"])
 app.conf.task_default_queue = "first"
 app.conf.task_queues = [
-    Queue(name, exchange_of(name), name, queue_arguments={"x-queue-type": "quorum"})
-    for name in ("first", "second")
+    Queue(name, exchange_of(name), name, queue_arguments={"x-queue-type": "quorum"}) for name in ("first", "second")
 ]
 app.conf.broker_native_delayed_delivery_queue_type = "classic"  # they are created much faster
 app.conf.broker_transport_options = {"confirm_publish": True}
