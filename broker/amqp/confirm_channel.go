@@ -11,9 +11,9 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/refusal"
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/chans"
+	"github.com/magne-actors/magne-actors/internal/refusal"
 )
 
 // confirmChannel is an AMQP channel in confirm mode that publishes to one exchange.

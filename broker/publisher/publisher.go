@@ -212,7 +212,7 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 func (p *Publisher) complete(r *Receipt, a sendqueue.Result) {
 	switch {
 	case errors.Is(a.Err, refusal.ErrInconclusive) && !errors.Is(a.Err, broker.ErrUnknown):
-		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: maybeQueued{a.Err}}
+		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: maybeQueuedError{a.Err}}
 	case a.Err != nil:
 		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: a.Err}
 	case a.Release != nil:

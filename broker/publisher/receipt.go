@@ -81,7 +81,7 @@ func (e *Error) Unconfirmed() bool {
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
 
-// maybeQueued makes a refusal match broker.ErrUnknown, without that error's text about a lost connection.
-type maybeQueued struct{ error }
+// maybeQueuedError makes a refusal match broker.ErrUnknown, without that error's text about a lost connection.
+type maybeQueuedError struct{ error }
 
-func (e maybeQueued) Unwrap() []error { return []error{e.error, broker.ErrUnknown} }
+func (e maybeQueuedError) Unwrap() []error { return []error{e.error, broker.ErrUnknown} }
