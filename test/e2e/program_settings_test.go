@@ -121,6 +121,26 @@ func TestAProgramIsLoadedSeparatelyOnlyForANewQueue(t *testing.T) {
 	p.Stop()
 }
 
+func TestASignalEndsTheSeparateLoadAndCreatesNoQueue(t *testing.T) {
+	t.Parallel()
+	const hangs = "\nif os.path.exists('hang'):\n    os.rename('hang', 'hanging')\n    import signal; signal.pause()\n"
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram + hangs}, pathWithPika(t), "PRIORITIES=5")
+	p.configure("pools: {work: {program: 'tasks:worker', start_timeout: 1h}}")
+	if err := os.WriteFile(filepath.Join(p.Dir, "hang"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.Process = instance.Spawn(t, p.Dir, p.env, nil, "run")
+	testenv.Eventually(t, "the program hangs", func() (bool, any) {
+		_, err := os.Stat(filepath.Join(p.Dir, "hanging"))
+		return err == nil, err
+	})
+	p.Stop()
+
+	p.runFile()
+	p.command(0, "publish", "--priority", "5", "--wait", "size", "abc")
+	p.Stop()
+}
+
 func TestAKeyOverridesTheBodyLimitOfTheCode(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t))

@@ -41,15 +41,18 @@ func newPrograms(in *instance) *programs {
 	}
 }
 
-// find learns the priorities of the queues that f adds, and reports whether there are any. It may load programs. Only
-// one goroutine may call it.
-func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool) bool {
+// lacks reports whether f has queues whose priorities are not known yet.
+func (p *programs) lacks(f *config.File) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.priorities.Unknown(f)) > 0
+}
+
+// find learns the priorities of the queues that f adds. It may load programs. Only one goroutine may call it.
+func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool) {
 	p.mu.Lock()
 	found := p.priorities.Clone()
 	p.mu.Unlock()
-	if len(found.Unknown(f)) == 0 {
-		return false
-	}
 	var looker appconfig.QueueLooker
 	dialer, _ := p.dialer.(amqp.Dialer) // the program has no other kind
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -64,7 +67,6 @@ func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.priorities = found
-	return true
 }
 
 // findOutboxes loads the programs, because a burst could end before their workers have reported them.

@@ -44,10 +44,44 @@ func (stopRequest) String() string { return "stop" }
 func (stopRequest) Signal()        {}
 
 // stop starts a graceful shutdown, unless one has begun.
-func (in Signals) stop() {
+func (in Signals) stop() { in.add(stopRequest{}) }
+
+func (in Signals) add(sig os.Signal) {
 	select {
-	case in.got <- stopRequest{}:
+	case in.got <- sig:
 	default: // the buffer is already full of signals
+	}
+}
+
+// interrupts runs a slow step of the start, and reports whether a signal has asked for a shutdown meanwhile. That
+// ends the context of step. A request to reload is kept for until.
+func (in Signals) interrupts(ctx context.Context, log *slog.Logger, step func(context.Context)) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan struct{})
+	// Goroutines: runs the step; interrupts waits for it.
+	go func() {
+		defer close(done)
+		step(ctx)
+	}()
+	reload := false
+	for {
+		select {
+		case sig := <-in.got:
+			if sig == syscall.SIGHUP && (!in.watched || hasTerminal()) {
+				reload = true
+				continue
+			}
+			log.Info("stopping before any pool has started", "signal", sig.String())
+			cancel()
+			<-done
+			return true
+		case <-done:
+			if reload {
+				in.add(syscall.SIGHUP)
+			}
+			return false
+		}
 	}
 }
 
