@@ -191,6 +191,19 @@ func TestTheOutboxVariableAppliesBesideAFile(t *testing.T) {
 	}
 }
 
+func TestABurstEmptiesTheOutboxOfTheCodeAndLoadsItOnce(t *testing.T) {
+	t.Parallel()
+	const likeDjango = "\nworker._settings['outbox_urls'] = {'default': 'sqlite:' + os.path.abspath('app.db')}\n"
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram + likeDjango}, pathWithPika(t), "MAGNE_POOLS_WORK_WORKERS=1")
+	p.configure("pools: {work: {program: 'tasks:worker', priorities: 1}}")
+	script := "import sqlite3, sys; from tasks import *; db = sqlite3.connect('app.db'); db.executescript(sys.argv[1]); worker.jobs.within(db).send(note, 'boxed'); db.commit()"
+	if output, err := p.program(python, "-c", script, p.command(0, "outbox", "schema", "sqlite")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	instance.Contains(t, instance.CommandIn(t, p.Dir, p.env, nil, "run", "--burst").Want(t, 0).Stderr, "noted boxed")
+	p.hasLoaded(2) // by the script and the worker
+}
+
 func TestPublishUsesTheQueueOfATaskThatAnotherInstanceConsumes(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "python3")

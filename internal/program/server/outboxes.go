@@ -129,6 +129,8 @@ func (b *outboxes) reload(ctx context.Context, next *config.File) (done []contro
 
 // follow applies what the workers have last reported about their outboxes.
 func (b *outboxes) follow(ctx context.Context) {
+	reports := b.programs.reports.Load()
+	defer b.programs.followed.Store(reports)
 	if _, errs := b.reload(ctx, b.file); len(errs) > 0 && !b.system.ShuttingDown(private.Access{}) {
 		b.log.Error("cannot relay an outbox of a program", "err", joined(errs), "do", "name its database under outboxes in the configuration")
 	}

@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -27,6 +29,8 @@ type programs struct {
 	log      *slog.Logger
 	dialer   broker.Dialer
 	reported chan struct{} // note sends without blocking, and the reloader receives
+	reports  atomic.Int64  // how often workers have reported other outboxes than before
+	followed atomic.Int64  // how many of these reports have been applied
 
 	mu         sync.Mutex // guards the rest, which `diff` reads during a reload
 	priorities appconfig.Priorities
@@ -69,15 +73,14 @@ func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool
 	p.priorities = found
 }
 
-// findOutboxes loads the programs, because a burst could end before their workers have reported them.
-func (p *programs) findOutboxes(ctx context.Context, f *config.File, pools []actors.Pool) {
-	var loaded appconfig.Programs
-	for i := range pools {
-		if pool := poolIn(f, pools[i].Name); pool != nil && pool.Program != "" {
-			if program := loaded.Of(ctx, pools, pool.Name); program != nil {
-				p.note(f, pool.Name, &pools[i].Queue, mwp.Settings{Outboxes: program.Outboxes})
-			}
+// delayBurst keeps a burst from ending between a worker's report and the start of the relays for its outboxes.
+func (p *programs) delayBurst(o *actors.Options) {
+	waiting := o.Burst
+	o.Burst = func(ctx context.Context, queue string) (int, error) {
+		if p.followed.Load() != p.reports.Load() {
+			return 0, errors.New("the outboxes of a program have no relay yet")
 		}
+		return waiting(ctx, queue)
 	}
 }
 
@@ -114,6 +117,7 @@ func (p *programs) note(f *config.File, name string, q *broker.Queue, s mwp.Sett
 	}
 	if !maps.Equal(p.outboxes[pool.Name], s.Outboxes) {
 		p.outboxes[pool.Name] = s.Outboxes
+		p.reports.Add(1)
 		chans.Notify(p.reported)
 	}
 }
