@@ -46,10 +46,15 @@ func (r *reader) programs(settings map[string]any) error {
 	return nil
 }
 
-// LeavesPriorities reports whether the pool's queue gets the priorities of its program.
+// LeavesPriorities reports whether the pool declares its queue with the priorities of its program.
 func (f *File) LeavesPriorities(p *Pool) bool {
+	return f.NeedsProgramPriorities(p) && p.Declare != "passive"
+}
+
+// NeedsProgramPriorities is like LeavesPriorities, but also true if only `topology apply` creates the queue.
+func (f *File) NeedsProgramPriorities(p *Pool) bool {
 	hasOwn := f.read.given(poolPath(p.Name)+".priorities") || p.Arguments[maxPriority] != nil || p.asksForQuorum()
-	return p.Program != "" && !hasOwn && p.Codec == (codec.JSON{}).Name() && !p.usesQueueAsItIs()
+	return p.Program != "" && !hasOwn && p.Codec == (codec.JSON{}).Name() && p.Declare != "existing"
 }
 
 // LeavesMaxBody reports whether the pool's program may raise its max_body.

@@ -121,6 +121,23 @@ func TestAProgramIsLoadedSeparatelyOnlyForANewQueue(t *testing.T) {
 	p.Stop()
 }
 
+func TestTopologyGivesEachNewQueueThePrioritiesOfItsPool(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, sourceProgram{file: "tasks.py", text: countingProgram}, pathWithPika(t), "MAGNE_POOLS_WORK_WORKERS=1")
+	p.configure("pools: {work: {program: 'tasks:worker'}}")
+	p.runFile()
+	pool := func(declare, priorities string) string {
+		return "{program: 'tasks:worker', declare: " + declare + ", process: {env: {PRIORITIES: '" + priorities + "'}}}"
+	}
+	p.configure("pools: {work: {program: 'tasks:worker'}, a: " + pool("create", "3") + ", b: " + pool("passive", "4") + ", c: " + pool("passive", "4") + "}")
+	p.command(0, "topology", "apply", "--delays=false")
+	p.hasLoaded(4) // twice for run, and once for each environment
+	instance.Contains(t, p.command(0, "topology", "plan", "--verbose", "--delays=false"),
+		"key=a x-max-priority=3", "key=b x-max-priority=4", "key=c x-max-priority=4", "0 to create")
+	p.hasLoaded(4)
+	p.Stop()
+}
+
 func TestASignalEndsTheSeparateLoadAndCreatesNoQueue(t *testing.T) {
 	t.Parallel()
 	const hangs = "\nif os.path.exists('hang'):\n    os.rename('hang', 'hanging')\n    import signal; signal.pause()\n"

@@ -25,6 +25,9 @@ type QueueLooker interface {
 
 // Priorities holds what has been found, by queue. The zero value is empty.
 type Priorities struct {
+	// ForTopology includes the pools with declare: passive, whose queues `topology apply` creates.
+	ForTopology bool
+
 	queues map[string]foundPriorities
 }
 
@@ -34,7 +37,12 @@ type foundPriorities struct {
 }
 
 // Clone returns a copy that Find may change.
-func (all *Priorities) Clone() Priorities { return Priorities{maps.Clone(all.queues)} }
+func (all *Priorities) Clone() Priorities { return Priorities{all.ForTopology, maps.Clone(all.queues)} }
+
+// Covers reports whether the queue of a pool gets the priorities that have been found.
+func (all *Priorities) Covers(f *config.File, p *config.Pool) bool {
+	return f.LeavesPriorities(p) || all.ForTopology && f.NeedsProgramPriorities(p)
+}
 
 // Find adds the queues of f that are not known yet. pools are the options of f. admin is nil if the broker is
 // unreachable. failed is called for a pool whose program could not be loaded. Its queue gets no priorities.
@@ -46,6 +54,9 @@ func (all *Priorities) Find(ctx context.Context, admin QueueLooker, f *config.Fi
 	for _, p := range all.Unknown(f) {
 		most, err := ExistingPriorities(ctx, admin, p)
 		found := foundPriorities{most: most, isGuess: err != nil && !errors.Is(err, errNoQueue)}
+		if found.isGuess && !f.LeavesPriorities(p) { // the pool accepts any existing queue, and may not be allowed to ask
+			continue
+		}
 		if err != nil {
 			if program := programs.Of(ctx, pools, p.Name); program != nil {
 				found.most = min(program.Priorities, math.MaxUint8)
@@ -63,7 +74,7 @@ func (all *Priorities) Find(ctx context.Context, admin QueueLooker, f *config.Fi
 func (all *Priorities) Unknown(f *config.File) (pools []*config.Pool) {
 	for i := range f.Pools {
 		p := &f.Pools[i]
-		if _, known := all.queues[p.Queue]; !known && f.LeavesPriorities(p) {
+		if _, known := all.queues[p.Queue]; !known && all.Covers(f, p) {
 			pools = append(pools, p)
 		}
 	}
@@ -72,7 +83,7 @@ func (all *Priorities) Unknown(f *config.File) (pools []*config.Pool) {
 
 // Queue returns the queue of a pool of f, with the priorities that have been found.
 func (all *Priorities) Queue(f *config.File, p *config.Pool) broker.Queue {
-	if !f.LeavesPriorities(p) {
+	if !all.Covers(f, p) {
 		return p.BrokerQueue()
 	}
 	found := all.queues[p.Queue]

@@ -50,7 +50,7 @@ func (q *Broker) withAdmin(ctx context.Context, f func(appconfig.QueueLooker)) {
 // WithPriorities is like declared, but gives the pools with the key program their priorities. It loads a program
 // unless its queue is known to exist.
 func (q *Broker) WithPriorities(ctx context.Context, declared func(*config.Pool) broker.Queue) func(*config.Pool) broker.Queue {
-	var found appconfig.Priorities
+	found := appconfig.Priorities{ForTopology: true}
 	if len(found.Unknown(q.File)) > 0 {
 		o, _ := q.File.Options(nil, nil) // after an error there are no pools, so nothing is loaded
 		q.withAdmin(ctx, func(admin appconfig.QueueLooker) {
@@ -60,7 +60,7 @@ func (q *Broker) WithPriorities(ctx context.Context, declared func(*config.Pool)
 		})
 	}
 	return func(p *config.Pool) broker.Queue {
-		if q.File.LeavesPriorities(p) {
+		if found.Covers(q.File, p) {
 			return found.Queue(q.File, p)
 		}
 		return declared(p)
