@@ -333,6 +333,7 @@ components:
         socket_only: {type: boolean, description: The broker inside is reached by this socket only.}
         task_queues: {type: object, additionalProperties: {type: string}, description: "The queue of each task of a worker program, as far as the instance knows it."}
         max_bodies: {type: object, additionalProperties: {type: integer}, description: "The max_body of each pool in bytes, which its program may have raised."}
+        outboxes: {type: object, additionalProperties: {type: string}, description: "The URLs of the relayed outboxes that the text does not list, by name."}
         library: {type: boolean, description: "The instance is a Go program, so the text is generated."}
         tunnel_url: {type: string, description: "The URL with which to log in to the broker through /v1/broker/amqp, if a Go program has its own way to connect."}
     Storage:

@@ -197,12 +197,16 @@ func TestTheOutboxVariableAppliesBesideAFile(t *testing.T) {
 			p := newProject(t, sourceProgram{file: "tasks.py", text: pythonProgram}, "MAGNE_OUTBOX_URL=sqlite:app.db")
 			p.configure(top + "\npools: {work: {program: 'tasks:worker'}}\n")
 			script := "import sqlite3, sys; from tasks import *; db = sqlite3.connect('app.db'); db.executescript(sys.argv[1]); jobs.within(db).options(id='boxed').send(flaky); db.commit()"
-			if output, err := p.program(python, "-c", script, p.command(0, "outbox", "schema", "sqlite")).CombinedOutput(); err != nil {
+			if output, err := p.program(python, "-c", script, p.command(0, "outbox", "schema")).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, output)
 			}
+			instance.Contains(t, p.command(0, "outbox", "list"), "default: 1 row")
 			p.runFile()
 			instance.Contains(t, p.command(0, "job", "wait", "boxed"), "hello")
+			p.env = append(p.env, "MAGNE_OUTBOX_URL=") // the commands ask the instance
 			p.statusUntil(0, "HEALTHY")
+			instance.Contains(t, p.command(0, "outbox", "list"), "default: ")
+			instance.Contains(t, p.command(0, "doctor", "--verbose"), "the outbox default")
 			p.Stop()
 		})
 	}

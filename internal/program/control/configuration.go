@@ -26,10 +26,11 @@ type Configuration struct {
 
 	TaskQueues map[string]string `json:"task_queues,omitempty"` // the queue of each task of a worker program, as far as it is known
 	MaxBodies  map[string]int    `json:"max_bodies,omitempty"`  // the max_body of each pool, which its program may have raised
+	Outboxes   map[string]string `json:"outboxes,omitempty"`    // the URLs of the relayed outboxes that Text does not list, by name
 }
 
-// AddPrograms makes s.Configuration include what the workers have announced, unless it knows the tasks' queues itself.
-func (s *Source) AddPrograms(taskQueues func() map[string]string, maxBodies func() map[string]int) {
+// AddPrograms makes s.Configuration call add for what the workers have announced, unless it knows the tasks' queues itself.
+func (s *Source) AddPrograms(add func(*Configuration)) {
 	read := s.Configuration
 	if read == nil {
 		return
@@ -37,8 +38,7 @@ func (s *Source) AddPrograms(taskQueues func() map[string]string, maxBodies func
 	s.Configuration = func() (*Configuration, error) {
 		c, err := read()
 		if err == nil && len(c.TaskQueues) == 0 {
-			c.TaskQueues = taskQueues()
-			c.MaxBodies = maxBodies()
+			add(c)
 		}
 		return c, err
 	}

@@ -179,17 +179,20 @@ func (g *Group) Tasks() ([]control.Task, error) {
 	return all, joined(late)
 }
 
-// TaskQueues returns the queues of the tasks, as far as the replicas that answer know them.
-func (g *Group) TaskQueues() map[string]string {
+// AddPrograms puts into c what the replicas that answer know about their worker programs.
+func (g *Group) AddPrograms(c *control.Configuration) {
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
-	all := map[string]string{}
+	c.TaskQueues = map[string]string{}
+	c.MaxBodies = map[string]int{}
+	c.Outboxes = map[string]string{}
 	for _, a := range each(g.replicas, func(m *replica) (*control.Configuration, error) { return m.client.Configuration(ctx) }) {
 		if a.err == nil {
-			maps.Copy(all, a.value.TaskQueues)
+			maps.Copy(c.TaskQueues, a.value.TaskQueues)
+			maps.Copy(c.MaxBodies, a.value.MaxBodies)
+			maps.Copy(c.Outboxes, a.value.Outboxes)
 		}
 	}
-	return all
 }
 
 // RelabelTask adds the replica's number to the task's worker id. It also adds it to a task id that

@@ -13,9 +13,11 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/database/dburl"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/workdir"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -78,6 +80,21 @@ func (b *outboxes) current() map[string]config.Outbox {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.running)
+}
+
+// notIn returns the URLs of the running outboxes that f does not list, by name. They are valid in any directory.
+func (b *outboxes) notIn(f *config.File) map[string]string {
+	urls := map[string]string{}
+	for name, o := range b.current() {
+		if _, listed := f.Outboxes[name]; listed {
+			continue
+		}
+		urls[name] = o.URL.Reveal()
+		if u, _ := dburl.Parse(urls[name]); u.Path != "" {
+			urls[name] = "sqlite:" + workdir.Resolve(u.Path)
+		}
+	}
+	return urls
 }
 
 func (b *outboxes) close() {

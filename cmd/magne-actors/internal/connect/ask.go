@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/appconfig"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/workdir"
@@ -74,6 +75,20 @@ func (q *Broker) QueueOfTask(ctx context.Context, task string) string {
 // MaxBodyOf is like QueueOfTask, for the max_body of a pool. It returns 0 if that is unknown.
 func (q *Broker) MaxBodyOf(ctx context.Context, pool string) int {
 	return q.inForce(ctx).MaxBodies[pool]
+}
+
+// AddOutboxes adds the outboxes that f does not list: those that its instance relays, or else that of
+// config.OutboxVariable. Only a running instance knows those of a Django project.
+func AddOutboxes(ctx context.Context, f *config.File) {
+	if f.RefusesOutboxes() {
+		return
+	}
+	variable := f.OutboxOfVariable().Reveal()
+	c := (&Broker{File: f, Flags: new(BrokerFlags)}).inForce(ctx)
+	if c.File != "" {
+		variable = ""
+	}
+	f.Outboxes = appconfig.AllOutboxes(f.Outboxes, variable, []map[string]string{c.Outboxes})
 }
 
 // inForce returns an empty configuration if no instance answers.

@@ -63,6 +63,9 @@ func newOutboxSchemaCmd(e *term.Env) *cobra.Command {
 			if f == nil && cmd.Flags().Changed("config") {
 				return err
 			}
+			if f != nil {
+				connect.AddOutboxes(cmd.Context(), f)
+			}
 			args = []string{dialectOf(f)}
 		}
 		s := outboxSchema{args[0], outbox.Version, jobschema.AvoidLocks(outbox.PostgresSchema)}
@@ -122,6 +125,7 @@ func newOutboxListCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		connect.AddOutboxes(cmd.Context(), f)
 		if args, err = outboxNames(f, args); err != nil {
 			return err
 		}

@@ -173,6 +173,7 @@ func settings(e *term.Env, file string) (*doctor.Settings, error) {
 func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	x.facts.Control = controlOf(ctx, x.File)
 	if !x.Flags.Library || x.File.Store.URL != "" { // the URL of a Go program's own *sql.DB is unknown
+		connect.AddOutboxes(ctx, x.File)
 		x.facts.AskDatabases(ctx, x.File)
 	}
 	address := doctor.Address{Address: x.Where(), Path: "broker.url"}
