@@ -28,6 +28,7 @@ const dialTimeout = 5 * time.Second
 type programs struct {
 	log      *slog.Logger
 	dialer   broker.Dialer
+	isApp    bool          // the instance runs a Celery or Dramatiq command, and may use another broker than the outbox's jobs
 	reported chan struct{} // note sends without blocking, and the reloader receives
 	reports  atomic.Int64  // how often workers have reported other outboxes than before
 	followed atomic.Int64  // how many of these reports have been applied
@@ -40,7 +41,7 @@ type programs struct {
 
 func newPrograms(in *instance) *programs {
 	return &programs{
-		log: in.log, dialer: in.options.Dialer, reported: make(chan struct{}, 1),
+		log: in.log, dialer: in.options.Dialer, isApp: in.app != nil, reported: make(chan struct{}, 1),
 		outboxes: map[string]map[string]string{}, warned: map[[2]string]bool{},
 	}
 }
@@ -140,7 +141,7 @@ func (p *programs) withOutboxes(f *config.File) *config.File {
 		}
 	}
 	all := *f
-	if !f.RefusesOutboxes() {
+	if !f.RefusesOutboxes() && !p.isApp {
 		all.Outboxes = appconfig.AllOutboxes(f.Outboxes, f.OutboxOfVariable().Reveal(), code)
 	}
 	return &all
