@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestReturnFailsOnlyIfTheHandlerHasSeenTheEndOfItsContext(t *testing.T) {
+func TestReturnFailsOnlyIfALoopHasSeenTheEndOfItsContext(t *testing.T) {
 	type key struct{}
 	for name, c := range map[string]struct {
 		work func(ctx context.Context, end func())
@@ -25,6 +25,26 @@ func TestReturnFailsOnlyIfTheHandlerHasSeenTheEndOfItsContext(t *testing.T) {
 				end()
 			}
 		}, context.Canceled},
+		"a loop after many other checks": {func(ctx context.Context, end func()) {
+			for range firstChecks {
+				_ = ctx.Err()
+			}
+			for i := 0; ctx.Err() == nil; i++ {
+				if i == checksPerSample {
+					end()
+				}
+			}
+		}, context.Canceled},
+		"a payment that logs the error of its context": {func(ctx context.Context, end func()) {
+			end()
+			t.Log(ctx.Err())
+		}, nil},
+		"a payment between two calls of a helper that checks": {func(ctx context.Context, end func()) {
+			audit := func() { _ = ctx.Err() }
+			audit()
+			end()
+			audit()
+		}, nil},
 		"a payment after a check": {func(ctx context.Context, end func()) {
 			if ctx.Err() == nil {
 				end()
@@ -38,8 +58,11 @@ func TestReturnFailsOnlyIfTheHandlerHasSeenTheEndOfItsContext(t *testing.T) {
 		}, nil},
 		"a payment beside a goroutine that watches the context": {func(ctx context.Context, end func()) {
 			var watcher sync.WaitGroup
-			end()
-			watcher.Go(func() { _ = ctx.Err() })
+			watcher.Go(func() {
+				for ctx.Err() == nil {
+					end()
+				}
+			})
 			watcher.Wait()
 		}, nil},
 	} {
@@ -72,20 +95,19 @@ func deriveAndCheck(next Handler) Handler {
 	})
 }
 
-func TestOnlyTheProgramAndTheHandlersPackageAreTaskCode(t *testing.T) {
+func TestOnlyChecksInTheHandlersPackageCount(t *testing.T) {
 	const handler = "example.com/tasks%2ev2.Import.func1"
 	for caller, want := range map[string]bool{
 		"example.com/tasks%2ev2.(*rows).next":      true,
-		"example.com/shop/internal/rows.Copy[...]": true,
-		"main.copyRows":                                       true,
-		"example.com/shopping.Copy":                           false,
+		"example.com/shop/internal/rows.Copy[...]": false,
+		"main.copyRows": false,
 		"github.com/jackc/pgx/v5/pgconn.(*PgConn).Exec":       false,
 		"database/sql.(*DB).conn":                             false,
 		"github.com/magne-actors/magne-actors/task.Step[...]": false,
 		"github.com/magne-actors/magne-actors.Job[...].Send":  false,
 	} {
 		calls := []runtime.Frame{{Function: caller}, {Function: handler}, {Function: "github.com/magne-actors/magne-actors/task.HandlerFunc.Handle"}}
-		if got := isTaskCode(calls, "example.com/shop"); got != want {
+		if got := isInHandlersPackage(calls); got != want {
 			t.Errorf("%s: got %v, want %v", caller, got, want)
 		}
 	}

@@ -197,7 +197,7 @@ func (f *fixture) resume(t *testing.T) {
 // checkStopped checks a job whose task was told to stop.
 func (f *fixture) checkStopped(j *job, want row) {
 	returned := (j.reaction == returns || j.reaction == ignores) && !f.kind.cutOff
-	outcome := want.raises // the call of a step raises after a stop, whatever its function does
+	outcome := want.raises                                       // the call of a step raises after a stop, whatever its function does
 	sawStop := j.reaction == returns && f.kind.mode != "oneshot" // an exit status cannot tell that
 	if returned && j.task == "plain" && !sawStop {
 		outcome = want.returns

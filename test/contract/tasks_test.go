@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -58,6 +59,9 @@ func (a arguments) note(line string) error {
 
 func work(ctx context.Context, a arguments, attempt int) (string, error) {
 	waits := !exists(a.path)
+	if waits && a.reaction == returns {
+		return loopUntilStopped(ctx, a, attempt)
+	}
 	if err := a.note(fmt.Sprint("attempt ", attempt)); err != nil {
 		return "", err
 	}
@@ -73,15 +77,30 @@ func work(ctx context.Context, a arguments, attempt int) (string, error) {
 		case <-told:
 			told = nil
 		}
-		if a.reaction == returns && ctx.Err() != nil {
-			return "partial", nil
-		}
 		if a.reaction == raises {
 			return "", ctx.Err()
 		}
 		waits = a.reaction == hangs
 	}
 	return strings.Repeat("x", a.size), a.note("finished")
+}
+
+// loopUntilStopped notes its attempt after its first check, because only a check that is repeated counts.
+func loopUntilStopped(ctx context.Context, a arguments, attempt int) (string, error) {
+	note := sync.OnceValue(func() error { return a.note(fmt.Sprint("attempt ", attempt)) })
+	for ctx.Err() == nil {
+		if err := note(); err != nil {
+			return "", err
+		}
+		if exists(a.path + ".go") {
+			return strings.Repeat("x", a.size), a.note("finished")
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+	return "partial", note()
 }
 
 func tasks() *task.Mux {

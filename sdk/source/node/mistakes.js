@@ -68,22 +68,36 @@ function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
   )
 }
 
-/** Whether the caller is the top level of a module, or a function that the top level calls or awaits. */
-function isLoadingModule() {
-  const { prepareStackTrace } = Error
-  Error.prepareStackTrace = (_, calls) => calls
+/**
+ * Returns the calls that have led to the running function fn, the innermost first.
+ * @param {Function} fn @param {number} limit @returns {any[]}
+ */
+function callersOf(fn, limit) {
+  const { prepareStackTrace, stackTraceLimit } = Error
+  Object.assign(Error, { prepareStackTrace: (/** @type {any[]} */ ...args) => args[1], stackTraceLimit: limit })
   try {
-    const calls = /** @type {any} */ (new Error().stack)
-    return calls.some(
-      (/** @type {any} */ call) =>
-        call.getEnclosingLineNumber() === 1 &&
-        call.getEnclosingColumnNumber() === 1 &&
-        !call.getFunctionName() &&
-        !call.getFileName()?.startsWith('node:'),
-    )
+    const trace = { stack: [] }
+    Error.captureStackTrace(trace, fn)
+    return trace.stack
   } finally {
-    Error.prepareStackTrace = prepareStackTrace
+    Object.assign(Error, { prepareStackTrace, stackTraceLimit })
   }
 }
 
-module.exports = { isLoadingModule, optionAdvice, warnOfExtraParameters, warnOfMilliseconds }
+/** Whether the caller is the top level of a module, or a function that the top level calls or awaits. */
+function isLoadingModule() {
+  return callersOf(isLoadingModule, Infinity).some(
+    (call) =>
+      call.getEnclosingLineNumber() === 1 &&
+      call.getEnclosingColumnNumber() === 1 &&
+      !call.getFunctionName() &&
+      !call.getFileName()?.startsWith('node:'),
+  )
+}
+
+/** Whether Node.js or an installed package has called the running function fn. @param {Function} fn */
+function isCalledByLibrary(fn) {
+  return /^node:|[\\/]node_modules[\\/]/.test(callersOf(fn, 1)[0]?.getFileName() ?? '')
+}
+
+module.exports = { isCalledByLibrary, isLoadingModule, optionAdvice, warnOfExtraParameters, warnOfMilliseconds }
