@@ -213,3 +213,16 @@ func TestReplayAfterTheStepsHaveExpiredNeedsForce(t *testing.T) {
 	r.await("charged", store.Done, "ann")
 	r.wantEffects("charged", "ann ann")
 }
+
+// The dead letter has the number of its round, and the job counts its rounds from 0 again.
+func TestForcedReplayOfAnExpiredJobRepeatsNoLaterRound(t *testing.T) {
+	t.Parallel()
+	r := startRounds(t, "keep_failed: 1s")
+	r.send("bill", "billing", "typo")
+	instance.Dial(t, "amqp://guest:guest@"+r.Listen+"/").Holds(instance.Dead("work"), 1)
+	r.await("bill", store.Unknown, "")
+	r.command(0, []string{"VISUAL=", "EDITOR=sed -i s/typo/ann/", "TMPDIR=" + r.Dir}, "dlq", "edit", "work", "bill")
+	r.replay("--id", "bill", "--force")
+	r.await("bill", store.Done, "ann")
+	r.wantEffects("bill", "typo:1 typo:2 ann:2 ann:3")
+}
