@@ -74,3 +74,20 @@ class Deployment(unittest.TestCase):
             with self.assertRaisesRegex(RuntimeError, "cannot be used here"):
                 threads.submit(request, shared).result()
         self.assertEqual(len(shared._schedules), 2)
+
+    def test_a_schedule_at_the_start_of_a_web_process_is_accepted_and_one_in_its_requests_is_not(self) -> None:
+        shared = (lambda: Worker())()
+
+        def ready() -> None:  # as in a Django app
+            shared.schedule("double", every=60)
+
+        def wsgi(environ: object, start_response: object) -> None:
+            ready()
+
+        async def asgi() -> None:
+            ready()
+
+        with self.assertLogs("magne_actors", "WARNING"):
+            ready()
+        self.assertRaisesRegex(RuntimeError, "cannot be used here", wsgi, {}, None)
+        self.assertRaisesRegex(RuntimeError, "cannot be used here", asyncio.run, asgi())

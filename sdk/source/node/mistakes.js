@@ -95,9 +95,40 @@ function isLoadingModule() {
   )
 }
 
+let hasGotRequest = false
+let watchesRequests = false
+
+/** Begins to watch for the first HTTP request that this process gets. */
+function watchRequests() {
+  if (watchesRequests) return
+  watchesRequests = true
+  require('node:diagnostics_channel').subscribe('http.server.request.start', () => (hasGotRequest = true))
+}
+
+/**
+ * Reports a call of worker.schedule after the program has loaded.
+ * @param {boolean} inWorker the process is a worker that has started
+ */
+function reportLateSchedule(inWorker) {
+  if (!inWorker && isLoadingModule()) return // the module has continued after an await
+  const advice =
+    'call it where the worker is defined, while its module loads. ' +
+    'To run a job later from a request or a task, send it with the option at or delay'
+  if (inWorker || hasGotRequest) throw new Error(`worker.schedule cannot be used here: ${advice}`)
+  // This may be the start of a web process, whose code the worker's process runs too.
+  process.emitWarning(`worker.schedule has no effect in this process: ${advice}`)
+}
+
 /** Whether Node.js or an installed package has called the running function fn. @param {Function} fn */
 function isCalledByLibrary(fn) {
   return /^node:|[\\/]node_modules[\\/]/.test(callersOf(fn, 1)[0]?.getFileName() ?? '')
 }
 
-module.exports = { isCalledByLibrary, isLoadingModule, optionAdvice, warnOfExtraParameters, warnOfMilliseconds }
+module.exports = {
+  isCalledByLibrary,
+  optionAdvice,
+  reportLateSchedule,
+  warnOfExtraParameters,
+  warnOfMilliseconds,
+  watchRequests,
+}

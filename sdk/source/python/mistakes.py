@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import sys
+import threading
 from types import CodeType
 from typing import Any, Callable, Iterator, List, Mapping, NoReturn
 
@@ -84,3 +85,14 @@ def _is_loading(creator: CodeType) -> bool:
             return True
         frame = frame.f_back
     return False
+
+
+def _is_handling_request() -> bool:
+    """Return whether the caller runs where servers handle requests: in a thread, on an event loop, or under WSGI."""
+    asyncio = sys.modules.get("asyncio")
+    if threading.current_thread() is not threading.main_thread() or asyncio and asyncio._get_running_loop():
+        return True
+    frame: Any = sys._getframe(1)
+    while frame is not None and "start_response" not in frame.f_code.co_varnames:
+        frame = frame.f_back
+    return frame is not None
