@@ -15,7 +15,7 @@ import (
 // This file keeps a job from using the steps of other arguments, and from repeating steps that are no longer stored.
 
 const (
-	errStepsGone = misuse("the steps that this job had recorded are no longer stored, for example because store.keep_failed has passed: " +
+	errStepsGone = misuse("any steps that this job had recorded are no longer stored, for example because store.keep_failed has passed: " +
 		"to run all of them again, use `dlq replay --force`")
 	errOtherArguments = misuse("the recorded steps of this id belong to a job with other arguments: to start from the beginning, " +
 		"send the job with a new id; to keep those steps, replay this dead letter with `dlq replay --force`")
