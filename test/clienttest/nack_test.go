@@ -30,11 +30,7 @@ func TestANackMeansUnsentOnlyIfTheJobIsInNoQueue(t *testing.T) {
 	needModule(t, "pika")
 	env := append(sdks(t), "NODE_PATH="+amqplib(t))
 	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
-		r.Declare("full", amqp091.Table{"x-queue-type": "classic", "x-max-length": int32(0), "x-overflow": "reject-publish"})
-		r.Declare("other", nil)
-		if err := errors.Join(r.Ch.QueueBind("full", "", "amq.fanout", false, nil), r.Ch.QueueBind("other", "", "amq.fanout", false, nil)); err != nil {
-			t.Fatal(err)
-		}
+		bindFullAndOther(t, r)
 		for _, exchange := range []string{"", "amq.fanout"} {
 			want := "Unsent"
 			if exchange != "" || strings.HasSuffix(t.Name(), "RabbitMQ") {
@@ -48,6 +44,36 @@ func TestANackMeansUnsentOnlyIfTheJobIsInNoQueue(t *testing.T) {
 		}
 		r.Holds("other", 3)
 	})
+}
+
+const (
+	refusedRequestInPython = `import sys, unittest, magne_actors
+jobs = magne_actors.Jobs(sys.argv[1], exchange="amq.fanout", timeout=60).options(wait=5)
+unittest.TestCase().assertRaisesRegex(magne_actors.StoreUnavailable, "nack", jobs.status, "a")`
+	refusedRequestInNode = `const jobs = new (require(process.env.SDK).Jobs)(process.argv[1], { exchange: 'amq.fanout', timeout: 60 })
+const status = jobs.options({ wait: 5 }).status('a')
+require('node:assert').rejects(status, { name: 'StoreUnavailable', message: /nack/ }).then(() => jobs.close())`
+)
+
+func TestARequestIsNotRepeatedAfterANack(t *testing.T) {
+	needModule(t, "pika")
+	t.Parallel()
+	env := append(sdks(t), "NODE_PATH="+amqplib(t))
+	r := instance.Dial(t, instance.StartBroker(t).URL)
+	bindFullAndOther(t, r)
+	succeed(t, t.TempDir(), env, python, "-B", "-c", refusedRequestInPython, r.URL)
+	succeed(t, t.TempDir(), env, "node", "-e", refusedRequestInNode, r.URL)
+	r.Holds("other", 2)
+}
+
+// bindFullAndOther binds the queue "full", which refuses every message, and the queue "other" to amq.fanout.
+func bindFullAndOther(t *testing.T, r *instance.Queues) {
+	t.Helper()
+	r.Declare("full", amqp091.Table{"x-queue-type": "classic", "x-max-length": int32(0), "x-overflow": "reject-publish"})
+	r.Declare("other", nil)
+	if err := errors.Join(r.Ch.QueueBind("full", "", "amq.fanout", false, nil), r.Ch.QueueBind("other", "", "amq.fanout", false, nil)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // refusedInGo returns the error of a send that ends while it waits to try again after a refusal.
