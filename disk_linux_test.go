@@ -3,9 +3,7 @@ package magne_test
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,33 +12,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/refusal"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
-
-// failWrites makes this process's descriptor of a file read-only.
-func failWrites(t *testing.T, path string) {
-	t.Helper()
-	readOnly, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer readOnly.Close()
-	want, err := readOnly.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
-	links, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
-	for _, link := range links {
-		fd, _ := strconv.Atoi(filepath.Base(link))
-		if got, err := os.Stat(link); err == nil && os.SameFile(got, want) && fd != int(readOnly.Fd()) {
-			if err := syscall.Dup3(int(readOnly.Fd()), fd, syscall.O_CLOEXEC); err != nil {
-				t.Fatal(err)
-			}
-			return
-		}
-	}
-	t.Fatalf("%s is not open", path)
-}
 
 func TestAFailedWriteEndsTheRuntime(t *testing.T) {
 	dir := t.TempDir()
@@ -48,7 +23,7 @@ func TestAFailedWriteEndsTheRuntime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	failWrites(t, filepath.Join(dir, "0000000001.seg"))
+	testenv.FailWrites(t, filepath.Join(dir, "0000000001.seg"))
 	sent := make(chan error)
 	go func() {
 		_, err := resize.Send(t.Context(), r, Resize{})
@@ -64,7 +39,7 @@ func TestAFailedWriteEndsTheRuntime(t *testing.T) {
 	}
 }
 
-// The broker still delivers such a message, so a refusal would be untrue.
+// The broker still delivers such a message, so a nack would be untrue. After a lost connection, senders would repeat it.
 func TestTheOutcomeOfAFailedWriteIsUnknown(t *testing.T) {
 	dir := t.TempDir()
 	b, err := embedded.Open(embedded.Options{Dir: dir})
@@ -80,9 +55,9 @@ func TestTheOutcomeOfAFailedWriteIsUnknown(t *testing.T) {
 	if err := session.Declare(t.Context(), amqp.QuorumQueue("work")); err != nil {
 		t.Fatal(err)
 	}
-	failWrites(t, filepath.Join(dir, "0000000001.seg"))
+	testenv.FailWrites(t, filepath.Join(dir, "0000000001.seg"))
 	err = broker.PublishAndWait(t.Context(), session, &broker.Publication{RoutingKey: "work", Body: []byte("job")})
-	if !errors.Is(err, broker.ErrUnknown) {
-		t.Errorf("got %v, want an unknown outcome", err)
+	if !errors.Is(err, broker.ErrRefused) || !errors.Is(err, refusal.ErrInconclusive) {
+		t.Errorf("got %v, want a refusal with an unknown outcome", err)
 	}
 }

@@ -311,10 +311,13 @@ func (x *pending) outcome(ack bool, from *connection) error {
 var (
 	errNoExchange = fmt.Errorf("%w: no such exchange: %w", broker.ErrUnroutable, broker.ErrTopology)
 	errForbidden  = fmt.Errorf("%w: %w", broker.ErrRefused, broker.ErrForbidden)
+	// errUnwritten is a refusal, because each immediate repetition would add a copy that cannot be written either.
+	errUnwritten = fmt.Errorf("%w; %w", broker.ErrRefused, refusal.ErrInconclusive)
 )
 
 // lost returns the error for a publication whose channel closed before the confirm. The outcome is
-// unknown, unless the broker closed the channel because of this publication's exchange or size.
+// unknown, unless the broker closed the channel because of this publication's exchange or size. If the embedded
+// broker could not write a message, the error is an inconclusive refusal.
 func (x *pending) lost(reply *amqp091.Error, cause error) error {
 	sentinel := broker.ErrUnknown
 	if most, known := sizeLimit(reply); known && len(x.p.Body) > most {
@@ -327,6 +330,9 @@ func (x *pending) lost(reply *amqp091.Error, cause error) error {
 		case amqp091.AccessRefused:
 			sentinel = errForbidden
 		}
+	}
+	if reply != nil && reply.Server && reply.Code == amqp091.ResourceError {
+		sentinel = errUnwritten
 	}
 	text := "closed"
 	if cause != nil {
