@@ -61,7 +61,8 @@ func TestMagneQueue(t *testing.T) {
 		arguments = `[{"x-queue-type","classic"}]`
 	}
 	wantLine(t, out, name+"\tfalse\tfalse\t"+arguments+"\tclassic")
-	wantLine(t, out, amqp.DeadQueue(name)+"\ttrue\tfalse\t[{\"x-delivery-limit\",1000000},{\"x-queue-type\",\"quorum\"}]\tquorum")
+	const kind, limit = `{"x-queue-type","quorum"}`, `{"x-delivery-limit",1000000}` // the broker keeps their random order
+	wantLine(t, strings.ReplaceAll(out, limit+","+kind, kind+","+limit), amqp.DeadQueue(name)+"\ttrue\tfalse\t["+kind+","+limit+"]\tquorum")
 	if out, err = n.Ctl(t.Context(), "list_exchanges", "name", "type", "durable", "auto_delete", "arguments"); err != nil {
 		t.Fatal(err)
 	}

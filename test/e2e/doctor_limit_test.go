@@ -40,10 +40,10 @@ video: {codec: dramatiq, tasks: {d: {builtin: echo}}}
 	}
 	management := []string{"--management", node.Management}
 	warned(nil, "typed")
-	warned(management, "typed", "untyped")
+	warned(management, "typed", "untyped", "video.XQ")
 	instance.Command(t, nil, "topology", "apply", "--delays=false", "-c", a.Config).Want(t, 0)
-	warned(management, "typed", "untyped")
-	for _, command := range warned(nil, "typed", "untyped") {
+	warned(management, "typed", "untyped", "video.XQ")
+	for _, command := range warned(nil, "typed", "untyped", "video.XQ") {
 		words, err := exec.Command("sh", "-c", `rabbitmqctl() { printf '%s\n' "$@"; }; `+command).Output()
 		if err != nil {
 			t.Fatalf("%s: %v", command, err)

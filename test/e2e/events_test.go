@@ -32,7 +32,7 @@ func TestEventsOfNodeAndGoWorkersAreReplayedInTheWebUI(t *testing.T) {
 		return fmt.Sprintf("%q, -e, %q, %q, %q", testenv.Program(t, "node"), nodeEventWorker, testenv.File(t, "sdk/node/magne-worker.js"), filepath.Join(dir, file))
 	}
 	cases := []struct{ pool, events, command, body, want string }{
-		{"rounded", "write", node("rounded"), "9007199254740993", "key.rounded 9007199254740992"},
+		{"decoded", "write", node("decoded"), "9007199254740993", "key.decoded 9007199254740993"},
 		{"exact", "{task: write, body: text}", node("exact"), "9007199254740993", "key.exact 9007199254740993"},
 		{"go", "primes", goWorker, fmt.Sprintf(`{"up_to":10,"target":%q}`, filepath.Join(dir, "go")), "4\n"},
 	}

@@ -53,8 +53,8 @@ func TestCommandsOnAStoredBacklog(t *testing.T) {
 
 		a.Stop()
 		instance.Contains(t, command(0, "delayed", "list"), "the result is incomplete")
-		instance.Contains(t, command(0, "delayed", "cancel", "--all", "--yes"), "the result is incomplete")
-		instance.Contains(t, command(0, "queue", "purge", "work", "--yes"), "may be left in the job store")
+		instance.Contains(t, command(1, "delayed", "cancel", "--all", "--yes"), "the result is incomplete")
+		instance.Contains(t, command(1, "queue", "purge", "work", "--yes"), "may be left in the job store")
 		a.Again(t, setup)
 		awaitOutput(t, a, "20 jobs wait in the job store for the throttle task:hello", "status")
 		awaitOutput(t, a, "20 jobs wait for the throttle task:hello", "why", "work")

@@ -37,7 +37,7 @@ func TestOperationsOnJobsWithSteps(t *testing.T) {
 
 		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
 		defer p.Close(t.Context())
-		_, err := magne.Signal(storetest.Context(t), p, "moved", "approved", strings.Repeat("a", 2<<20))
+		_, err := magne.Signal(storetest.Context(t), p, "moved", "approved", strings.Repeat("a", 9<<20))
 		storetest.WantError(t, err, store.KindInvalid)
 		_, err = p.Call(storetest.Context(t), store.Queue, &task.Message{Name: store.TaskStatus, Args: []byte(`["moved"]`)})
 		want(t, "the error of the next request", err, nil)
