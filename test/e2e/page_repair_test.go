@@ -79,7 +79,8 @@ func (v visit) jobsThatHaveNotStarted() {
 	}
 	v.app.Look(0, "pause", "shop")
 	v.app.Look(0, "publish", "echo")
-	v.app.Look(0, "publish", "--id", "unrecorded", "--in", "1h", "echo")
+	withoutStore := instance.Setup{URL: v.queues.URL, Pools: "shop: {tasks: {echo: {builtin: echo}}}"}.Write(v.t)
+	instance.Command(v.t, nil, "publish", "-c", withoutStore.Config, "--id", "unrecorded", "--in", "1h", "echo").Want(v.t, 0)
 	// After boundary, a job with this due time goes to a shorter delay queue.
 	boundary := time.Now().Add(5 * time.Second)
 	due := magne.At(boundary.Add(3584 * time.Second))

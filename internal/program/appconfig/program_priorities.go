@@ -27,6 +27,8 @@ type QueueLooker interface {
 type Priorities struct {
 	// ForTopology includes the pools with declare: passive, whose queues `topology apply` creates.
 	ForTopology bool
+	// Loading, if not nil, is called before Find needs the program of a pool.
+	Loading func(pool string)
 
 	queues map[string]foundPriorities
 }
@@ -37,7 +39,7 @@ type foundPriorities struct {
 }
 
 // Clone returns a copy that Find may change.
-func (all *Priorities) Clone() Priorities { return Priorities{all.ForTopology, maps.Clone(all.queues)} }
+func (all *Priorities) Clone() Priorities { return Priorities{all.ForTopology, all.Loading, maps.Clone(all.queues)} }
 
 // Covers reports whether the queue of a pool gets the priorities that have been found.
 func (all *Priorities) Covers(f *config.File, p *config.Pool) bool {
@@ -58,6 +60,9 @@ func (all *Priorities) Find(ctx context.Context, admin QueueLooker, f *config.Fi
 			continue
 		}
 		if err != nil {
+			if all.Loading != nil {
+				all.Loading(p.Name)
+			}
 			if program := programs.Of(ctx, pools, p.Name); program != nil {
 				found.most = min(program.Priorities, math.MaxUint8)
 			} else if ctx.Err() == nil {

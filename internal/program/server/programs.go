@@ -66,6 +66,7 @@ func (p *programs) find(ctx context.Context, f *config.File, pools []actors.Pool
 		defer admin.Close(ctx)
 		looker = admin
 	}
+	found.Loading = func(pool string) { p.log.Info("loading the program to find the priorities of its queue", "pool", pool) }
 	found.Find(ctx, looker, f, pools, func(pool string) {
 		p.log.Warn("the program could not be loaded to find its priorities, so a new queue gets none", "pool", pool)
 	})
