@@ -55,17 +55,14 @@ test('the default URL follows the environment', () => {
   }
 })
 
-test('a job that cannot run is sent with a warning', async (t) => {
-  const warn = t.mock.method(process, 'emitWarning', () => {})
+test('a job that cannot run is refused', async () => {
   const nested = (levels) => JSON.parse('['.repeat(levels) + ']'.repeat(levels))
   const jobs = Jobs.fake({ queue: 'work' })
   await jobs.send('fine', nested(62), Array(100).fill({}), `"${'['.repeat(100)}\\`, '{'.repeat(100))
-  await jobs.send('deep', nested(63))
+  await assert.rejects(jobs.send('deep', nested(63)), /nested deeper than 64 levels/)
   await jobs.options({ headers: { a: 'x'.repeat(60000) } }).send('fine')
-  await jobs.options({ headers: { a: 'x'.repeat(70000) } }).send('large')
-  const tasks = warn.mock.calls.map((call) => /a job of (\w+)/.exec(String(call.arguments[0]))[1])
-  assert.deepEqual(tasks, ['deep', 'large'])
-  assert.equal(jobs.sent.length, 4)
+  await assert.rejects(async () => jobs.options({ headers: { a: 'x'.repeat(70000) } }).send('large'), /headers/)
+  assert.equal(jobs.sent.length, 2)
 })
 
 test('the fake describes a failure as an instance does', async () => {
