@@ -4,26 +4,31 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strconv"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
 // This file decides whether an earlier job keeps a new job with its id from running.
 
-// refusal says why a job would not run if it were sent now, or returns "". A repeat of a job that is pending or has
-// succeeded is not refused, because it shares that job's outcome.
-func (found snapshot) refusal(sent *jobrecord.SentJob) string {
-	all := found[sent.ID]
+// judgeSent returns the ruling on a job that is about to be sent.
+func (all copies) judgeSent(sent *jobrecord.SentJob) ruling {
 	j := &Job{ID: sent.ID, Queue: sent.Queue, Task: sent.Task, Digest: sent.Digest}
 	j.origin.Timestamp = all.latestRevision() + clockMargin.Milliseconds() // it is sent after all replacements
-	v := all.judge(j)
-	r := v.record
-	isQueued := r.State == Waiting && r.Queue == sent.Queue && (r.isOnlyQueued() || r.isUnstartedReplacement())
+	return all.judge(j)
+}
+
+// refusal says why a job would not run if it were sent now, or returns "". A repeat of a job that is pending or has
+// succeeded is not refused, because it shares that job's outcome.
+func (found snapshot) refusal(sent *jobrecord.SentJob, v ruling) string {
+	r := v.record.orResent()
+	isQueued := r.State == Waiting && r.Queue == sent.Queue && (r.isOnlyQueued() || r.isUnstartedReplacement() || r.failed != nil)
 	switch {
 	case v.action == endCancelled:
 		return jobrecord.RefusedAsCancelled
-	case isQueued && r.isKnownToDiffer(sent):
+	case isQueued && !v.record.hasExpiredInQueue() && r.isKnownToDiffer(sent, v.record.queuedNote()):
 		return jobrecord.RefusedAsOtherJob
 	case isQueued:
 		return ""
@@ -40,11 +45,36 @@ func (found snapshot) refusal(sent *jobrecord.SentJob) string {
 	return ""
 }
 
-// isKnownToDiffer compares a job with a record that has no digest. Arguments that were shortened or left out prove nothing.
-func (r *row) isKnownToDiffer(sent *jobrecord.SentJob) bool {
+// isKnownToDiffer compares a job with the queued job of r. If the arguments of either were shortened or left out, only
+// the digest in the note can show a difference. n may be nil.
+func (r *row) isKnownToDiffer(sent *jobrecord.SentJob, n *sendNote) bool {
 	const maxDepth = 100
 	areWhole := rawjson.Check([]byte(r.Args), '{', maxDepth) == nil && rawjson.Check([]byte(sent.Args), '{', maxDepth) == nil
-	return r.Task != sent.Task || areWhole && !sameJSON(r.Args, sent.Args)
+	switch {
+	case r.Task != sent.Task:
+		return true
+	case areWhole:
+		return !sameJSON(r.Args, sent.Args)
+	}
+	return n != nil && n.Digest != 0 && sent.Digest != 0 && n.Digest != sent.Digest
+}
+
+// refusalForSteps refuses a job whose run would find the steps of a failed job with other arguments.
+func (s *Store) refusalForSteps(ctx context.Context, sent *jobrecord.SentJob, v ruling) (string, error) {
+	r := v.record
+	keepsSteps := v.action == useRecord || v.action == takeOver && r.Task == sent.Task
+	if r.State != Failed || sent.Digest == 0 || !keepsSteps {
+		return "", nil
+	}
+	const value = "CASE WHEN name LIKE 'round:%' OR name LIKE '" + durable.KindCorrected + ":%' THEN value END"
+	rows, now, err := s.readRows(ctx, value, "job = $1 AND "+notReplaced, r.key)
+	if v.action == takeOver { // as markCorrected will; of two such rows, the first one counts
+		rows = append(rows, durable.Row{Kind: durable.KindCorrected, At: now, Value: strconv.AppendInt(nil, r.digest, 10)})
+	}
+	if err != nil || !durable.RefusesNewJob(rows, sent.Digest) {
+		return "", err
+	}
+	return jobrecord.RefusedAsCorrected, nil
 }
 
 // recentJobs is how many of a task's records HasRun reads.

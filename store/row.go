@@ -18,6 +18,7 @@ type row struct {
 	nextAttempt              int   // see storedFailure
 	replayed                 int64 // see storedFailure
 	forgottenUpdate          int64 // when a record had last changed before Store.forgetRecord emptied it
+	failed                   *row  // the stored record, if row.orResent has derived this one
 
 	leased     bool // an attempt is running
 	inProgress bool // the job has started and not ended

@@ -18,6 +18,22 @@ func IsCorrected(rows []Row, digest func() int64) bool {
 	return !slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == "step" && r.At > rows[i].At })
 }
 
+// RefusesNewJob reports whether a newly sent job with this digest would fail because the steps are those of another job.
+// After a restart it would not, because it begins a round of its own or continues the latest one.
+func RefusesNewJob(rows []Row, digest int64) bool {
+	rounds := 0
+	for _, r := range rows {
+		if r.Kind != KindRound {
+			continue
+		}
+		rounds++
+		if rounds > 1 || r.IsWork() {
+			return false
+		}
+	}
+	return IsCorrected(rows, func() int64 { return digest }) && slices.ContainsFunc(rows, Row.IsWork)
+}
+
 // IsWork reports whether the row stands for something that a later run does not do again. A failed step is tried again.
 func (r Row) IsWork() bool {
 	switch r.Kind {

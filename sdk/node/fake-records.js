@@ -6,6 +6,10 @@ const { internal } = require('./magne-worker')
 /** @typedef {import('./status').JobRecord} JobRecord */
 /** @typedef {import('./job').Options & {id: string, task: string, args?: unknown[], then?: {task: string}[]}} Sent */
 
+const CORRECTED =
+  'a failed job with other arguments has recorded steps under its id: ' +
+  'use another id to start from the beginning, or edit and replay its dead letter to keep those steps'
+
 /**
  * Records by job id. It notes when each was last replaced.
  * @extends {Map<string, JobRecord>}
@@ -29,7 +33,8 @@ class Records extends Map {
   noteQueued(job, hasStepsOrSignals) {
     const earlier = this.get(job.id)
     const mayReset = !hasStepsOrSignals && !this.#revised.has(job.id)
-    if (!earlier || (['failed', 'dropped'].includes(earlier.state) && mayReset)) this.set(job.id, waiting(job))
+    const isFree = !earlier || earlier.state === 'failed' || (earlier.state === 'dropped' && mayReset)
+    if (isFree) this.set(job.id, waiting(job))
   }
 
   /**
@@ -37,14 +42,17 @@ class Records extends Map {
    * @param {Sent} job
    * @param {Sent} last the last job with that id in its queue
    * @param {string} step the id of that job's current step
+   * @param {boolean} [hasSteps] that job has recorded steps and has not restarted
    */
-  refusal(job, last, step) {
+  refusal(job, last, step, hasSteps) {
     const earlier = this.get(job.id)
     if (earlier?.cancel_requested && earlier.state !== 'done') {
       return 'its id has been cancelled: use another id, or replace that job'
     }
-    if (!earlier || earlier.queue !== job.queue || earlier.state === 'failed') return ''
-    if (!isDeepStrictEqual(identityOf(job), identityOf(last))) {
+    if (!earlier || earlier.queue !== job.queue) return ''
+    const isRepeat = isDeepStrictEqual(identityOf(job), identityOf(last))
+    if (earlier.state === 'failed') return hasSteps && !isRepeat && earlier.task === job.task ? CORRECTED : ''
+    if (!isRepeat) {
       return 'a job with another task or other arguments has its id: use another id, or replace that job'
     }
     const state = this.get(step)?.state

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rabbitmq/amqp091-go"
+
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -63,6 +65,12 @@ func (r *rounds) command(code int, env []string, args ...string) string {
 func (r *rounds) send(id string, words ...string) {
 	r.t.Helper()
 	r.command(0, nil, append([]string{"publish", "--id", id}, words...)...)
+}
+
+// sendUnchecked publishes a job as another client would, without asking whether its id is in use.
+func (r *rounds) sendUnchecked(id, body string) {
+	r.t.Helper()
+	instance.Dial(r.t, "amqp://guest:guest@"+r.Listen+"/").Publish("work", amqp091.Publishing{MessageId: id, ContentType: "application/json", Body: []byte(body)})
 }
 
 func (r *rounds) replay(flags ...string) {
@@ -152,11 +160,37 @@ func TestCorrectedJobDoesAllItsWorkOrIsRefused(t *testing.T) {
 	r.send("invalid", "pay", "ann") // the first job has only a failed step
 	r.await("invalid", store.Done, "ann")
 
-	r.send("gathered", "thumbnails", "300", "ann")
+	r.sendUnchecked("gathered", `{"task": "thumbnails", "args": [300, "ann"]}`)
 	r.await("gathered", store.Failed, "a job with other arguments")
 	r.replay("--all", "--force")
 	r.await("gathered", store.Failed, "members had other arguments")
 	r.wantEffects("gathered", "resize:100")
+}
+
+func TestStatusFollowsAJobWithStepsThatIsSentAgain(t *testing.T) {
+	t.Parallel()
+	r := startRounds(t, "")
+	fail := func(id string) {
+		r.setBroken(true)
+		r.send(id, "pay", "ann")
+		r.await(id, store.Failed, refused)
+		r.setBroken(false)
+	}
+	byDefault(t, "the job is waiting when its send returns", func(id string) (bool, any) {
+		fail(id)
+		r.command(0, nil, "pause", "work")
+		r.send(id, "pay", "ann")
+		found := must(jobsOf(r.App).Get(t.Context(), id))(t)
+		r.command(0, nil, "resume", "work")
+		r.await(id, store.Done, "ann")
+		r.wantEffects(id, "ann")
+		return found.State == store.Waiting, found
+	})
+	byDefault(t, "a corrected job is not sent", func(id string) (bool, any) {
+		fail(id)
+		p := instance.Follow(t, instance.Prepare(r.Dir, r.program, "publish", "--id", id, "pay", "bob", "--socket", r.Socket))
+		return p.Wait() == 1 && strings.Contains(p.Stderr.String(), "has recorded steps"), p.Stderr.String()
+	})
 }
 
 func TestEditedJobKeepsAGatherWithTheSameMembers(t *testing.T) {
@@ -182,7 +216,7 @@ func TestCorrectedJobGetsNoResultOfAPlainStepWithoutForce(t *testing.T) {
 			r.command(0, nil, "job", "signal", "a", "approved", `"ada"`)
 			r.await("a", store.Failed, "the warehouse is closed")
 			want(t, "the error of Remove", os.Remove(charges+".fail"), nil)
-			r.send("a", "order", "5")
+			r.sendUnchecked("a", `{"task": "order", "args": [5]}`)
 			r.await("a", store.Failed, "a job with other arguments")
 			r.replay("--reason", "discarded")
 			r.await("a", store.Failed, "a job with other arguments")

@@ -10,6 +10,11 @@ from typing import Any, Dict, List, Set, Tuple
 from .._job import Job
 from .._status import Record
 
+_CORRECTED = (
+    "a failed job with other arguments has recorded steps under its id: "
+    "use another id to start from the beginning, or edit and replay its dead letter to keep those steps"
+)
+
 
 class Records(Dict[str, Record]):
     """Records by job id. It notes when each was last replaced."""
@@ -30,16 +35,21 @@ class Records(Dict[str, Record]):
         """Record a job when it is sent. Of the existing records, only a failed or dropped one can change."""
         earlier = self.get(job.id)
         may_reset = not has_steps_or_signals and job.id not in self._revised
-        if earlier is None or (earlier["state"] in ("failed", "dropped") and may_reset):
+        if earlier is None or earlier["state"] == "failed" or (earlier["state"] == "dropped" and may_reset):
             self[job.id] = _waiting(job)
 
-    def refusal(self, job: Job, is_repeat: bool) -> str:
-        """Return why an instance would refuse a job because of its id, or "". is_repeat: it equals the earlier job."""
+    def refusal(self, job: Job, is_repeat: bool, has_steps: bool) -> str:
+        """Return why an instance would refuse a job because of its id, or "".
+
+        is_repeat: it equals the earlier job. has_steps: that job has recorded steps and has not restarted.
+        """
         earlier = self.get(job.id, {})
         if earlier.get("cancel_requested") and _state(earlier) != "done":
             return "its id has been cancelled: use another id, or replace that job"
-        if earlier.get("queue") != job.options.queue or earlier["state"] == "failed":
+        if earlier.get("queue") != job.options.queue:
             return ""
+        if earlier["state"] == "failed":
+            return _CORRECTED if has_steps and not is_repeat and earlier.get("task") == job.task else ""
         if not is_repeat:
             return "a job with another task or other arguments has its id: use another id, or replace that job"
         step = self.steps_of(job.id)[-1]

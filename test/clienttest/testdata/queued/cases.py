@@ -145,8 +145,9 @@ def ids_in_use(jobs: Jobs) -> None:
         report.send(scan, {"month": "jan", "year": 2027})
         report.send(scan, {"year": 2027, "month": "jan"})
         t.assertRaisesRegex(IdInUse, "other arguments", report.send, scan, "feb")
-        long.send(scan, "я" * 3000)
-        long.send(scan, "я" * 3000)
+        long.send(scan, {"text": "я" * 3000, "year": 2027})
+        long.send(scan, {"year": 2027, "text": "я" * 3000})
+        t.assertRaisesRegex(IdInUse, "other arguments", long.send, scan, {"text": "я" * 3000, "year": 2028})
     t.assertEqual(jobs.wait("report")[0]["month"], "jan")
     jobs.wait("long")
     report.send(scan, {"month": "jan", "year": 2027})
@@ -165,6 +166,16 @@ def ids_in_use(jobs: Jobs) -> None:
     t.assertRaisesRegex(IdInUse, "step chain.2", chain.send)
 
 
+def after_expiry(jobs: Jobs) -> None:
+    with paused(jobs):
+        jobs.options(id="expiring", expires=0.001).send(scan, "expired")
+        for _ in range(1000):  # the expiry in the record can be a moment later than that of the message
+            with contextlib.suppress(IdInUse):
+                jobs.options(id="expiring").send(scan, "next")
+                break
+    t.assertEqual(jobs.wait("expiring")[0], "next")
+
+
 def running():
     _recorder._WAIT = _recorder._SHORT_WAIT = 60  # a busy machine may need more than 2 s
     for jobs in Jobs.fake("work", record_queued=True, worker=worker).options(wait=60), client():
@@ -174,6 +185,7 @@ def running():
     for sender in Jobs.fake("work", worker=worker).options(wait=60), by_default:
         ids_in_use(sender)
         sent_again(sender)
+    after_expiry(by_default)
     for n in 1, 2:
         by_default.options(queue="unrecorded", id="repeated").send(scan, n)
     t.assertEqual(jobs.status(jobs.options(queue="unrecorded").send(scan, 1)).state, "unknown")
