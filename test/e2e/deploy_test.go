@@ -246,6 +246,7 @@ func TestJobsInAnOldReleaseAreReportedAndMoved(t *testing.T) {
 	d := newDeployment(t)
 	d.env = append(d.env, "PWD="+d.Dir)
 	instance.Contains(t, d.command(2, "run", "tasks:worker"), "stay behind when", "set MAGNE_STATE_DIR")
+	instance.Contains(t, d.command(2, "broker"), "stay behind when")
 	if _, err := os.Stat(filepath.Join(d.Dir, "magne-data")); err == nil {
 		t.Error("the refused start has created magne-data")
 	}
