@@ -66,7 +66,7 @@ var knownCases = []struct {
 	{
 		"an outage at the claim uses up no start of a quota",
 		quota,
-		target{"INSERT INTO magne_job", "", 1},
+		target{"INSERT INTO magne_job", "", 2}, // the first is the sender's record
 		fault{outage: true},
 	},
 }

@@ -97,7 +97,7 @@ func cancelAndReplay(c *trial) {
 // replaceQueued cancels and replaces jobs that have not started.
 func replaceQueued(c *trial) {
 	c.forbid("ran v1", "ran v2")
-	resume := c.pause()
+	resume := c.pause(pausedQueue)
 	c.send(queued, "", "v1", 0, magne.Replace())
 	c.cancel("")
 	c.checkpoint(c.is("", store.Cancelled))
@@ -118,7 +118,11 @@ func gather(c *trial) {
 func quota(c *trial) {
 	c.forbid("ran c")
 	mayLoseStart := c.plan.target.name == "INSERT INTO magne_start" && (c.plan.fault.arrives || c.plan.fault.late())
+	// The write of the sender's record can begin an outage between the count and the claim. The job then counts again.
+	mayLoseStart = mayLoseStart || c.plan.fault.outage && c.plan.target.name == "INSERT INTO magne_job" && c.plan.target.n != 2
+	resume := c.pause(workQueue) // so that the first job's record precedes its count
 	c.send(limited, "a", "a", 0)
+	resume()
 	c.checkpoint(func() string {
 		// An outage can also cut off the answer to the repeated count, which uses the other start.
 		if mayLoseStart && c.plan.fault.outage && c.waitsFor("a", "limit")() == "" {
@@ -143,7 +147,7 @@ func quota(c *trial) {
 // purge deletes a queued job, and sends its id again.
 func purge(c *trial) {
 	c.forbid("ran v1")
-	resume := c.pause()
+	resume := c.pause(pausedQueue)
 	c.send(queued, "", "v1", 0, magne.UnlessPending())
 	c.purge()
 	c.checkpoint(c.is("", store.Cancelled))
@@ -242,10 +246,10 @@ func (c *trial) replay() {
 	})
 }
 
-func (c *trial) pause() (resume func()) {
+func (c *trial) pause(pool string) (resume func()) {
 	system := c.instances[0].System()
-	c.repeat(func(ctx context.Context) error { return system.Pause(ctx, pausedQueue) })
-	return func() { c.repeat(func(ctx context.Context) error { return system.Resume(ctx, pausedQueue) }) }
+	c.repeat(func(ctx context.Context) error { return system.Pause(ctx, pool) })
+	return func() { c.repeat(func(ctx context.Context) error { return system.Resume(ctx, pool) }) }
 }
 
 // waits returns the conditions that a billing job waits for the signal of a round.
