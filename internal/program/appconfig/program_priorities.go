@@ -39,7 +39,9 @@ type foundPriorities struct {
 }
 
 // Clone returns a copy that Find may change.
-func (all *Priorities) Clone() Priorities { return Priorities{all.ForTopology, all.Loading, maps.Clone(all.queues)} }
+func (all *Priorities) Clone() Priorities {
+	return Priorities{all.ForTopology, all.Loading, maps.Clone(all.queues)}
+}
 
 // Covers reports whether the queue of a pool gets the priorities that have been found.
 func (all *Priorities) Covers(f *config.File, p *config.Pool) bool {
