@@ -35,6 +35,7 @@ func (m *machine) startFrom(p int) {
 	for p := range m.kids {
 		m.begin(p)
 	}
+	m.startQueued() // first, so that whoever waits for this supervisor does not see its children as down
 	m.allUp()
 }
 

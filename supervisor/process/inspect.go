@@ -19,16 +19,16 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	failed := s.failed.Load()
 	n.TasksDone = &done
 	n.TasksFailed = &failed
-	n.Generation = s.generation.Load()
+	c := s.current.Load()
+	n.Generation = s.generation.Load() // read second, so that it is never older than the process
 	n.StopsFirst = s.opts.Load().StopFirst
 	s.inspectExits(n)
 	if text := s.lastError.Load(); text != nil {
 		n.LastError = *text
 	}
-	for _, c := range *s.children.Load() {
-		c.addUsage(n)
+	for _, each := range *s.children.Load() {
+		each.addUsage(n)
 	}
-	c := s.current.Load()
 	if c == nil {
 		showStarting(n)
 		return
