@@ -12,6 +12,7 @@ func Describe(d *broker.Delivery, queue string) jobrecord.Message {
 	m, _ := codec.JSON{}.Decode(job.Raw(d)) // the store also accepts a message that cannot be decoded
 	described := job.Describe(d, m, queue, max(number(d.Headers, headerAttempt), 1))
 	described.ID = job.MessageID(d, m)
+	described.Reason = text(d.Headers, headerReason)
 	return described
 }
 

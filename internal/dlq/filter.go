@@ -44,7 +44,7 @@ func (f *Filter) Check() error {
 // SelectsExplicitly reports whether the filter selects a matching dead letter by its id, or by a
 // reason that is not a failure. Only then may a replay undo a cancellation.
 func (f *Filter) SelectsExplicitly(l *Letter) bool {
-	return slices.ContainsFunc(f.IDs, l.HasID) || !job.IsFailure(l.Reason) && slices.Contains(f.Reasons, l.Reason)
+	return len(f.IDs) > 0 || !job.IsFailure(l.Reason) && slices.Contains(f.Reasons, l.Reason)
 }
 
 // Match reports whether the dead letter matches the filter.

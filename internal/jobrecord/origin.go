@@ -34,6 +34,7 @@ type Message struct {
 	Replayed  time.Time `json:"replayed,omitzero"`
 	Due       time.Time `json:"due,omitzero"`        // set for a message in the delay queues
 	Reference string    `json:"reference,omitempty"` // to the record that the job has had
+	Reason    string    `json:"reason,omitempty"`    // why a pool has made it a dead letter
 	Parent    string    `json:"parent,omitempty"`    // the job that has sent it
 	MemberOf  string    `json:"member_of,omitempty"`
 	Member    string    `json:"member,omitempty"`

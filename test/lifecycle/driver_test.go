@@ -197,10 +197,10 @@ func (s *session) setPaused(ctx context.Context, paused bool) {
 	s.paused = paused
 }
 
-// command runs the code behind a command. It is no error if that finds nothing.
+// command runs the code behind a command. It is no error if that finds nothing, or leaves a dead letter that would not run.
 func command(ctx context.Context, dialer amqp.Dialer, do func(*messages.Client) error) {
 	err := messages.Open(ctx, messages.Options{Dialer: dialer}, do)
-	for _, text := range []string{"no such dead letter", "no such message"} {
+	for _, text := range []string{"no such dead letter", "no such message", " refused: dead letter ", "has dead letters of different jobs"} {
 		if strings.Contains(fmt.Sprint(err), text) {
 			return
 		}
@@ -225,7 +225,7 @@ func (s *session) changeDeadLetters(ctx context.Context, e *event) {
 				e.changed = e.changed || out.Dropped > 0
 				return err
 			}
-			_, err := c.Replay(ctx, messages.DeadQueue{Name: instance.Dead(queue), Work: queue}, &dlq.Filter{IDs: idsOf(e)}, messages.ReplayOptions{})
+			_, err := c.Replay(ctx, messages.DeadQueue{Name: instance.Dead(queue), Work: queue}, &dlq.Filter{IDs: idsOf(e)}, messages.ReplayOptions{Force: true})
 			return err
 		})
 	}

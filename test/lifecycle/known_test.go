@@ -19,11 +19,11 @@ func TestKnownSequences(t *testing.T) {
 		},
 		"a bulk replay after a corrected job has succeeded": {
 			[]step{{op: send, fails: 3}, {after: 12, op: send}, {after: 1, op: replayAll}},
-			"[1 1 1 2] [1:id_reused] {done 2}",
+			"[1 1 1 2] [1:max_attempts] {done 2}",
 		},
 		"a bulk replay after a corrected job has failed too": {
 			[]step{{op: send, fails: 3}, {after: 12, op: send, fails: 3}, {after: 12, op: replayAll}},
-			"[1 1 1 2 2 2 2] [1:id_reused] {done 2}",
+			"[1 1 1 2 2 2 2] [1:max_attempts] {done 2}",
 		},
 		"a bulk replay while another job is suspended": {
 			[]step{{op: send, task: durable}, {after: 1, op: send, task: durable}, {after: 1, op: replayAll}},
@@ -91,7 +91,7 @@ func TestKnownSequences(t *testing.T) {
 		},
 		"the dead letter of a replaced job survives a replay": {
 			[]step{{op: send, fails: 3}, {after: 12, op: replace}, {after: 1, op: replayOne}},
-			"[1 1 1 2] [1:id_reused] {done 2}",
+			"[1 1 1 2] [1:max_attempts] {done 2}",
 		},
 		"undo the cancellation of a delayed job": {
 			[]step{{op: send, delay: anHour}, {op: cancelAll}, {op: replayOne}},
@@ -105,9 +105,9 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: pause}, {op: send, expires: 3}, {after: 5, op: resume}, {after: 1, op: send}},
 			"[4] [] {done 4}",
 		},
-		"the replay of one job does not undo the cancellation of another": {
+		"a replay by id undoes the cancellation, and leaves the dead letter of another job": {
 			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: send}, {after: 1, op: jobCancel}, {op: replayOne}},
-			"[1 2] [1:id_reused] {done 2}",
+			"[1 1] [2:id_reused] {done 1}",
 		},
 		"a bulk replay of a reused id after a replacement in another queue": {
 			[]step{{op: send}, {after: 1, op: send}, {after: 5, op: replace, task: elsewhere}, {after: 5, op: replayAll}},
@@ -127,7 +127,7 @@ func TestKnownSequences(t *testing.T) {
 		},
 		"a replayed dead letter is replaced again while it is queued": {
 			[]step{{op: send, fails: 3}, {after: 12, op: replace}, {after: 1, op: pause}, {op: replayAll}, {after: 1, op: replace}},
-			"[1 1 1 2 5] [1:id_reused] {done 5}",
+			"[1 1 1 2 5] [1:max_attempts] {done 5}",
 		},
 		"reschedule a replacement": {
 			[]step{{op: replace, delay: 6}, {op: reschedule, delay: 2 * anHour}},

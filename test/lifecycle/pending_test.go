@@ -78,7 +78,7 @@ func TestQueuedAndPendingJobs(t *testing.T) {
 		},
 		"a bulk replay leaves the id to the job that was sent again": {
 			[]step{{op: send, fails: 3}, {after: 12, op: send, recorded: true, delay: 6}, {op: replayAll}},
-			"[1 1 1 2] [1:id_reused] {done 2}",
+			"[1 1 1 2] [1:max_attempts] {done 2}",
 		},
 		"a recorded job gets an early signal without a suspension": {
 			[]step{{op: send, task: durable, recorded: true, delay: 2}, {op: signal}},

@@ -65,5 +65,9 @@ func (br *browser) drop(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 		verb = "would drop"
 	}
 	text := fmt.Sprintf("%s %d of %s in %s\n", verb, out.Dropped, display.Count(out.Ready, "message"), display.Printable(out.Queue))
+	if out.Obsolete > 0 {
+		text += fmt.Sprintf("   %d obsolete, because their id now means another job\n", out.Obsolete)
+	}
+	text += othersText(out.Others)
 	return errors.Join(br.Env.Print(out, text), explainMove(err))
 }

@@ -87,6 +87,7 @@ func (br *browser) write(ctx context.Context, q messages.DeadQueue, filter *dlq.
 
 func exportText(o *messages.ExportResult, file string) string {
 	text := fmt.Sprintf("exported %d of %s in %s to %s\n", o.Exported, display.Count(o.Ready, "message"), display.Printable(o.Queue), file)
+	text += othersText(o.Others)
 	if o.Limited {
 		text += fmt.Sprintf("   %d were not scanned: raise --limit to scan more\n", o.Ready-o.LookedAt)
 	}

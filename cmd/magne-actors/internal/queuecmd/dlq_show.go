@@ -92,6 +92,7 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 	s, err := br.ListDead(ctx, q.Name, filter, func(d *broker.Delivery, l *dlq.Letter) {
 		found++
 		if len(out) < n {
+			l.Key = dlq.KeyOf(d)
 			out = append(out, shownLetter{Letter: *l, Message: bounded(d, body), Bytes: len(d.Body), decoded: decodedBody(d, body)})
 		}
 	})
@@ -99,7 +100,12 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 		return explainScan(err)
 	}
 	var text strings.Builder
+	ids := map[string]int{}
 	for i := range out {
+		ids[out[i].ID]++
+	}
+	for i := range out {
+		out[i].sharesID = ids[out[i].ID] > 1
 		out[i].write(&text)
 	}
 	switch {
@@ -119,7 +125,8 @@ type shownLetter struct {
 	Bytes   int    `json:"body_bytes"` // the size of the complete body
 	Message peeked `json:"message"`    // its body is truncated to --body bytes
 
-	decoded string // see decodedBody
+	decoded  string // see decodedBody
+	sharesID bool   // another shown dead letter has its id
 }
 
 // decodedBody returns up to n bytes of the text in a compressed body or one in another charset. It returns ""
@@ -151,6 +158,12 @@ func (s *shownLetter) write(b *strings.Builder) {
 		fmt.Fprintf(b, "   %-9s %s\n", what, display.Harmless(fmt.Sprintf(format, args...)))
 	}
 	fmt.Fprintf(b, "%s: reason %s, task %s, group %s\n", display.Printable(s.ID), display.Word(s.Reason), display.Word(s.Task), s.Group)
+	if s.Obsolete {
+		line("obsolete", "its id now means another job")
+	}
+	if s.Obsolete || s.sharesID {
+		line("key", "%s selects only this dead letter, in place of its id", s.Key)
+	}
 	if s.Error != "" {
 		line("error", "%s", s.Error)
 	}

@@ -3,6 +3,7 @@ package messages
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -23,17 +24,24 @@ type DeadQueue struct {
 	Name string
 }
 
-// ListDead calls see for each dead letter that matches filter, and leaves all messages in the
-// queue. The returned Scan says whether it read all of them.
+// ListDead calls see for each dead letter that matches filter, and leaves all messages in the queue. For an id, the
+// dead letters of its job come first, and those of other jobs are marked as obsolete. The returned Scan says whether
+// it read all messages.
 func (c *Client) ListDead(ctx context.Context, queue string, filter *dlq.Filter, see func(*broker.Delivery, *dlq.Letter)) (Scan, error) {
-	c.searchFor(filter.IDs)
-	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if filter.Match(l) {
-			see(d, l)
+	scan := &deadScan{queue: queue, filter: filter}
+	scan.choose = func(all []*idLetters, _ bool) (chosen []*deadLetter, _ error) {
+		for _, g := range all {
+			slices.Reverse(g.own) // the status has the latest error
+			chosen = append(append(chosen, g.own...), g.other...)
 		}
-		t.Pass(d.Tag)
+		return chosen, nil
+	}
+	scan.visit = func(t *amqp.Taking, l *deadLetter) error {
+		see(l.Delivery, l.letter)
+		t.Pass(l.Tag)
 		return nil
-	}, nil)
+	}
+	s, err := scan.run(ctx, c)
 	if s.Limited && err == nil {
 		c.warn(fmt.Sprintf("scanned only the first %d of %d messages in %s: raise --limit to scan more", s.Seen, s.Ready, display.Printable(queue)))
 	}
@@ -55,9 +63,12 @@ type DropResult struct {
 	LookedAt int    `json:"looked_at"`
 	Dropped  int    `json:"dropped"` // in a dry run, the number that would be deleted
 	DryRun   bool   `json:"dry_run"`
+
+	Obsolete int `json:"obsolete,omitempty"` // those in Dropped whose id now means another job; counted only for ids
+	Others   int `json:"others,omitempty"`   // dead letters that stay, although they have a selected id
 }
 
-// Drop deletes the dead letters that match filter.
+// Drop deletes the dead letters that match filter. An id selects those of its job, or the others if that has none.
 func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o DropOptions) (DropResult, error) {
 	out := DropResult{Queue: queue, DryRun: o.DryRun}
 	var held []uint64 // delivery tags of the matches that wait for Confirm
@@ -68,7 +79,6 @@ func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o D
 		}
 		return err
 	}
-	c.searchFor(filter.IDs)
 	began := cutoffNow(0)
 	if o.Confirm != nil && !o.DryRun {
 		if err := c.resetDeliveryCounts(ctx, queue); err != nil {
@@ -76,22 +86,25 @@ func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o D
 		}
 	}
 	progress := c.progress(scanTitle)
-	s, err := c.skipping(began.precedesFailure).scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		out.LookedAt++
-		defer func() { progress.Show(out.LookedAt, t.Ready, matchedFormat, out.Dropped+len(held)) }()
+	scan := &deadScan{queue: queue, filter: filter, removes: !o.DryRun}
+	scan.show = func(seen, ready int) { progress.Show(seen, ready, matchedFormat, out.Dropped+len(held)) }
+	scan.choose = scan.chooseKnown
+	scan.visit = func(t *amqp.Taking, l *deadLetter) error {
+		if l.letter.Obsolete {
+			out.Obsolete++
+		}
 		switch {
-		case !filter.Match(l):
-			t.Pass(d.Tag)
 		case o.DryRun:
-			t.Pass(d.Tag)
+			t.Pass(l.Tag)
 			out.Dropped++
 		case o.Confirm == nil: // ack now: holding all matches until the end could exhaust memory
-			return ack(t, d.Tag)
+			return ack(t, l.Tag)
 		default:
-			held = append(held, d.Tag)
+			held = append(held, l.Tag)
 		}
 		return nil
-	}, func(t *amqp.Taking, err error) error {
+	}
+	scan.finish = func(t *amqp.Taking, err error) error {
 		progress.End()
 		if err == nil && len(held) > 0 {
 			err = o.Confirm(len(held), t.Ready)
@@ -102,7 +115,10 @@ func (c *Client) Drop(ctx context.Context, queue string, filter *dlq.Filter, o D
 			}
 		}
 		return err
-	})
+	}
+	s, err := scan.run(ctx, c.skipping(began.precedesFailure))
+	out.Obsolete = min(out.Obsolete, out.Dropped)
+	out.Others = scan.others
 	out.Ready = s.Ready
 	out.LookedAt = s.Seen
 	if err == nil {

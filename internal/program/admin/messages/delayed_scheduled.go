@@ -36,7 +36,7 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 		s.missInstances(in.unanswered().Error())
 	}
 	for member, result := range results {
-		if len(result.Scheduled) == 0 || s.client.foundAll() {
+		if len(result.Scheduled) == 0 || s.client.search.confirmedAll() {
 			continue
 		}
 		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, jobrecord.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)

@@ -46,24 +46,40 @@ func (s *stateReader) add(ctx context.Context, d *broker.Delivery, m *DelayedMes
 func (s *stateReader) flush(ctx context.Context) {
 	listed := make([]jobrecord.Message, len(s.messages))
 	for i, d := range s.deliveries {
-		listed[i] = s.messages[i].describe(d)
-		if due := s.messages[i].Due; due != nil {
-			listed[i].Due = *due
-		}
+		listed[i] = s.messages[i].listed(d)
 	}
 	states := s.records.ask(ctx, store.TaskStatus, job.Report{Listed: listed}).States
 	for i, d := range s.deliveries {
-		if i < len(states) && states[i] != "" {
-			s.messages[i].State = states[i]
-		}
-		if m := &s.messages[i]; m.State == jobrecord.StateDuplicate && m.mayHaveRun(time.Now()) {
-			m.State = "" // its own run would make it look like a duplicate
+		if i < len(states) {
+			s.messages[i].setState(states[i], time.Now())
 		}
 		s.see(d, &s.messages[i])
 	}
 	s.deliveries = nil
 	s.messages = nil
 	s.bytes = 0
+}
+
+// listed describes the message d, which m stands for, for a question about its state.
+func (m *DelayedMessage) listed(d *broker.Delivery) jobrecord.Message {
+	described := m.describe(d)
+	if m.Due != nil {
+		described.Due = *m.Due
+	}
+	return described
+}
+
+// setState sets State to the answer of the job store, if that has a reason.
+func (m *DelayedMessage) setState(state string, now time.Time) {
+	isOwnRun := state == jobrecord.StateDuplicate && m.mayHaveRun(now) // that would make it look like a duplicate
+	if state != "" && !isOwnRun {
+		m.State = state
+	}
+}
+
+// isObsolete reports whether the message will not run, because its id means another message.
+func (m *DelayedMessage) isObsolete() bool {
+	return m.State == jobrecord.StateReplaced || m.State == jobrecord.StateReused || m.State == jobrecord.StateDuplicate
 }
 
 // mayHaveRun reports whether a job can have started since it was read. A listing holds neither stored jobs nor

@@ -22,9 +22,13 @@ func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) e
 		s.records = s.client.openRecords(ctx)
 		defer func() { _ = s.records.close(ctx) }() // openBacklog reports a failure
 	}
+	ids := filter.IDs
+	if search := s.client.search; search != nil {
+		ids = search.ids
+	}
 	b, err := s.client.openBacklog(ctx, s.records, in, "")
 	if err == nil {
-		err = s.scanPages(ctx, b, jobrecord.BacklogQuery{IDs: filter.IDs, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
+		err = s.scanPages(ctx, b, jobrecord.BacklogQuery{IDs: ids, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
 	}
 	if failure, ok := errors.AsType[storeError](err); ok && ctx.Err() == nil {
 		s.unread = &failure
@@ -72,8 +76,8 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		if page.jobs[i].Expired {
 			m.State = string(store.Expired)
 		}
-		err = s.count(page.remove, d, &m, s.filter.match(&m))
-		c.noteFound(&l)
+		err = s.count(ctx, page.remove, d, &m, true)
+		c.search.noteFound(l.Names()...)
 	}
 	if s.finish != nil {
 		err = s.finish(nil, err)

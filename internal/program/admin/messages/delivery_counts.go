@@ -2,7 +2,6 @@ package messages
 
 import (
 	"context"
-	"maps"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -20,13 +19,12 @@ func (c *Client) resetDeliveryCounts(ctx context.Context, queue string) error {
 		return nil
 	}
 	// The other fields of c select messages, and must not see them twice.
-	quick := &Client{opts: c.opts, admin: c.admin, ctx: c.ctx, ids: c.ids, missing: maps.Clone(c.missing)}
+	quick := &Client{opts: c.opts, admin: c.admin, ctx: c.ctx}
 	quick.opts.Warn = nil
 	_, err := quick.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
 		if d.NearLimit(broker.DefaultDeliveryLimit) {
 			// Its copy goes to the end of the queue. Unless all others follow, the next scan reads other messages.
 			t.Most = t.Ready
-			quick.missing = nil
 		}
 		t.Pass(d.Tag)
 		return nil

@@ -2,44 +2,46 @@ package messages
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-// EditableText returns the dead letter with this id as JSON for a text editor. It fails unless
-// exactly one message has the id.
+// EditableText returns the dead letter that an id means as JSON for a text editor. It fails if the id may mean
+// different jobs.
 func (c *Client) EditableText(ctx context.Context, queue, id string) ([]byte, error) {
 	var text []byte
-	found := 0
-	c.searchFor([]string{id})
-	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) (err error) {
-		t.Pass(d.Tag)
-		if !l.HasID(id) {
-			return nil
+	scan := &deadScan{queue: queue, filter: &dlq.Filter{IDs: []string{id}}}
+	scan.choose = func(all []*idLetters, _ bool) ([]*deadLetter, error) {
+		meant := all[0].meant()
+		if len(meant) > 1 && (!areOneJob(meant) || meant[0].relation == jobrecord.Unrecorded) {
+			return nil, all[0].ambiguous(scan.records)
 		}
-		if l.Unreadable {
+		return meant[max(len(meant)-1, 0):], nil
+	}
+	scan.visit = func(_ *amqp.Taking, l *deadLetter) (err error) {
+		if l.letter.Unreadable {
 			return fmt.Errorf("message %q: %w", id, dlq.ErrUnreadable)
 		}
-		found++
-		text, err = editableText(d)
+		if l.letter.Obsolete {
+			c.warn(fmt.Sprintf("the id %s now means another job, so only `dlq replay --force` runs this dead letter", display.Printable(l.letter.ID)))
+		}
+		text, err = editableText(l.Delivery)
 		return err
-	}, nil)
-	switch {
-	case err != nil:
-		return nil, err
-	case found == 0:
-		return nil, s.NotFound()
-	case found > 1:
-		return nil, exit.Failed(exit.CodeError, fmt.Errorf("%d dead letters in %s have the id %q", found, display.Printable(queue), id),
-			"edit needs a unique id: use dlq export, edit the file, and use dlq import")
 	}
-	return text, nil
+	s, err := scan.run(ctx, c)
+	if err == nil && text == nil {
+		return nil, s.NotFound()
+	}
+	return text, err
 }
 
 // editableText encodes a dead letter without the headers that republishing changes, so that a scan
@@ -52,8 +54,9 @@ func editableText(d *broker.Delivery) ([]byte, error) {
 	return display.Escaped(text), err
 }
 
-// Replace publishes d to the dead-letter queue and then deletes the message with this id. It does
-// nothing unless the EditableText of that message is still old.
+// Replace publishes d to the dead-letter queue and then deletes the dead letter with this id whose EditableText is
+// still old. It does nothing if there is none. It also deletes the other dead letters of that job, because a replay
+// could otherwise run the job without the edit.
 func (c *Client) Replace(ctx context.Context, queue, id string, old []byte, d *broker.Delivery) error {
 	p, err := dlq.Copy(d, queue)
 	if err != nil {
@@ -64,22 +67,45 @@ func (c *Client) Replace(ctx context.Context, queue, id string, old []byte, d *b
 		return err
 	}
 	defer m.close()
-	found := false
-	c.searchFor([]string{id})
-	_, err = c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if found || !l.HasID(id) {
-			t.Pass(d.Tag)
-			return nil
+	var replaced []*deadLetter
+	scan := &deadScan{queue: queue, filter: &dlq.Filter{IDs: []string{id}}, removes: true, readsAll: true, finish: m.finish}
+	scan.choose = func(all []*idLetters, _ bool) ([]*deadLetter, error) {
+		replaced = all[0].replacedByEdit(old)
+		return replaced, nil
+	}
+	scan.visit = func(t *amqp.Taking, l *deadLetter) error {
+		if l != replaced[0] {
+			return nil // it is acked together with the first
 		}
-		if text, err := editableText(d); err != nil || !bytes.Equal(text, old) {
+		m.onConfirm = func(uint64) (err error) {
+			for _, l := range replaced {
+				err = cmp.Or(err, t.Ack(l.Tag))
+			}
 			return err
 		}
-		found = true
-		m.onConfirm = t.Ack
-		return m.publish(ctx, d.Tag, p)
-	}, m.finish)
-	if err == nil && !found {
+		return m.publish(ctx, l.Tag, p)
+	}
+	if _, err = scan.run(ctx, c); err == nil && replaced == nil {
 		return exit.Failed(exit.CodeError, fmt.Errorf("dead letter %q in %s was changed or removed while you edited it", id, display.Printable(queue)), "your edit was not applied; another client may be holding the message")
 	}
 	return err
+}
+
+// replacedByEdit returns the dead letter whose text was edited, followed by the other dead letters of the same job.
+func (g *idLetters) replacedByEdit(old []byte) []*deadLetter {
+	all := slices.Concat(g.own, g.other)
+	i := slices.IndexFunc(all, func(l *deadLetter) bool {
+		text, err := editableText(l.Delivery)
+		return err == nil && bytes.Equal(text, old)
+	})
+	if i < 0 {
+		return nil
+	}
+	replaced := []*deadLetter{all[i]}
+	for _, l := range g.own {
+		if l != all[i] && l.isSameJob(all[i]) {
+			replaced = append(replaced, l)
+		}
+	}
+	return replaced
 }

@@ -22,8 +22,9 @@ type ExportResult struct {
 	Ready    int    `json:"ready"`
 	LookedAt int    `json:"looked_at"`
 	Exported int    `json:"exported"`
-	Refused  int    `json:"refused"` // messages left out because their headers cannot be decoded
-	Limited  bool   `json:"-"`       // the scan stopped at Options.Limit
+	Refused  int    `json:"refused"`          // messages left out because their headers cannot be decoded
+	Others   int    `json:"others,omitempty"` // dead letters left out, although they have a selected id
+	Limited  bool   `json:"-"`                // the scan stopped at Options.Limit
 }
 
 // RefusedError returns an error if the export left out messages that it could not decode.
@@ -38,31 +39,29 @@ func (o *ExportResult) RefusedError() error {
 // After an error the output is incomplete. The caller should also check RefusedError.
 func (c *Client) Export(ctx context.Context, queue string, filter *dlq.Filter, to io.Writer) (ExportResult, error) {
 	out := ExportResult{Queue: queue}
-	c.searchFor(filter.IDs)
 	if err := c.resetDeliveryCounts(ctx, queue); err != nil {
 		return out, err
 	}
 	w := bufio.NewWriter(to)
 	progress := c.progress(scanTitle)
-	s, err := c.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		t.Pass(d.Tag)
-		out.LookedAt++
-		progress.Show(out.LookedAt, t.Ready, "%d written", out.Exported)
-		if !filter.Match(l) {
-			return nil
-		}
-		if l.Unreadable {
+	scan := &deadScan{queue: queue, filter: filter, choose: chooseMeant}
+	scan.show = func(seen, ready int) { progress.Show(seen, ready, "%d written", out.Exported) }
+	scan.visit = func(t *amqp.Taking, l *deadLetter) error {
+		t.Pass(l.Tag)
+		if l.letter.Unreadable {
 			out.Refused++
 			return nil
 		}
-		line, err := dlq.Encode(d)
+		line, err := dlq.Encode(l.Delivery)
 		if err != nil {
-			return fmt.Errorf("message %q: %w", l.ID, err)
+			return fmt.Errorf("message %q: %w", l.letter.ID, err)
 		}
 		out.Exported++
 		_, err = w.Write(display.Escaped(line)) // the output may go to a terminal
 		return err
-	}, nil)
+	}
+	s, err := scan.run(ctx, c)
+	out.Others = scan.others
 	progress.End()
 	out.Ready = s.Ready
 	out.LookedAt = s.Seen

@@ -105,6 +105,19 @@ func (c *Client) openRecords(ctx context.Context) *records {
 	return r
 }
 
+// openRecordsFor is like openRecords, but does not ask about a dead-letter queue whose pool keeps no records.
+func (c *Client) openRecordsFor(ctx context.Context, deadQueue string) *records {
+	if work, ok := strings.CutPrefix(deadQueue, amqp.DeadQueue("")); ok && !c.mayKeepRecords(work) {
+		return new(records)
+	}
+	return c.openRecords(ctx)
+}
+
+// share returns records that use the same connection, and can be asked during report. It must not be closed.
+func (r *records) share() *records {
+	return &records{caller: r.caller, timeout: r.timeout, began: r.began, denied: r.denied, err: r.err}
+}
+
 func (r *records) usable() bool { return r.err == nil && !r.began.IsZero() }
 
 func (r *records) call(ctx context.Context, name string, kwargs, result any) error {

@@ -20,9 +20,6 @@ func (r *replay) hasExpiredSteps(ctx context.Context, d *broker.Delivery, l *dlq
 	if r.opts.Force || !hadSteps(d.Headers) {
 		return false
 	}
-	if r.statuses == nil {
-		r.statuses = r.client.openRecords(ctx)
-	}
 	status, answered := r.statuses.status(ctx, l.ID)
 	return answered && status.State == store.Unknown
 }
