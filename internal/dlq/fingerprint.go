@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -14,12 +15,34 @@ var variable = regexp.MustCompile(
 		`|0[xX][0-9a-fA-F]+` +
 		`|[0-9A-Za-z_]*[0-9][0-9A-Za-z_]*`) // a word with a digit
 
+// beforeStatus matches the end of a text that an HTTP status follows.
+var beforeStatus = regexp.MustCompile(
+	`(?i)(http(/<n>(\.<n>)?)?|http\w* ?(error|exception)|status|(status|error|response)[ _]?code|returned|answered|responded( with)?)["']?[ :=(]{1,3}["']?$`)
+
 // Normalize replaces the variable parts of an error message with placeholders: <id> for UUIDs and
 // long words with digits, <hex> for hexadecimal numbers, and <n> for other digits. It also collapses
-// white space. Normalize is idempotent.
+// white space. It keeps an HTTP status, because one may be permanent and another not. Normalize is idempotent.
 func Normalize(message string) string {
+	const longestIntroduction = 32
 	s := strings.Join(strings.Fields(strings.ToValidUTF8(message, "")), " ")
-	return variable.ReplaceAllStringFunc(s, placeholder)
+	var out []byte
+	end := 0
+	for _, at := range variable.FindAllStringIndex(s, -1) {
+		out = append(out, s[end:at[0]]...)
+		end = at[1]
+		word := s[at[0]:end]
+		if !mayBeStatus(word) || !beforeStatus.Match(out[max(0, len(out)-longestIntroduction):]) {
+			word = placeholder(word)
+		}
+		out = append(out, word...)
+	}
+	return string(out) + s[end:]
+}
+
+// mayBeStatus reports whether word is a number in the range of the HTTP statuses that are no success.
+func mayBeStatus(word string) bool {
+	n, _ := strconv.Atoi(word)
+	return len(word) == 3 && n >= 300 && n < 600
 }
 
 const (
