@@ -644,6 +644,7 @@ components:
       required: [name, prefetched]
       properties:
         name: {type: string}
+        dead: {type: string, description: "The name of its dead-letter queue."}
         messages: {type: integer, description: "Ready on the broker, for all consumers of the queue. Absent if unknown."}
         prefetched: {type: integer, description: "The router's queued, without the jobs that are also in its backlog."}
     Consumer:

@@ -21,6 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/instance"
+	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -49,13 +50,15 @@ func startWorker(t *testing.T, roles ...magne.Role) (m *instance.Instance, stop 
 	return m, stop
 }
 
-func shows(t *testing.T, m *instance.Instance, view, want string) {
+func shows(t *testing.T, m *instance.Instance, view, want string) (page string) {
 	t.Helper()
 	testenv.Eventually(t, "/"+view+" shows "+want, func() (bool, any) {
 		w := httptest.NewRecorder()
 		m.UI("/").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/"+view, nil))
-		return strings.Contains(w.Body.String(), want), w.Body
+		page = w.Body.String()
+		return strings.Contains(page, want), page
 	})
+	return page
 }
 
 func post(t *testing.T, ui http.Handler, action, form, want string) {
@@ -127,7 +130,7 @@ func TestTheWebUIOfASenderShowsAndChangesTheWorkersJobs(t *testing.T) {
 	post(t, ui, "dead/read", "", "200 ")
 	shows(t, m, "dead", "no such mailbox")
 	repaired.Store(true)
-	post(t, ui, "jobs/replay", "count=1", "200 Replayed")
+	post(t, ui, "jobs/replay", browser.Form(t, shows(t, m, "jobs", "Replay 1 failed job"), "jobs/replay"), "200 Replayed")
 	shows(t, m, "jobs?state=done", "job?id=failed")
 
 	check(t, worker.System().Pause(ctx, "report"))

@@ -125,6 +125,7 @@ type Workers struct {
 // Queue counts the jobs that wait for a worker of a pool.
 type Queue struct {
 	Name       string `json:"name"`
+	Dead       string `json:"dead,omitempty"`     // the name of its dead-letter queue
 	Messages   *int   `json:"messages,omitempty"` // ready on the broker, for all consumers of the queue; nil if unknown
 	Prefetched int64  `json:"prefetched"`         // Node.Queued without the jobs that are also in Node.Backlog
 }

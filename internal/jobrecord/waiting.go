@@ -9,6 +9,12 @@ type Waiting struct {
 	Replacements int64
 }
 
+// Listed is what a list for the web UI says about a record besides the record itself.
+type Listed struct {
+	Kind     WaitingKind // empty unless the job is waiting
+	Revision int64       // the latest one of its id, which grows with each replacement
+}
+
 // WaitingKind says why a job whose record is in the state waiting does not run.
 type WaitingKind string
 

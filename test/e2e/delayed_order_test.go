@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -80,10 +81,12 @@ func (j *delayedJobs) wantInOrder() {
 
 func (j *delayedJobs) cancelInTheWebUI() {
 	service := messages.Service{Dialer: amqp.Dialer{URL: j.URL}}
-	var found []messages.DelayedJob
-	_, err := service.FindDelayed(j.t.Context(), j.remove(), func(_ *broker.Delivery, job messages.DelayedJob) { found = append(found, job) })
+	var keys []selection.Key
+	_, err := service.FindDelayed(j.t.Context(), j.remove(), func(_ *broker.Delivery, job messages.DelayedJob) { keys = append(keys, job.Key) })
 	j.check(err)
-	_, err = service.Cancel(j.t.Context(), found)
+	shown, err := selection.Parse(selection.Encode(keys...))
+	j.check(err)
+	_, err = service.Cancel(j.t.Context(), messages.Selection{Shown: shown})
 	j.check(err)
 }
 

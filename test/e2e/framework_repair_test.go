@@ -141,7 +141,7 @@ func (b brokenApp) diagnoseAndRepair() {
 	b.does("Replay 2 failed jobs", "Replay 2 jobs", "Replayed 2 jobs.")
 	b.Click("Scheduled")
 	b.Click("Start them early")
-	b.does("Change time", "Start now", "Rescheduled 1 job sent for later.")
+	b.does("Start now", "Start 1 job", "Started 1 job sent for later.")
 	for _, id := range []string{"a", "b", "c", "d", "soon-2"} {
 		b.await(id, store.Done)
 	}
@@ -164,10 +164,10 @@ func TestTheJobsViewCancelsAndReplaysInEveryFrameworkPool(t *testing.T) {
 				b.await("nap-2", store.Running)
 				cancelled, other = other, cancelled
 			}
-			b.request("POST", "jobs/cancel", "count=1&filter=prefix="+cancelled, "Cancelled 1 job.")
+			b.confirms("jobs?prefix="+cancelled, "jobs/cancel", "Cancelled 1 job.")
 			b.await(cancelled, store.Cancelled)
 			b.fix()
-			b.request("POST", "jobs/replay", "count=1", "Replayed 1 job.")
+			b.confirms("jobs", "jobs/replay", "Replayed 1 job.")
 			b.await("a", store.Done)
 			b.await(other, store.Done)
 			if words[0] != "celery" {
@@ -184,7 +184,7 @@ func (v visit) replaysCancelled(pool, id string) {
 	v.t.Helper()
 	v.isDead(pool, id, store.Cancelled)
 	v.request("GET", "jobs?state=cancelled", "", "Replay 1 cancelled job")
-	v.request("POST", "jobs/replay", "count=1&anyway=&filter=state=cancelled", "Replayed 1 job.")
+	v.confirms("jobs?state=cancelled", "jobs/replay", "Replayed 1 job.")
 	v.await(id, store.Done)
 }
 
@@ -208,7 +208,7 @@ func TestTheJobsViewCancelsAndReplaysWithEveryCodec(t *testing.T) {
 			r.Publish("work", message)
 			hook.HasBegun(t, 1)
 			v.await("a", store.Running)
-			v.request("POST", "jobs/cancel", "count=1", "Cancelled 1 job.")
+			v.confirms("jobs", "jobs/cancel", "Cancelled 1 job.")
 			v.await("a", store.Cancelled)
 			hook.Release()
 			v.replaysCancelled("p", "a")
@@ -237,7 +237,7 @@ func TestRecordsHaveCelerysOutcome(t *testing.T) {
 
 	b.prints("would replay 3 of", "dlq", "replay", "default", "--all", "--dry-run") // rejected and ignored jobs have no dead letters
 	b.fix()
-	b.request("POST", "jobs/replay", "count=1&filter=prefix=member", "That includes 1 chord member.")
+	b.confirms("jobs?prefix=member", "jobs/replay", "That includes 1 chord member.")
 	b.runs("That includes 1 chord member.", "dlq", "replay", "default", "--task", "charge")
 	b.await("replaced", store.Done)
 	b.app.Stop()

@@ -101,7 +101,7 @@ func TestPageRetries(t *testing.T) {
 	v.touch(stock)
 	v.openView("jobs?state=retrying")
 	v.Click("Start them early")
-	v.does("Start all 3 retries", "Start 3 retries", "Rescheduled 3 retries.")
+	v.does("Start all 3 retries", "Start 3 retries", "Started 3 retries.")
 	for _, id := range ids[1:] {
 		v.await(id, store.Done)
 	}
@@ -125,7 +125,7 @@ func TestPageDoesNotCancelSnoozedJobsAsRetries(t *testing.T) {
 
 	v.request(http.MethodGet, "jobs?state=scheduled", "", "Cancel 2 scheduled jobs")
 	v.request(http.MethodGet, "job?id=recovered", "", "Why it runs later")
-	v.request(http.MethodPost, "jobs/cancel", "filter=state%3Dretrying&count=3", "Cancelled 1 of 3 jobs.")
+	v.confirms("jobs?state=retrying", "jobs/cancel", "Cancelled 1 job.")
 	v.await("retried", store.Cancelled)
 }
 

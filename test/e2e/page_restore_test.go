@@ -4,18 +4,16 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
-
-var restoreForm = regexp.MustCompile(`(?s)action="job/restore".*?name="job" value="([^"]*)".*?name="queue" value="([^"]*)"`)
 
 // TestPageUndoesCancellations lets cancelled jobs run, both before and after they have become dead letters.
 func TestPageUndoesCancellations(t *testing.T) {
@@ -42,33 +40,34 @@ func TestPageUndoesCancellations(t *testing.T) {
 		a.Look(0, "pause", "shop")
 		send("dead", 1)
 		send("reused", 1, magne.Replace())
-		v.request(http.MethodPost, "jobs/cancel", "filter=&count=2", "Cancelled 2 jobs.")
+		v.confirms("jobs", "jobs/cancel", "Cancelled 2 jobs.")
 		a.Look(0, "resume", "shop")
 		a.Settled("shop", 2)
 		send("deleted", 1, magne.In(time.Hour))
 		v.request(http.MethodPost, "job/cancel", "job=deleted", "The job is cancelled.")
+		undo := browser.Form(t, v.request(http.MethodGet, "job?id=deleted", "", "Undo cancellation"), `id="restore"`)
 		a.Look(0, "delayed", "cancel", "deleted")
 		for _, id := range []string{"dead", "deleted"} {
 			if page := v.request(http.MethodGet, "job?id="+id, "", "Cancelled."); strings.Contains(page, "Undo cancellation") {
 				t.Errorf("%s: got the button, although the job's message is gone", id)
 			}
-			v.request(http.MethodPost, "job/restore", "queue=shop&job="+id, "Nothing was changed")
 		}
+		v.request(http.MethodPost, "job/replay", undo, "Nothing was done")
 
 		a.Look(0, "pause", "shop") // no job becomes a dead letter, however slow the test is
 		due := time.Now().Add(4 * time.Second).Truncate(time.Second)
 		send("later", 2, magne.At(due))
 		send("reused", 2, magne.At(due), magne.Replace())
 		send("single", 2, magne.At(due))
-		a.Look(0, "publish", "--id", "unrecorded", "--at", due.Format(time.RFC3339), "echo", "2")
-		v.request(http.MethodPost, "jobs/cancel", "filter=&count=3", "Cancelled 3 jobs.")
-		v.request(http.MethodPost, "job/cancel", "job=unrecorded", "The job is cancelled.")
+		withoutStore := instance.Setup{URL: r.URL, Pools: "shop: {tasks: {echo: {builtin: echo}}}"}.Write(t)
+		instance.Command(t, nil, "publish", "-c", withoutStore.Config, "--id", "unrecorded", "--at", due.Format(time.RFC3339), "echo", "2").Want(t, 0)
+		v.confirms("jobs?state=waiting", "jobs/cancel", "Cancelled 3 jobs.")
+		v.request(http.MethodPost, "job/cancel", "job=unrecorded", "No known job was affected.")
 		for _, id := range []string{"single", "unrecorded"} {
-			form := restoreForm.FindStringSubmatch(v.request(http.MethodGet, "job?id="+id, "", "Undo cancellation"))
-			v.request(http.MethodPost, "job/restore", "job="+form[1]+"&queue="+form[2], "The cancellation is undone.")
+			v.confirms("job?id="+id, "job/replay", "The cancellation is undone.")
 		}
 		v.request(http.MethodGet, "jobs?state=cancelled", "", "Replay 4 cancelled jobs")
-		outcome := v.request(http.MethodPost, "jobs/replay", "filter=state%3Dcancelled&count=4&anyway=", "Replayed 3 of 4 jobs.")
+		outcome := v.confirms("jobs?state=cancelled", "jobs/replay", "Replayed 3 of 4 jobs.")
 		instance.Contains(t, outcome, "2 jobs were not dead letters yet")
 		r.Holds(instance.Dead("shop"), 1) // that of the first job with the id reused
 

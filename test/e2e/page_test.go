@@ -179,7 +179,7 @@ func (v visit) delayedJobs() {
 		v.Sees(try[1])
 	}
 	v.does("Delete", "Delete 1 job sent for later", "Deleted 1 job sent for later.", "The next is due at 10:00")
-	v.does("Change time", "Start now", "No delayed jobs")
+	v.does("Start all 3 now", "Start 3 jobs", "No delayed jobs")
 	v.app.Settled("mail", 14)
 }
 

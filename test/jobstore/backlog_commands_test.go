@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -103,9 +104,10 @@ func TestAPurgeOfStoredJobsWaitsForADelayedCommand(t *testing.T) {
 
 func cancelLikeTheWebUI(t *testing.T, r *instance.Queues, id string) int {
 	service := messages.Service{Dialer: amqp.Dialer{URL: r.URL}}
-	var found []messages.DelayedJob
-	must(service.FindDelayed(t.Context(), id, func(_ *broker.Delivery, j messages.DelayedJob) { found = append(found, j) }))(t)
-	return must(service.Cancel(t.Context(), found))(t)
+	var keys []selection.Key
+	must(service.FindDelayed(t.Context(), id, func(_ *broker.Delivery, j messages.DelayedJob) { keys = append(keys, j.Key) }))(t)
+	shown := must(selection.Parse(selection.Encode(keys...)))(t)
+	return must(service.Cancel(t.Context(), messages.Selection{Shown: shown}))(t)
 }
 
 func TestPurgeLeavesNoLimitedJob(t *testing.T) {

@@ -57,8 +57,9 @@ type PoolWork struct {
 	Consumers   *int `json:"consumers,omitempty"`    // consumers of the queue on all instances; nil if unknown
 	DeadLetters *int `json:"dead_letters,omitempty"` // in its dead-letter queue, from all instances; nil: not known
 
-	Revokes   bool  `json:"-"`                    // see actors.PoolStats
-	NotFailed int64 `json:"not_failed,omitempty"` // how many of DeadLetters are presumably this instance's cancelled jobs and expected errors
+	KeepsRecords bool  `json:"-"`                    // see actors.PoolStats
+	Revokes      bool  `json:"-"`                    // see actors.PoolStats
+	NotFailed    int64 `json:"not_failed,omitempty"` // how many of DeadLetters are presumably this instance's cancelled jobs and expected errors
 
 	Retrying  int64     `json:"retries_waiting,omitempty"` // retries that are not yet due; only those of this instance unless FromRecords
 	NextRetry time.Time `json:"next_retry,omitzero"`       // when the first of them is due

@@ -79,6 +79,7 @@ func addFigures(sum, p *control.PoolWork) {
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
 	sum.Scheduled += p.Scheduled
+	sum.KeepsRecords = sum.KeepsRecords || p.KeepsRecords
 	sum.Revokes = sum.Revokes || p.Revokes
 	sum.Queued += p.Queued
 	sum.Running += p.Running

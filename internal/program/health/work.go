@@ -21,7 +21,7 @@ const (
 func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWork {
 	o := &s.Outcomes
 	w := control.PoolWork{
-		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool}, Revokes: s.Revokes,
+		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool}, Revokes: s.Revokes, KeepsRecords: s.KeepsRecords,
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
 		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry, Scheduled: s.Scheduled,
 		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather, DroppedResults: s.DroppedResults,

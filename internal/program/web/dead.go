@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 	"weak"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 )
 
 // Limits on the dead letters that a snapshot keeps for display. It counts all of them regardless.
@@ -42,6 +42,7 @@ type group struct {
 	In         deadQueue
 	Key, Title string
 	Total      int64
+	Keys       []selection.Key // of all its dead letters
 	letters    []letter
 }
 
@@ -69,6 +70,7 @@ func (g *group) index(id string) int {
 
 type letter struct {
 	dlq.Letter
+	Keys string // the field of a form that selects it
 	Body string
 	Cut  bool // Body is truncated
 }
@@ -80,6 +82,8 @@ type deadView struct {
 	Groups []*group
 	Pager  pager
 	Wanted string // the id of the dead letter that a job's view has linked to
+	// WantedPool is the pool that the address names, if it has no dead letters.
+	WantedPool string
 
 	Open    *group
 	Chosen  bool     // the user opened this group; a narrow screen then hides the list
@@ -92,7 +96,7 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	f.Title = "Dead letters"
 	read := cmp.Or(p.dead.Load(), &deadSnapshot{})
 	from, to, pages := pageOf(r, "from", len(read.groups), groupsPerPage)
-	v := &deadView{snapshot: read.snapshot, Due: read.due(r, f.Now), Groups: read.groups[from:to], Pager: pages}
+	v := &deadView{snapshot: read.snapshot, Due: read.due(f.Now), Groups: read.groups[from:to], Pager: pages}
 	v.Wanted = r.FormValue("id")
 	chosen := r.FormValue("group")
 	pool := r.FormValue("pool")
@@ -105,7 +109,8 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	case v.Wanted != "": // open no other group, which the user might replay by mistake
 		v.Due = true
 		return v
-	case len(v.Groups) == 0:
+	case pool != "" || len(v.Groups) == 0:
+		v.WantedPool = pool
 		return v
 	default:
 		v.Open = v.Groups[0]
@@ -127,7 +132,10 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 // is unreachable.
 func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) {
 	read := &deadSnapshot{wanted: r.PostFormValue("job")}
-	for _, q := range deadQueues(p.o.Source.Work().Pools) {
+	began := p.o.Now()
+	queues, gaps := p.allDeadQueues(p.scans)
+	read.Failures = gaps
+	for _, q := range queues {
 		switch err := p.readQueue(p.scans, read, q); {
 		case unreachable(err):
 			return "", err
@@ -137,7 +145,7 @@ func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) 
 		}
 	}
 	slices.SortStableFunc(read.groups, compareGroups)
-	read.At = p.o.Now()
+	read.end(began, p.o.Now())
 	p.dead.Store(read)
 	kept := weak.Make(read) // so that the timer does not keep a replaced snapshot in memory
 	time.AfterFunc(snapshotRetention, func() { p.dead.CompareAndSwap(kept.Value(), nil) })
@@ -147,9 +155,11 @@ func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) 
 func (p *Page) readQueue(ctx context.Context, read *deadSnapshot, q deadQueue) error {
 	var groups dlq.Groups
 	letters := map[string][]letter{}
+	keys := map[string][]selection.Key{}
 	differ := map[string]bool{}
 	look, err := p.o.Messages.ReadDead(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
 		groups.Add(l)
+		keys[l.Group] = append(keys[l.Group], messages.LetterKey(d))
 		if kept := letters[l.Group]; len(kept) > 0 && kept[0].Error != l.Error {
 			differ[l.Group] = true
 		}
@@ -166,7 +176,7 @@ func (p *Page) readQueue(ctx context.Context, read *deadSnapshot, q deadQueue) e
 		read.Failures = append(read.Failures, look.Warning)
 	}
 	for _, one := range groups.List() {
-		g := &group{Group: one, In: q, Key: key(q.Name, one.ID), Total: int64(one.Count), letters: letters[one.ID]}
+		g := &group{Group: one, In: q, Key: key(q.Name, one.ID), Total: int64(one.Count), Keys: keys[one.ID], letters: letters[one.ID]}
 		if len(g.letters) > 0 && !differ[one.ID] { // otherwise the title is what their errors have in common
 			g.Title = g.letters[0].Error
 		}
@@ -179,7 +189,7 @@ func (p *Page) readQueue(ctx context.Context, read *deadSnapshot, q deadQueue) e
 
 func (read *deadSnapshot) keep(d *broker.Delivery, l *dlq.Letter, withBody bool) letter {
 	const rest = 512 // estimated size of a dead letter without its long strings
-	kept := letter{Letter: *l}
+	kept := letter{Letter: *l, Keys: selection.Encode(messages.LetterKey(d))}
 	if withBody {
 		body := plainBody(d)
 		kept.Body = clip.Text(string(body), keptBody)
@@ -189,65 +199,80 @@ func (read *deadSnapshot) keep(d *broker.Delivery, l *dlq.Letter, withBody bool)
 	return kept
 }
 
-// selectionOf returns the dead letters that a form selects. It accepts only this instance's
-// dead-letter queues.
-func (p *Page) selectionOf(r *http.Request) (messages.Selection, error) {
-	which := messages.Selection{Queue: r.PostFormValue("queue"), Group: r.PostFormValue("group"), ID: r.PostFormValue("letter")}
-	which.Max, _ = strconv.Atoi(r.PostFormValue("count"))
-	which.Anyway = r.PostForm.Has("anyway")
-	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		if q.Name == which.Queue && which.Group != "" && which.Max > 0 {
-			which.Work = q.Work
-			return which, nil
-		}
+// confirmedLetters returns the dead letters that a form selects, and their queue. It accepts only the dead-letter
+// queues of pools.
+func (p *Page) confirmedLetters(r *http.Request) (deadQueue, messages.Selection, error) {
+	shown, err := confirmed(r)
+	q, found := p.findDeadQueue(p.scans, func(q deadQueue) bool { return q.Name == r.PostFormValue("queue") })
+	if !found {
+		err = errors.New("these dead letters belong to no pool of a running instance: read them again")
 	}
-	return which, errors.New("these dead letters belong to no pool of this instance: read them again")
+	return q, messages.Selection{Shown: shown}, err
 }
 
 func (p *Page) replay(w http.ResponseWriter, r *http.Request) (string, error) {
-	inChords := 0
-	done, err := p.changeDead(w, r, "Replayed", func(ctx context.Context, which messages.Selection) (int, error) {
-		out, err := p.o.Messages.Replay(ctx, which)
-		inChords = out.InChords
-		return out.Replayed, err
-	})
-	return withChordWarning(done, inChords), err
-}
-
-func withChordWarning(done string, inChords int) string {
-	return strings.TrimSpace(done + " " + messages.ChordWarning(inChords))
-}
-
-func (p *Page) drop(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDead(w, r, "Deleted", p.o.Messages.Drop)
-}
-
-func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do func(context.Context, messages.Selection) (int, error)) (string, error) {
-	which, err := p.selectionOf(r)
+	q, which, err := p.confirmedLetters(r)
 	if err != nil {
 		return "", err
 	}
-	n, err := do(p.scans, which)
-	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
-		p.dead.Store(nil) // the old snapshot lists messages that are gone
-	}
-	return outcome(did, n, which.Max, display.Quantity(which.Max, "dead letter"), err)
+	out, err := p.o.Messages.Replay(p.scans, q, which, r.PostForm.Has("anyway"))
+	p.readDeadAgain(w, r)
+	o := outcomeOf("Replayed", out.Replayed, which.Shown, "dead letter")
+	o.notes = replayNotes(&out)
+	return o.report(err)
 }
 
+// replayNotes returns sentences about the special cases of a replay.
+func replayNotes(out *messages.ReplayResult) []string {
+	var notes []string
+	if n := out.Restored; n > 0 {
+		notes = append(notes, display.Quantity(n, "job")+display.Plural(n,
+			" was not a dead letter yet, and runs when it is due.", " were not dead letters yet, and run when they are due."))
+	}
+	if n := out.Superseded; n > 0 {
+		notes = append(notes, display.Number(n)+" would not run, because another job has the id or the same job is pending or done, and"+display.Plural(n, " stays.", " stay."))
+	}
+	if n := out.Skipped; n > 0 {
+		notes = append(notes, display.Number(n)+display.Plural(n, " is cancelled, and stays.", " are cancelled, and stay."))
+	}
+	if n := out.Unchecked; n > 0 {
+		notes = append(notes, display.Number(n)+" could not be checked with the job store. Such a job does not run if its id now means another job.")
+	}
+	return append(notes, messages.ChordWarning(out.InChords))
+}
+
+func (p *Page) drop(w http.ResponseWriter, r *http.Request) (string, error) {
+	q, which, err := p.confirmedLetters(r)
+	if err != nil {
+		return "", err
+	}
+	n, err := p.o.Messages.Drop(p.scans, q.Name, which)
+	p.readDeadAgain(w, r)
+	return outcomeOf("Deleted", n, which.Shown, "dead letter").report(err)
+}
+
+// readDeadAgain replaces the snapshot after a change, because it may list messages that are gone.
+func (p *Page) readDeadAgain(w http.ResponseWriter, r *http.Request) {
+	if _, err := p.readDead(w, r); err != nil {
+		p.dead.Store(nil)
+	}
+}
+
+// save responds with the file. page.js counts its lines to report the dead letters that were gone.
 func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {
 	if p.o.HideBodies {
 		return "", errors.New("cannot save: the file would contain message bodies, and control.web.bodies is false")
 	}
-	which, err := p.selectionOf(r)
+	q, which, err := p.confirmedLetters(r)
 	if err != nil {
 		return "", err
 	}
 	w.Header().Set("Content-Type", "application/jsonl")
-	switch n, err := p.o.Messages.Export(r.Context(), which, w); {
+	switch n, err := p.o.Messages.Export(r.Context(), q.Name, which, w); {
 	case n == 0:
-		return "", cmp.Or(err, errors.New("these dead letters are no longer in the queue: read them again"))
+		return outcomeOf("Saved", 0, which.Shown, "dead letter").report(err)
 	case err != nil:
-		p.o.Logger.Warn("dead letters were not saved", "queue", which.Queue, "err", err)
+		p.o.Logger.Warn("dead letters were not saved", "queue", q.Name, "err", err)
 		panic(http.ErrAbortHandler) // abort the response, so that a partial download does not look complete
 	}
 	return "", nil

@@ -28,9 +28,9 @@ func visibleID(id string) string {
 // line breaks, NUL characters and invalid UTF-8, and the action would apply to another job.
 func encodeField(id string) string { return url.PathEscape(id) }
 
-// decodeFields reverses encodeField for the fields that can hold an id.
+// decodeFields reverses encodeField for the fields that can hold an id or the name of a task.
 func decodeFields(form url.Values) {
-	for _, name := range []string{"job", "letter", "on"} {
+	for _, name := range []string{"job", "letter", "on", "task"} {
 		for i, value := range form[name] {
 			if id, err := url.PathUnescape(value); err == nil {
 				form[name][i] = id

@@ -3,7 +3,6 @@ package web
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -28,6 +26,7 @@ type jobView struct {
 
 	Restorable bool // the job is cancelled and has not reached a worker since
 
+	Similar   []string       // if no job is known to have the id, some ids that start with it
 	Running   []control.Task // on this instance
 	Search    *jobSearch     // the latest search of the queues; its At is zero if there was none
 	SearchDue bool           // the browser should request a search
@@ -70,8 +69,11 @@ func (p *Page) job(f *frame, r *http.Request) any {
 			v.Running = append(v.Running, t)
 		}
 	}
+	if v.NoKnownJob() && len(v.Running) == 0 {
+		v.Similar = p.idsWithPrefix(r.Context(), id, running)
+	}
 	v.Search = p.searches.latest(v.MessageID(), v.Version(), f.Now)
-	v.SearchDue = (v.MayBeDead() || !v.Recorded() && len(v.Running) == 0) && v.Search.due(r, f.Now)
+	v.SearchDue = (v.MayBeDead() || !v.Recorded() && len(v.Running) == 0) && v.Search.due(f.Now)
 	if v.Letter = v.deadLetter(); v.Letter != nil {
 		if w := f.pool(v.Letter.In.Pool); w != nil {
 			v.Pool = new(rowOf(f, w))
@@ -80,13 +82,44 @@ func (p *Page) job(f *frame, r *http.Request) any {
 	return v
 }
 
+// maxSimilar is how many ids the view offers for a shortened one.
+const maxSimilar = 10
+
+// idsWithPrefix returns some longer ids of records and running jobs that start with prefix.
+func (p *Page) idsWithPrefix(ctx context.Context, prefix string, running []control.Task) (ids []string) {
+	for _, t := range running {
+		ids = append(ids, t.ID)
+	}
+	if p.o.Source.Jobs != nil {
+		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		defer cancel()
+		jobs, _, _ := p.listJobs(ctx, store.Filter{IDPrefix: prefix, Limit: maxSimilar + 1}, "") // the view reports a failure of the store already
+		for i := range jobs {
+			ids = append(ids, jobs[i].ID)
+		}
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return id == prefix || !strings.HasPrefix(id, prefix) })
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	return ids[:min(len(ids), maxSimilar)]
+}
+
+// describesNoJob reports whether the store knows no job with the record's id. A cancellation or a signal can create a
+// record for any id.
+func describesNoJob(r *store.Record) bool { return r.Task == "" && r.Queue == "" && r.Step == "" }
+
+// NoKnownJob reports whether the store knows no job with the id.
+func (v *jobView) NoKnownJob() bool { return describesNoJob(&v.Record) }
+
 // Version identifies the state of the record. A search that was made for another version is outdated:
 // the job may have been replayed and have failed again.
-func (v *jobView) Version() string {
-	if !v.Recorded() {
+func (v *jobView) Version() string { return versionOf(&v.Record) }
+
+func versionOf(r *store.Record) string {
+	if r.State == store.Unknown {
 		return ""
 	}
-	return fmt.Sprint(v.State, "-", v.Updated.UnixMilli())
+	return fmt.Sprint(r.State, "-", r.Updated.UnixMilli())
 }
 
 // deadLetter returns the last dead letter that fits the record. Ids need not be unique, so the search
@@ -128,58 +161,6 @@ func (v *jobView) Cancellable() bool {
 // Stoppable reports whether the store or this instance can cancel the job.
 func (v *jobView) Stoppable() bool { return v.Cancellable() || !v.Recorded() && len(v.Running) > 0 }
 
-func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
-		out, err := p.o.Messages.Replay(p.scans, which)
-		return out.Replayed, withChordWarning("The job is back in its queue.", out.InChords), err
-	})
-}
-
-func (p *Page) deleteJob(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeLetter(w, r, func(which messages.Selection) (int, string, error) {
-		n, err := p.o.Messages.Drop(p.scans, which)
-		return n, "The job's dead letter is deleted.", err
-	})
-}
-
-// changeLetter applies do to one dead letter, and searches again so that the job's view no longer shows it.
-func (p *Page) changeLetter(w http.ResponseWriter, r *http.Request, do func(messages.Selection) (n int, done string, err error)) (string, error) {
-	which, err := p.selectionOf(r)
-	if err != nil {
-		return "", err
-	}
-	which.ID = r.PostFormValue("job")
-	which.Body = r.PostFormValue("body")
-	which.Max = 1
-	if err := store.CheckID(which.ID); err != nil {
-		return "", err
-	}
-	n, done, err := do(which)
-	_, _ = p.searchQueues(w, r) // if it fails, the view shows the time of the earlier search
-	switch {
-	case n > 0:
-		return done, nil
-	case err != nil:
-		return "", err
-	}
-	return "", errors.New("its dead letter is no longer there: somebody has replayed or deleted it, or is reading it")
-}
-
-func (p *Page) cancelJob(_ http.ResponseWriter, r *http.Request) (string, error) {
-	if p.o.Source.Jobs == nil {
-		return "", errors.New("this instance has no job store")
-	}
-	switch record, err := p.o.Source.Jobs.Cancel(detached(r), r.PostFormValue("job")); {
-	case err != nil:
-		return "", err
-	case record.State == store.Cancelled:
-		return "The job is cancelled.", nil
-	case record.State.Final():
-		return "", fmt.Errorf("the job was not cancelled: it has already ended in the state %s", record.State)
-	}
-	return "The job was told to stop.", nil
-}
-
 // mayRestore reports whether the web UI offers to undo the cancellations in a queue. It cannot do that for Celery or
 // Dramatiq. A job that had no record when it was cancelled has no queue, and may belong to any pool.
 func (p *Page) mayRestore(queue string) bool {
@@ -195,18 +176,4 @@ func (p *Page) mayRestore(queue string) bool {
 		return len(frameworks) == 0
 	}
 	return hasPool && !frameworks[queue]
-}
-
-func (p *Page) restoreJob(_ http.ResponseWriter, r *http.Request) (string, error) {
-	id := r.PostFormValue("job")
-	if err := store.CheckID(id); err != nil {
-		return "", err
-	}
-	switch restored, err := p.o.Messages.Restore(detached(r), r.PostFormValue("queue"), []string{id}); {
-	case err != nil:
-		return "", err
-	case len(restored) == 0:
-		return "", errors.New("nothing was changed: the job is no longer cancelled, or has become a dead letter that you can replay")
-	}
-	return "The cancellation is undone.", nil
 }

@@ -3,48 +3,123 @@ package web
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
+	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file cancels or replays all jobs that match the filter of the Jobs view.
 
+// selectTimeout is how long the view lists the jobs of a confirmation that is being opened. page.js waits longer.
+const selectTimeout = 25 * time.Second
+
 // bulk says what the actions of the Jobs view would change.
 type bulk struct {
-	Filter           string                // the query of the view
+	Filters          []string              // the filters, in words
 	Kind             jobrecord.WaitingKind // that of the selected tab, if it has one
-	Cancel, Replay   int64                 // the number of jobs
+	Cancel, Replay   bulkForm
 	ReplaysCancelled bool
 	Revoked          int64 // cancelled Celery jobs, which cannot be replayed
 }
 
-func bulkOf(q url.Values, filter store.Filter, records recordCounts) bulk {
-	q.Del("after")
-	b := bulk{Filter: q.Encode(), Kind: tabOf(q).kind, ReplaysCancelled: filter.State == store.Cancelled}
+// bulkForm is the confirmation of one action.
+type bulkForm struct {
+	Jobs   int64
+	Filter string // the query with which the action finds the jobs again
+	Keys   string // empty if page.js has to request them
+}
+
+// listedJob is a record in a list.
+type listedJob struct {
+	store.Record
+	jobrecord.Listed
+}
+
+// key stays the same while a job waits, starts and is tried again. A job that has ended has a new key each time.
+func (j *listedJob) key() selection.Key {
+	var ended int64
+	if j.State.Final() {
+		ended = j.Updated.UnixMilli()
+	}
+	return selection.KeyOf(nil, j.ID, j.Task, j.Args, j.Revision, ended)
+}
+
+// bulkOf returns the actions for a view. whole has all jobs that match the filter if they fit on one page.
+func (p *Page) bulkOf(f *frame, r *http.Request, filter store.Filter, records recordCounts, whole []listedJob) (b bulk, err error) {
+	q := r.URL.Query()
+	b = bulk{Filters: filtersInWords(q), Kind: tabOf(q).kind, ReplaysCancelled: filter.State == store.Cancelled}
 	for _, state := range cancellable(filter) {
 		n, _ := records.of(tab{state, b.Kind})
-		b.Cancel += n
+		b.Cancel.Jobs += n
 	}
 	for _, state := range replayable(filter) {
-		b.Replay += int64(records.states[state])
+		b.Replay.Jobs += int64(records.states[state])
 	}
-	return b
+	p.excludeRevoked(r.Context(), &b, filter)
+	fill := func(id string, form *bulkForm, states []store.State) {
+		jobs := whole
+		if err != nil || form.Jobs == 0 || !f.hasKeys(id, form.Jobs) {
+			return
+		}
+		if jobs == nil {
+			ctx, cancel := context.WithTimeout(r.Context(), selectTimeout)
+			defer cancel()
+			jobs, err = p.matchingJobs(ctx, filter, b.Kind, states, nil)
+		}
+		*form = p.formFor(q, jobs, states)
+	}
+	fill("cancel", &b.Cancel, cancellable(filter))
+	fill("replay", &b.Replay, replayable(filter))
+	return b, err
+}
+
+// formFor returns the confirmation for those of the jobs that are in one of the states.
+func (p *Page) formFor(query url.Values, jobs []listedJob, states []store.State) bulkForm {
+	revoking := p.revokingQueues()
+	var keys []selection.Key
+	var oldest time.Time
+	for i := range jobs {
+		j := &jobs[i]
+		if !slices.Contains(states, j.State) || j.State == store.Cancelled && revoking[j.Queue] {
+			continue
+		}
+		keys = append(keys, j.key())
+		if oldest.IsZero() || j.Updated.Before(oldest) {
+			oldest = j.Updated
+		}
+	}
+	// A filter such as 2h would mean another time when the form is posted. This one also bounds the search.
+	q := maps.Clone(query)
+	q.Set("since", oldest.UTC().Add(-time.Minute).Format(time.RFC3339))
+	q.Del("after")
+	return bulkForm{Jobs: int64(len(keys)), Filter: q.Encode(), Keys: selection.Encode(keys...)}
+}
+
+// filtersInWords describes the filters that the server has applied. The fields on the page may have other values.
+func filtersInWords(q url.Values) (all []string) {
+	for _, filter := range []struct{ name, words string }{
+		{"state", "state"}, {"queue", "queue"}, {"task", "task"}, {"prefix", "id starts with"}, {"since", "changed since"}, {"grep", "contains"},
+	} {
+		if value := strings.TrimSpace(q.Get(filter.name)); value != "" {
+			all = append(all, filter.words+" “"+value+"”")
+		}
+	}
+	return all
 }
 
 // excludeRevoked takes the cancelled jobs of Celery applications out of a replay, because they have no dead letters.
 func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter store.Filter) {
-	if !b.ReplaysCancelled || b.Replay == 0 {
+	if !b.ReplaysCancelled || b.Replay.Jobs == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
@@ -56,7 +131,7 @@ func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter store.Filter)
 			b.Revoked += int64(counts[store.Cancelled])
 		}
 	}
-	b.Replay = max(b.Replay-b.Revoked, 0)
+	b.Replay.Jobs = max(b.Replay.Jobs-b.Revoked, 0)
 }
 
 func (p *Page) revokingQueues() map[string]bool {
@@ -87,142 +162,111 @@ func replayable(f store.Filter) []store.State {
 	}
 }
 
-// selectedJob is what an action needs to know about a matching job.
-type selectedJob struct {
-	id, queue, reason string
-	updated           int64
+// listJobs returns a page of jobs, and Filter.After for the next one.
+func (p *Page) listJobs(ctx context.Context, filter store.Filter, kind jobrecord.WaitingKind) (jobs []listedJob, next string, err error) {
+	page, listed, err := p.o.ListJobs(ctx, filter, kind)
+	for i := range page.Jobs {
+		jobs = append(jobs, listedJob{page.Jobs[i], listed[i]})
+	}
+	return jobs, page.Next, err
 }
 
-// selectJobs returns the jobs that match the filter of a form in the given states, and the number that the
-// user has confirmed. If more jobs match by now, it leaves out those that have changed last.
-func (p *Page) selectJobs(r *http.Request, states func(store.Filter) []store.State) (all []selectedJob, confirmed int, err error) {
-	q, err := url.ParseQuery(r.PostFormValue("filter"))
-	confirmed, _ = strconv.Atoi(r.PostFormValue("count"))
-	if err != nil || confirmed < 1 || p.o.Source.Jobs == nil {
-		return nil, 0, errors.New("the form does not select any jobs: reload the page")
-	}
-	filter, err := filterOf(q, &frame{Now: p.o.Now(), Bodies: !p.o.HideBodies})
-	if err != nil {
-		return nil, 0, err
-	}
-	for _, filter.State = range states(filter) {
-		if all, err = p.appendJobs(detached(r), all, filter, tabOf(q).kind); err != nil {
-			return nil, 0, err
-		}
-	}
-	if filter.State == store.Cancelled {
-		revoking := p.revokingQueues()
-		all = slices.DeleteFunc(all, func(j selectedJob) bool { return revoking[j.queue] })
-	}
-	slices.SortStableFunc(all, func(a, b selectedJob) int { return cmp.Compare(a.updated, b.updated) })
-	return all[:min(len(all), confirmed)], confirmed, nil
-}
-
-// appendJobs appends as many matching jobs as the view can count.
-func (p *Page) appendJobs(ctx context.Context, all []selectedJob, filter store.Filter, kind jobrecord.WaitingKind) ([]selectedJob, error) {
-	filter.After = ""
+// matchingJobs returns the jobs in the states that match the filter and were shown. If shown is nil, it returns as
+// many as the view counts.
+func (p *Page) matchingJobs(ctx context.Context, filter store.Filter, kind jobrecord.WaitingKind, states []store.State, shown *selection.Set) ([]listedJob, error) {
+	var all []listedJob
 	filter.Limit = store.MaxLimit
-	for range store.MaxCount / store.MaxLimit {
-		page, _, err := p.o.ListJobs(ctx, filter, kind)
-		if err != nil {
-			return nil, err
-		}
-		for i := range page.Jobs {
-			r := &page.Jobs[i]
-			j := selectedJob{id: r.ID, queue: r.Queue, updated: r.Updated.UnixMilli()}
-			if r.Error != nil {
-				j.reason = r.Error.Reason
+	for _, filter.State = range states {
+		filter.After = ""
+		for read := 0; shown == nil && read < store.MaxCount || shown != nil && shown.Missing() > 0; read += filter.Limit {
+			jobs, next, err := p.listJobs(ctx, filter, kind)
+			if err != nil {
+				return nil, err
 			}
-			all = append(all, j)
-		}
-		filter.After = page.Next
-		if page.Next == "" {
-			break
+			all = append(all, slices.DeleteFunc(jobs, func(j listedJob) bool { return shown != nil && !shown.Take(j.key()) })...)
+			filter.After = next
+			if next == "" {
+				break
+			}
 		}
 	}
 	return all, nil
 }
 
+// confirmedJobs returns those jobs of a confirmation that are unchanged, and still match its filter.
+func (p *Page) confirmedJobs(r *http.Request, states func(store.Filter) []store.State) ([]listedJob, *selection.Set, error) {
+	if p.o.Source.Jobs == nil {
+		return nil, nil, errNoStore
+	}
+	shown, err := confirmed(r)
+	q, unreadable := url.ParseQuery(r.PostFormValue("filter"))
+	filter, invalid := filterOf(q, &frame{Now: p.o.Now(), Bodies: !p.o.HideBodies})
+	if err := cmp.Or(err, unreadable, invalid); err != nil {
+		return nil, nil, err
+	}
+	jobs, err := p.matchingJobs(detached(r), filter, tabOf(q).kind, states(filter), shown)
+	return jobs, shown, err
+}
+
 func (p *Page) cancelJobs(_ http.ResponseWriter, r *http.Request) (string, error) {
-	jobs, confirmed, err := p.selectJobs(r, cancellable)
+	jobs, shown, err := p.confirmedJobs(r, cancellable)
 	if err != nil {
 		return "", err
 	}
 	ids := make([]string, len(jobs))
-	for i, j := range jobs {
-		ids[i] = j.id
+	for i := range jobs {
+		ids[i] = jobs[i].ID
 	}
 	n, err := p.o.CancelAll(detached(r), ids)
+	o := outcomeOf("Cancelled", n, shown, "job")
 	if err != nil {
-		return "", fmt.Errorf("the cancellation was interrupted after at least %s of %s, and the others may still run; repeat it: %w",
-			display.Number(n), display.Quantity(confirmed, "job"), err)
+		return "", fmt.Errorf("the cancellation was interrupted after at least %s of %s, and the others may still run; repeat it: %w", display.Number(n), o.all, err)
 	}
-	return bulkOutcome("Cancelled", n, confirmed, "The others had ended, or no longer matched.", nil)
+	o.changed = o.selected - n // some may have ended since they were listed
+	return o.report(nil)
 }
 
 func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error) {
-	jobs, confirmed, err := p.selectJobs(r, replayable)
-	reasons := map[string]map[string]string{} // by queue and id
-	for _, j := range jobs {
-		if reasons[j.queue] == nil {
-			reasons[j.queue] = map[string]string{}
+	jobs, shown, err := p.confirmedJobs(r, replayable)
+	if err != nil {
+		return "", err
+	}
+	byQueue := map[string][]string{}
+	for i := range jobs {
+		byQueue[jobs[i].Queue] = append(byQueue[jobs[i].Queue], jobs[i].ID)
+	}
+	var total messages.ReplayResult
+	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
+		out, failure := p.replayIDs(queue, byQueue[queue])
+		total.Replayed += out.Replayed
+		total.Restored += out.Restored
+		total.Unchecked += out.Unchecked
+		total.InChords += out.InChords
+		err = cmp.Or(err, failure)
+	}
+	o := outcomeOf("Replayed", total.Replayed+total.Restored, shown, "job")
+	if n := len(jobs) - o.n; n > 0 {
+		o.notes = append(o.notes, display.Number(n)+display.Plural(n, " has", " have")+" no dead letter to replay.")
+		if slices.ContainsFunc(jobs, func(j listedJob) bool { return j.Error != nil && j.Error.Reason == jobrecord.ReasonDependency }) {
+			o.notes = append(o.notes, "The later jobs of a chain need none: they run after the replayed job.")
 		}
-		reasons[j.queue][j.id] = j.reason
 	}
-	anyway := r.PostForm.Has("anyway")
-	var n, inChords int
-	if err == nil && anyway {
-		n, err = p.restoreJobs(p.scans, reasons)
+	o.notes = append(o.notes, replayNotes(&total)...)
+	return o.report(err)
+}
+
+// replayIDs does what `dlq replay --id` does for the pool of a queue. The queue is empty for jobs that were cancelled
+// before they had a record, and any pool can undo that.
+func (p *Page) replayIDs(queue string, ids []string) (messages.ReplayResult, error) {
+	q, found := p.findDeadQueue(p.scans, func(q deadQueue) bool {
+		return q.Work != "" && q.Pool != store.Queue && (q.Work == queue || queue == "")
+	})
+	if !found {
+		return messages.ReplayResult{}, fmt.Errorf("no running instance has a pool for the queue %q: start one, or use `magne-actors dlq replay`", queue)
 	}
-	restored := n
-	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		if of := reasons[q.Work]; len(of) > 0 && q.Work != "" && err == nil {
-			var out messages.ReplayResult
-			out, err = p.o.Messages.Replay(p.scans, messages.Selection{Queue: q.Name, Work: q.Work, Jobs: of, Max: len(of), Anyway: anyway})
-			n += out.Replayed
-			inChords += out.InChords
-		}
-	}
-	if n > restored {
+	out, err := p.o.Messages.Replay(p.scans, q, messages.Selection{IDs: ids}, false)
+	if out.Replayed > 0 {
 		p.dead.Store(nil) // it lists messages that are gone
 	}
-	others := "The others have no dead letter in a pool of this instance, or ended with an expected error."
-	if slices.ContainsFunc(jobs, func(j selectedJob) bool { return j.reason == jobrecord.ReasonDependency }) {
-		others += " The later jobs of a chain need none: they run after the replayed job."
-	}
-	done, err := bulkOutcome("Replayed", n, confirmed, others, err)
-	if restored > 0 && err == nil {
-		done += " " + display.Quantity(restored, "job") + display.Plural(restored,
-			" was not a dead letter yet, and runs when it is due.", " were not dead letters yet, and run when they are due.")
-	}
-	return withChordWarning(done, inChords), err
-}
-
-// restoreJobs undoes the cancellations of the jobs that are not dead letters yet, and removes those jobs from
-// reasons. It must precede the replay, which would otherwise take an earlier job's dead letter with the same id.
-func (p *Page) restoreJobs(ctx context.Context, reasons map[string]map[string]string) (n int, err error) {
-	for queue, of := range reasons {
-		ids := slices.DeleteFunc(slices.Collect(maps.Keys(of)), func(id string) bool { return of[id] != job.Cancelled })
-		if len(ids) == 0 || !p.mayRestore(queue) {
-			continue
-		}
-		restored, err := p.o.Messages.Restore(ctx, queue, ids)
-		n += len(restored)
-		if err != nil {
-			return n, err
-		}
-		for _, id := range restored {
-			delete(of, id)
-		}
-	}
-	return n, nil
-}
-
-// bulkOutcome reports that n of the confirmed jobs were changed. others explains the rest.
-func bulkOutcome(did string, n, confirmed int, others string, err error) (string, error) {
-	all := display.Quantity(confirmed, "job")
-	if err == nil && n < confirmed {
-		return partly(did, n, all, others)
-	}
-	return outcome(did, n, confirmed, all, err)
+	return out, err
 }

@@ -1,9 +1,8 @@
 package web
 
 import (
-	"context"
+	"fmt"
 	"net/http/httptest"
-	"slices"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
@@ -17,13 +16,21 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	s.jobs.waiting["thumbnails"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 100, jobrecord.WaitingScheduled: 10, jobrecord.WaitingSuspended: 4}
 	s.jobs.waiting["elsewhere"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 3, jobrecord.WaitingThrottled: 5}
 	s.jobs.counts[store.Waiting] = 124
+	s.jobs.records = s.jobs.records[:1] // one of the retries
+	for kind, n := range map[jobrecord.WaitingKind]int{jobrecord.WaitingQueued: 103, jobrecord.WaitingScheduled: 10, jobrecord.WaitingRetrying: 1, jobrecord.WaitingSuspended: 9} {
+		for i := range n {
+			id := fmt.Sprint(kind, "-", i)
+			s.jobs.records = append(s.jobs.records, store.Record{ID: id, State: store.Waiting})
+			s.jobs.kinds[id] = kind
+		}
+	}
 	p := s.page(t)
 	const queued, delayed = "in thumbnails", "See all delayed jobs"
 	for query, c := range map[string]struct{ has, lacks []string }{
 		"":                 {has: []string{"All Queued 1,637 Scheduled 10 Running 0 Retrying 2 Done 8,112 Failed 346 Throttled 5 Suspended 4 Filters "}},
-		"state=queued":     {[]string{"Cancel 103 queued jobs", "1,148 queued jobs in thumbnails", "386 queued jobs in invoices"}, []string{delayed}},
+		"state=queued":     {[]string{"Cancel 103 queued jobs", "1,148 more queued jobs in thumbnails", "386 more queued jobs in invoices"}, []string{delayed}},
 		"state=scheduled":  {[]string{"Cancel 10 scheduled jobs", delayed}, []string{queued}},
-		"state=retrying":   {[]string{"Cancel 2 retrying jobs", "receipt-4711"}, []string{queued, delayed, "export-17"}},
+		"state=retrying":   {[]string{"Cancel 2 retrying jobs", "receipt-4711"}, []string{queued, delayed, "queued-1"}},
 		"state=waiting":    {has: []string{"Cancel 124 unfinished jobs", queued, delayed}},
 		"state=dropped":    {[]string{"Dropped 0"}, []string{"Expired"}},
 		"queue=thumbnails": {[]string{"Queued 1,248 Scheduled 10 ", queued}, []string{"in invoices"}},
@@ -41,19 +48,6 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 	instance.Contains(t, text(p, "jobs"), "Queued ? Scheduled ? Running 0 Retrying ?", "Throttled ?")
 	s.Options.Source.Jobs = nil
 	instance.Contains(t, text(s.page(t), "jobs"), "All Queued 1,634 Scheduled ? 1,248 queued jobs in thumbnails", delayed)
-}
-
-func TestCancelTakesOnlyTheJobsOfItsTab(t *testing.T) {
-	s := newShop()
-	var got []string
-	s.Options.CancelAll = func(_ context.Context, ids []string) (int, error) {
-		got = ids
-		return len(ids), nil
-	}
-	ask(s.page(t), "POST jobs/cancel filter=state%3Dretrying&count=1")
-	if !slices.Equal(got, []string{"receipt-4711"}) {
-		t.Errorf("got %q, want only the retrying job", got)
-	}
 }
 
 func TestScheduledCountsOnlyRecords(t *testing.T) {

@@ -1,13 +1,11 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
@@ -41,14 +39,14 @@ func newLengths(o health.ProberOptions) *lengths {
 	return l
 }
 
-// of returns the counts for the pools. If a scan is in progress (taken), it returns the previous
+// of returns the counts for the pools and the dead-letter queues. If a scan is in progress (taken), it returns the previous
 // counts, because a queue looks empty while its messages are unacked.
-func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) counts {
+func (l *lengths) of(ctx context.Context, pools []control.PoolWork, queues []deadQueue, taken bool) counts {
 	if taken {
 		return *l.last.Load()
 	}
 	var dead []string
-	for _, q := range deadQueues(pools) {
+	for _, q := range queues {
 		dead = append(dead, q.Name)
 	}
 	l.dead.Store(&dead)
@@ -103,26 +101,3 @@ func (a *delayQueueAsker) Queue(ctx context.Context, name string) (health.Queue,
 	}
 	return q, err
 }
-
-// deadQueue identifies a dead-letter queue.
-type deadQueue struct {
-	Name       string
-	Pool, Work string // empty for the queue of delayed jobs whose destination did not exist
-}
-
-// deadQueues returns the pools' dead-letter queues without duplicates, and then the queue of
-// undelivered delayed jobs.
-func deadQueues(pools []control.PoolWork) (all []deadQueue) {
-	seen := map[string]bool{}
-	for i := range pools {
-		if p := &pools[i]; !seen[p.Queue] {
-			seen[p.Queue] = true
-			all = append(all, deadQueue{deadQueueOf(p), p.Pool, p.Queue})
-		}
-	}
-	return append(all, deadQueue{Name: delayqueue.UndeliveredQueue})
-}
-
-// deadQueueOf returns the name of a pool's dead-letter queue. Dramatiq pools use their own naming
-// scheme.
-func deadQueueOf(p *control.PoolWork) string { return cmp.Or(p.DeadQueue, amqp.DeadQueue(p.Queue)) }

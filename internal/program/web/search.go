@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -41,7 +42,7 @@ type delayedMatch struct {
 type deadMatch struct {
 	dlq.Letter
 	In      deadQueue
-	BodySum string
+	Keys    string // the field of a form that selects it
 	Preview string
 	command string
 
@@ -97,7 +98,11 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 		}
 		s.noteGaps("the delay queues", "delayed show ID", coverage, err)
 	}
-	for _, q := range deadQueues(p.o.Source.Work().Pools) {
+	queues, gaps := p.allDeadQueues(p.scans)
+	if !slices.ContainsFunc(queues, func(q deadQueue) bool { return q.Work == failedIn && q.Work != "" }) {
+		s.Failures = append(s.Failures, gaps...)
+	}
+	for _, q := range queues {
 		if failedIn == "" || q.Work == failedIn || q.Work == "" {
 			p.searchDead(p.scans, s, q)
 		}
@@ -111,7 +116,7 @@ func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, err
 func (p *Page) searchDead(ctx context.Context, s *jobSearch, q deadQueue) {
 	coverage, err := p.o.Messages.FindDead(ctx, q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
 		s.Total++
-		m := deadMatch{Letter: *l, In: q, BodySum: messages.BodySum(d), Preview: preview(d)}
+		m := deadMatch{Letter: *l, In: q, Keys: selection.Encode(messages.LetterKey(d)), Preview: preview(d)}
 		m.Queue = cmp.Or(q.Work, m.Queue)
 		m.command = commandOf(d, m.Queue)
 		m.described = dlq.Describe(d, m.Queue)

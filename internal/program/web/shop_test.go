@@ -21,6 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
+	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -219,6 +220,7 @@ func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delive
 			}
 			l.Error = strings.ReplaceAll(f.error, "%d", fmt.Sprint(i))
 			l.FirstSeen = new(afternoon.Add(time.Duration(i)*5*time.Second - f.ago))
+			d.MessageID = l.ID
 			see(d, &l)
 		}
 	}
@@ -230,8 +232,9 @@ func (s *shop) ReadDelayed(_ context.Context, see func(*broker.Delivery, message
 	add := func(n int, queue, task, arg string, in time.Duration) {
 		d := &broker.Delivery{}
 		d.Body = fmt.Appendf(nil, `{"args":[%q]}`, arg)
-		for range n {
-			see(d, messages.DelayedJob{Task: task, Queue: queue, Due: afternoon.Add(in), Kind: messages.KindLater, Attempt: 1})
+		for i := range n {
+			id := fmt.Sprint(task, "-", int(in.Minutes())*100+i)
+			see(d, messages.DelayedJob{Key: selection.KeyOf(nil, id), ID: id, Task: task, Queue: queue, Due: afternoon.Add(in), Kind: messages.KindLater, Attempt: 1})
 		}
 	}
 	add(8, "mail", "send_reminder", "How was your order?", 1048*time.Minute)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -21,6 +20,8 @@ const (
 	snapshotRetention = 30 * time.Minute
 	// snapshotMaxAge is how old a snapshot may be before opening its view starts a new scan.
 	snapshotMaxAge = 10 * time.Second
+	// maxAgePerScanTime lets a slow scan get older, because each click on a group opens the view again.
+	maxAgePerScanTime = 10
 )
 
 // snapshot is the common part of the result of a scan. It is immutable, so views can show it
@@ -30,13 +31,19 @@ type snapshot struct {
 	At       time.Time // when the scan ended; zero if there was none
 	Total    int64
 	Failures []string
+	took     time.Duration
 }
 
-// due reports whether the browser should request a new scan: if there is no snapshot, or the view is
-// being opened and the snapshot is old. Paging within the view does not count as opening it.
-func (g *snapshot) due(r *http.Request, now time.Time) bool {
-	q := r.URL.Query()
-	return g.At.IsZero() || now.Sub(g.At) > snapshotMaxAge && !q.Has("group") && !q.Has("from") && !q.Has("letter")
+// due reports whether the browser should request a new scan when it opens the view. After a reload, it does that in
+// any case.
+func (g *snapshot) due(now time.Time) bool {
+	return g.At.IsZero() || now.Sub(g.At) > max(snapshotMaxAge, maxAgePerScanTime*g.took)
+}
+
+// end notes that a scan has ended.
+func (g *snapshot) end(began, now time.Time) {
+	g.At = now
+	g.took = now.Sub(began)
 }
 
 // plainBody returns the decompressed body of a message, or a placeholder if it is binary.

@@ -122,6 +122,12 @@ func (b *Browser) Open(url string) {
 	b.do("/url", object{"url": url}, nil)
 }
 
+// Reload reloads the page, as the browser's button does.
+func (b *Browser) Reload() {
+	b.t.Helper()
+	b.do("/refresh", object{}, nil)
+}
+
 // Eval evaluates a JavaScript expression and returns its value as a string.
 func (b *Browser) Eval(expression string) (value string) {
 	b.t.Helper()

@@ -83,7 +83,7 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 			Want(t, fmt.Sprintf("%+v: the length of the list %s", f, kind), int64(len(page.Jobs)), n)
 			for i, j := range page.Jobs {
 				Want(t, "the list of "+j.ID, kind, kindOf[j.ID])
-				Want(t, "the listed kind of "+j.ID, kinds[i], kind)
+				Want(t, "the listed kind of "+j.ID, kinds[i].Kind, kind)
 			}
 		}
 	}

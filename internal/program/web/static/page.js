@@ -2,12 +2,14 @@
 // script is the same for all views, and never turns text into markup.
 
 const answerWithin = 8000 // milliseconds
+const keysWithin = 40000
 const retryAfter = 2000
 const messageFor = 10000
 
 let nextRefresh = 0
 let forget = 0
 let scanned = document.getElementById('read')?.dataset.version // of the job's record
+let posting = Promise.resolve() // of the latest form
 let latest = 0 // the number of the newest refresh; responses to older ones are ignored
 
 /** @param {string} id the id of an element that every view has */
@@ -90,12 +92,15 @@ function show(fresh) {
   }
 }
 
-async function refresh() {
+/** @param {string} [confirm] the id of a form whose keys the server has to include; see confirmation.go */
+async function refresh(confirm) {
   clearTimeout(nextRefresh)
   if (document.hidden) return
   const mine = ++latest
-  const signal = AbortSignal.timeout(answerWithin)
-  const answer = await fetch(location.href, { signal, redirect: 'manual' }).catch(() => undefined)
+  const signal = AbortSignal.timeout(confirm ? keysWithin : answerWithin)
+  const address = new URL(location.href)
+  if (confirm) address.searchParams.set('confirm', confirm)
+  const answer = await fetch(address, { signal, redirect: 'manual' }).catch(() => undefined)
   const html = await answer?.text().catch(() => '')
   if (mine !== latest) return
   const fresh = new DOMParser().parseFromString(html ?? '', 'text/html')
@@ -138,11 +143,22 @@ function closeQuestion() {
   return true
 }
 
+/** @param {HTMLFormElement} question */
+const lacksKeys = (question) => question.querySelector('[name=keys][value=""]') !== null
+
 /** @param {Element} button */
-function toggleQuestion(button) {
+async function toggleQuestion(button) {
   const wasOpen = button.ariaExpanded === 'true'
   if (!closeQuestion() || wasOpen) return
   const question = questionOf(button)
+  if (lacksKeys(question)) {
+    tell('Reading the list…')
+    await posting // the view is not updated while a form is being posted
+    await refresh(question.id)
+    const isReady = question.isConnected && !lacksKeys(question) && button.getAttribute('aria-controls') === question.id
+    tell(isReady ? '' : 'The list has changed, or could not be read. Look at it, and try again.')
+    if (!isReady || !closeQuestion()) return
+  }
   button.ariaExpanded = 'true'
   question.hidden = false
   // Focus the form, not its submit button, so that pressing Enter twice deletes nothing.
@@ -162,15 +178,29 @@ function note(form, text, tone = 'second') {
   if (output) Object.assign(output, { textContent: text, className: tone })
 }
 
+/** @param {Blob} content */
+async function countLines(content) {
+  const reader = content.stream().getReader()
+  let lines = 0
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    for (let i = chunk.value.indexOf(10); i >= 0; i = chunk.value.indexOf(10, i + 1)) lines++
+  }
+  return lines
+}
+
 /**
- * @param {Blob} content
+ * @param {Blob} content one line for each dead letter
  * @param {string} name
+ * @param {number} selected how many dead letters the user has confirmed
  */
-function download(content, name) {
+async function download(content, name, selected) {
   const href = URL.createObjectURL(content)
   Object.assign(document.createElement('a'), { href, download: name }).click()
   setTimeout(() => URL.revokeObjectURL(href), 60000)
-  return `Saved as ${name}.`
+  const missing = selected - (await countLines(content))
+  if (missing === 0) return `Saved as ${name}.`
+  const [saved, all, gone] = [selected - missing, selected, missing].map((n) => n.toLocaleString('en'))
+  return `Saved ${saved} of ${all} dead letters as ${name}. ${gone} had changed or gone in the meantime.`
 }
 
 /**
@@ -196,7 +226,8 @@ async function send(form, button) {
     const answer = await fetch(form.action, { method: 'POST', body, redirect: 'manual' })
     if (!isOurs(answer) || isLogin(answer)) return { ok: false, text: refusal(answer) }
     const file = answer.ok && form.dataset.file
-    return { ok: answer.ok, text: file ? download(await answer.blob(), file) : await answer.text() }
+    if (file) return { ok: true, text: await download(await answer.blob(), file, Number(form.dataset.lines)) }
+    return { ok: answer.ok, text: await answer.text() }
   } catch {
     return { ok: false, text: 'The answer did not arrive. Look at what was done before you try again.' }
   }
@@ -235,7 +266,7 @@ if (matchMedia('(max-width: 599.9px)').matches) document.querySelector('[data-un
 document.addEventListener('click', (event) => {
   const target = event.target instanceof Element && event.target.closest('button, a[href]')
   if (!target) return
-  if (target.matches('[aria-controls]')) toggleQuestion(target)
+  if (target.matches('[aria-controls]')) void toggleQuestion(target)
   if (target.matches('[data-close]')) closeQuestion()
   if (target.matches('[data-copy]')) copy(target)
   if (target.matches('[data-stay]') && !event.ctrlKey && !event.metaKey && closeQuestion()) {
@@ -248,19 +279,19 @@ document.addEventListener('click', (event) => {
 document.addEventListener('submit', (event) => {
   if (!(event.target instanceof HTMLFormElement) || event.target.matches('[data-leaves]')) return
   event.preventDefault()
-  void post(event.target, event.submitter)
+  posting = post(event.target, event.submitter)
 })
 
 document.addEventListener('keydown', (event) => {
   if (event.key === 'Escape') closeQuestion()
 })
 
-document.addEventListener('visibilitychange', refresh)
+document.addEventListener('visibilitychange', () => refresh())
 nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest))
 
-function scan() {
-  const form = document.querySelector('form[data-due]')
-  if (form instanceof HTMLFormElement) void post(form, null)
+function scan(selector = 'form[data-due]') {
+  const form = document.querySelector(selector)
+  if (form instanceof HTMLFormElement) posting = post(form, null)
 }
 
 /** Fetches the traceback of a job that fails while its view is open. */
@@ -273,4 +304,10 @@ function scanIfChanged() {
 
 // Messages are scanned when a view is opened, when its job has changed, and by the Read and Search
 // buttons. Any other refresh reads no message.
-scan()
+const [navigation] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType('navigation'))
+if (navigation?.type === 'reload' && document.querySelector('form[data-reads]')) {
+  part('main').classList.add('outdated') // it hides the old list, and the next update removes the class
+  scan('form[data-reads]')
+} else {
+  scan()
+}
