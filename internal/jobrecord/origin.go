@@ -17,6 +17,7 @@ type Origin struct {
 	Retry      bool `json:"retry,omitempty"`       // a pool has published it after a run
 	Resumed    bool `json:"resumed,omitempty"`     // the job has been suspended
 	Repeats    bool `json:"repeats,omitempty"`     // it has been deferred because another message of its job was in progress
+	Resent     bool `json:"resent,omitempty"`      // it is a member that its parent has sent again
 	WasDead    bool `json:"was_dead,omitempty"`    // it has been a dead letter
 	WasReused  bool `json:"was_reused,omitempty"`  // it first became a dead letter with the reason id_reused
 	BulkReplay bool `json:"bulk_replay,omitempty"` // its last replay did not select it by its id

@@ -48,6 +48,8 @@ func stepCases() []storetest.Case {
 		{Name: "steps in a trace", Run: testStepSpans},
 		{Name: "signals of a durable chain", Run: testDurableSignals},
 		{Name: "a cancelled durable job is undone", Run: testDurableCancellation},
+		{Name: "a job that is sent again retries its members", Run: testMembersOfAJobSentAgain},
+		{Name: "a late cancellation of a member that is sent again", Run: testLateReportOfAResentMember},
 	}
 }
 

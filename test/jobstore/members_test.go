@@ -1,0 +1,67 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/test/storetest"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+func testMembersOfAJobSentAgain(t *testing.T, db *sql.DB) {
+	var runs [3]atomic.Int64
+	var sent atomic.Int64
+	sum := magne.Func[int, int]{Name: "sum", Durable: true}
+	part := magne.Func[[2]int, int]{Name: "part", Durable: true}
+	ctx := storetest.Context(t)
+	m := start(t, "", db, sum.Do(func(ctx context.Context, _ int) (total int, err error) {
+		now := int(sent.Add(1)) // the arguments of the members differ from run to run
+		all, err := magne.Gather(ctx, "g", time.Hour, part.With([2]int{1, now}), part.With([2]int{2, now}))
+		for _, o := range all {
+			if o.State != store.Done {
+				return 0, task.Discard(errors.New("a member is not done"))
+			}
+			total += o.Result
+		}
+		return total, err
+	}), part.Do(func(ctx context.Context, args [2]int) (int, error) {
+		return task.Step(ctx, "work", func(context.Context) (int, error) {
+			if n := args[0]; runs[n].Add(1) <= 2 && n == 2 {
+				return 0, task.Discard(errors.New("the service is down"))
+			}
+			return args[0], nil
+		})
+	}))
+	for range 2 {
+		_, err := sum.Wait(ctx, m, must(sum.Send(ctx, m, 0, magne.ID("a")))(t))
+		storetest.WantError(t, err, "a member is not done")
+	}
+	want(t, "result", must(sum.Call(ctx, m, 0, magne.ID("a")))(t), 3)
+	want(t, "runs of the members", [2]int64{runs[1].Load(), runs[2].Load()}, [2]int64{1, 3})
+	must(part.Wait(ctx, m, "a/g/2"))(t)
+	want(t, "records that are kept as long as dead letters", storetest.CountRows(t, db, "magne_job WHERE state = 'done' AND until - updated > 86400000"), 1)
+}
+
+func testLateReportOfAResentMember(t *testing.T, db *sql.DB) {
+	s := storetest.Start(t, db, store.Options{})
+	ctx := t.Context()
+	parent := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+	must(s.RecordStep(ctx, parent, store.StepKey{Kind: store.StepGather, Name: "g"}, 1, []byte("1")))(t)
+	must(s.Runtime(private.Access{}).ForgetMembers(ctx, parent, []string{"g/1"}, false))(t)
+	reportCancelled := func() int {
+		err := s.ReportMember(ctx, store.Membership{Parent: "a", Name: "g/1"}, store.Record{ID: "a/g/1", State: store.Cancelled})
+		want(t, "the error of ReportMember", err, nil)
+		return storetest.CountRows(t, db, "magne_step WHERE name = 'member:g/1'")
+	}
+	want(t, "outcomes after the earlier cancellation", reportCancelled(), 0)
+	storetest.Exec(t, db, "UPDATE magne_step SET value = '1' WHERE name = 'resend:g/1'") // not the same millisecond
+	must(s.Cancel(ctx, "a/g/1"))(t)
+	want(t, "outcomes after a new cancellation", reportCancelled(), 1)
+}
