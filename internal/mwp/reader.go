@@ -68,8 +68,8 @@ func (r *Reader) line() ([]byte, error) {
 	r.long = r.long[:0]
 	for {
 		part, err := r.r.ReadSlice('\n')
-		if len(r.long)+len(part) > r.limits.MaxHeader {
-			return nil, violation(fmt.Sprintf("the header is longer than %d bytes", r.limits.MaxHeader), append(r.long, part...), nil)
+		if limit := r.limits.maxHeaderOf(r.long); len(r.long)+len(part) > limit {
+			return nil, violation(fmt.Sprintf("the header is longer than %d bytes", limit), append(r.long, part...), nil)
 		}
 		switch {
 		case err == nil && len(r.long) == 0:

@@ -27,8 +27,8 @@ func (w *Writer) Write(f *Frame) error {
 		return w.err
 	}
 	w.buf = AppendHeader(w.buf[:0], f)
-	if len(w.buf) > w.limits.MaxHeader {
-		return fmt.Errorf("worker protocol: write %s frame: the header has %d bytes, but the maximum is %d: %w", f.Type, len(w.buf), w.limits.MaxHeader, ErrTooLarge)
+	if limit := w.limits.maxHeaderOf(w.buf); len(w.buf) > limit {
+		return fmt.Errorf("worker protocol: write %s frame: the header has %d bytes, but the maximum is %d: %w", f.Type, len(w.buf), limit, ErrTooLarge)
 	}
 	if f.Type.hasBody() && f.BodyLen() > w.limits.MaxBody {
 		return fmt.Errorf("worker protocol: write %s frame: the body has %d bytes, but the maximum is %d: %w", f.Type, f.BodyLen(), w.limits.MaxBody, ErrTooLarge)
