@@ -28,7 +28,7 @@ const (
 // a stuck peer into an error and closes the socket.
 //
 // The writers keep the buffer bounded: publishers call awaitRoom, acks are limited by the prefetch
-// count, and all other frames are small.
+// count, and all other frames are small. Only while a large body is published, Write waits for room.
 type coalescer struct {
 	net.Conn
 	timeout time.Duration
@@ -38,6 +38,7 @@ type coalescer struct {
 	err         error         // the error that broke the connection
 	closing     bool          // Close was called: write the remaining data and stop
 	peerBlocked bool          // the broker has blocked the connection: ignore write timeouts
+	largeBodies int           // the number of large bodies that are being published
 	hasRoom     chan struct{} // non-nil while a publisher waits; closed when the buffer has room
 
 	wake    chan struct{} // capacity 1; signals that buf has data or that closing is set
@@ -54,10 +55,16 @@ func newCoalescer(c net.Conn, timeout time.Duration) *coalescer {
 	return w
 }
 
-// Write appends p to the buffer without blocking. Any error comes from an earlier write.
+// Write appends p to the buffer without blocking, except as limitBuffer says. Any error comes from an earlier write.
 func (w *coalescer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for w.largeBodies > 0 && len(w.buf) >= maxBufferedBytes && w.err == nil && !w.closing && !w.peerBlocked {
+		hasRoom := w.roomSignal()
+		w.mu.Unlock()
+		<-hasRoom
+		w.mu.Lock()
+	}
 	switch {
 	case w.err != nil:
 		return 0, w.err
@@ -69,6 +76,35 @@ func (w *coalescer) Write(p []byte) (int, error) {
 	}
 	w.buf = append(w.buf, p...)
 	return len(p), nil
+}
+
+// limitBuffer makes Write wait for room until release is called, so that the buffer holds no copy of a large body.
+// The write timeout limits that wait. It does not apply to a connection that the broker has blocked, so Write
+// does not wait then.
+func (w *coalescer) limitBuffer() (release func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.largeBodies++
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.largeBodies--
+	}
+}
+
+// roomSignal returns the channel that wakeWaiting closes. The caller of both holds mu.
+func (w *coalescer) roomSignal() <-chan struct{} {
+	if w.hasRoom == nil {
+		w.hasRoom = make(chan struct{})
+	}
+	return w.hasRoom
+}
+
+func (w *coalescer) wakeWaiting() {
+	if w.hasRoom != nil {
+		close(w.hasRoom)
+		w.hasRoom = nil
+	}
 }
 
 func (w *coalescer) signal() {
@@ -88,10 +124,7 @@ func (w *coalescer) loop() {
 		closing := w.closing
 		broken := w.err != nil
 		w.buf = spare[:0]
-		if w.hasRoom != nil {
-			close(w.hasRoom)
-			w.hasRoom = nil
-		}
+		w.wakeWaiting()
 		w.mu.Unlock()
 		if broken {
 			return
@@ -132,10 +165,7 @@ func (w *coalescer) fail(err error) {
 		w.err = err
 	}
 	w.buf = nil
-	if w.hasRoom != nil {
-		close(w.hasRoom)
-		w.hasRoom = nil
-	}
+	w.wakeWaiting()
 	w.mu.Unlock()
 	w.Conn.Close() // the connection is already broken, so the error does not matter
 }
@@ -158,10 +188,7 @@ func (w *coalescer) awaitRoom(ctx context.Context) error {
 			defer w.mu.Unlock()
 			return w.err
 		}
-		if w.hasRoom == nil {
-			w.hasRoom = make(chan struct{})
-		}
-		hasRoom := w.hasRoom
+		hasRoom := w.roomSignal()
 		w.mu.Unlock()
 		select {
 		case <-hasRoom:
@@ -176,6 +203,7 @@ func (w *coalescer) awaitRoom(ctx context.Context) error {
 func (w *coalescer) setPeerBlocked(on bool) {
 	w.mu.Lock()
 	w.peerBlocked = on
+	w.wakeWaiting()
 	w.mu.Unlock()
 }
 
@@ -189,6 +217,7 @@ func (w *coalescer) isPeerBlocked() bool {
 func (w *coalescer) Close() error {
 	w.mu.Lock()
 	w.closing = true
+	w.wakeWaiting()
 	w.mu.Unlock()
 	w.signal()
 	t := time.NewTimer(w.timeout)

@@ -220,6 +220,9 @@ func (l *publishConn) publish(ctx context.Context, m *broker.Publication, out am
 	if err == nil {
 		err = l.socket.awaitRoom(ctx)
 	}
+	if len(m.Body) > largeBody {
+		defer l.socket.limitBuffer()()
+	}
 	if err == nil {
 		err = l.send(ctx, m, out, done)
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -25,6 +26,8 @@ const (
 
 	// trustedBody is the most memory that is allocated for a body before its data has arrived.
 	trustedBody = 1 << 20
+	// A body above largeBody gets its whole buffer once trustedBody bytes have arrived, up to RabbitMQ's highest limit.
+	largeBody, largestBody = 16 << 20, 512 << 20
 )
 
 var errFrame = errors.New("the broker has sent a malformed delivery")
@@ -211,6 +214,10 @@ func (r *receiver) content(box *inbox, kind byte, channel uint16, size int64) (e
 		}
 		d.Body = make([]byte, 0, max(0, min(box.missing, trustedBody)))
 	case kind == bodyFrame && size <= box.missing:
+		if whole := int64(len(d.Body)) + box.missing; whole > largeBody && whole <= largestBody && len(d.Body)+int(size) > cap(d.Body) {
+			debug.FreeOSMemory() // the garbage collector would keep earlier large bodies until the heap has doubled
+			d.Body = append(make([]byte, 0, whole), d.Body...)
+		}
 		d.Body, err = r.payload(d.Body, int(size))
 		box.missing -= size
 	default:

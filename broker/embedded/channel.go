@@ -199,7 +199,7 @@ func (ch *channel) Deliver(d *engine.Delivery) {
 		return
 	}
 	w.buf = wire.AppendDeliver(w.buf, ch.id, d.ConsumerTag, d.Tag, d.Redelivered, d.Exchange, d.Key)
-	w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, d.Props, d.Body, ch.conn.frameMax)
+	w.content(ch, d.Props, d.Body)
 	w.work.Signal()
 }
 

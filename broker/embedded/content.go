@@ -3,12 +3,16 @@ package embedded
 import (
 	"bytes"
 
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
 // initialBodySize is the initial size of the buffer for a large body. The buffer grows only as data
 // arrives, so a client cannot reserve memory just by announcing a large body.
 const initialBodySize = 4 << 10
+
+// A body of more than engine.LargeBody bytes gets its whole buffer once reserveAfter bytes have arrived.
+const reserveAfter = 4 << 20
 
 // content assembles a published message from basic.publish and the header frame and body frames that
 // follow it.
@@ -20,6 +24,7 @@ type content struct {
 
 	props     []byte // encoded properties; shared with the previous message if identical
 	body      []byte
+	buffer    []byte // see engine.Publish.Buffer
 	remaining uint64 // body bytes not yet received
 }
 
@@ -44,8 +49,13 @@ func (c *content) begin(m *wire.BasicPublish) {
 // expected reports whether the next frame must be a content header or body frame.
 func (c *content) expected() bool { return c.state != contentNone }
 
-// size returns the number of body bytes received so far.
-func (c *content) size() int { return len(c.body) }
+// size returns the number of body bytes received or reserved so far.
+func (c *content) size() int {
+	if c.buffer != nil {
+		return cap(c.body)
+	}
+	return len(c.body)
+}
 
 // add consumes a header or body frame and reports whether the message is now complete.
 func (c *content) add(ch *channel, f wire.Frame) (whole bool, err error) {
@@ -87,6 +97,7 @@ func (c *content) addHeader(ch *channel, f wire.Frame) error {
 	c.state = contentBody
 	c.remaining = h.BodySize
 	c.body = nil
+	c.buffer = nil
 	return nil
 }
 
@@ -100,15 +111,26 @@ func (c *content) addBody(ch *channel, f wire.Frame) error {
 	if n > c.remaining {
 		return failf(wire.CodeUnexpectedFrame, "content body is longer than its header says")
 	}
-	if limit := 2 * ch.conn.b.o.Limits.MessageBytes; ch.conn.partialBytes+len(f.Payload) > limit {
+	before := c.size()
+	whole := len(c.body) + int(c.remaining) //nolint:gosec // addHeader has checked it
+	reserves := c.buffer == nil && whole > engine.LargeBody && len(c.body)+len(f.Payload) > reserveAfter
+	after := max(before, len(c.body)+len(f.Payload))
+	if reserves {
+		after = whole
+	}
+	if limit := 2 * ch.conn.b.o.Limits.MessageBytes; ch.conn.partialBytes+after-before > limit {
 		return failf(wire.CodeResourceError, "incomplete messages on this connection are larger than %d bytes together", limit)
 	}
-	if have := uint64(len(c.body)); have+n > uint64(cap(c.body)) {
+	if reserves {
+		var body []byte
+		c.buffer, body = ch.conn.b.engine.NewLargeBody(whole)
+		c.body = append(body, c.body...)
+	} else if have := uint64(len(c.body)); have+n > uint64(cap(c.body)) {
 		room := max(2*have, have+n, initialBodySize)
 		c.body = append(make([]byte, 0, min(room, have+c.remaining)), c.body...)
 	}
 	c.body = append(c.body, f.Payload...)
 	c.remaining -= n
-	ch.conn.partialBytes += len(f.Payload)
+	ch.conn.partialBytes += after - before
 	return nil
 }

@@ -11,7 +11,9 @@ import (
 func (ch *channel) publish() error {
 	c := &ch.content
 	body := c.body
+	buffer := c.buffer
 	c.body = nil
+	c.buffer = nil
 	if c.immediate {
 		return failf(wire.CodeNotImplemented, "immediate=true")
 	}
@@ -22,9 +24,9 @@ func (ch *channel) publish() error {
 		ch.confirms.publish()
 	}
 	p := &ch.message
-	*p = engine.Publish{Exchange: c.exchange, Key: c.key, Props: c.props, Body: body, Channel: ch.engine}
+	*p = engine.Publish{Exchange: c.exchange, Key: c.key, Props: c.props, Body: body, Buffer: buffer, Channel: ch.engine}
 	routed, err := ch.conn.b.engine.Publish(p, confirms, ch.seq, ch.conn.user)
-	defer func() { p.Body = nil }() // do not keep the body alive through the reused struct
+	defer func() { *p = engine.Publish{} }() // do not keep the body alive through the reused struct
 	if err != nil || routed {
 		return err
 	}
@@ -44,7 +46,7 @@ func (ch *channel) returnMessage(p *engine.Publish) {
 	defer w.mu.Unlock()
 	before := len(w.buf)
 	w.buf = wire.AppendReturn(w.buf, ch.id, wire.CodeNoRoute, "NO_ROUTE", p.Exchange, p.Key)
-	w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, p.Props, p.Body, ch.conn.frameMax)
+	w.content(ch, p.Props, p.Body)
 	w.countReply(before)
 }
 

@@ -2,10 +2,12 @@ package embedded
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
@@ -21,18 +23,39 @@ const (
 type sendBuffer struct {
 	limit int
 
-	mu       sync.Mutex
-	work     sync.Cond  // wakes the writer when there is something to write
-	room     sync.Cond  // wakes the reader when the writer has taken buf
-	buf      []byte     // frames to write next
-	replies  int        // bytes in buf that are replies rather than deliveries
-	writing  int        // bytes that the writer is currently writing
-	confirms []*channel // channels with confirms to flush, without duplicates
-	stalled  []*channel // channels whose deliveries are paused by a full buffer, without duplicates
-	ending   bool       // the writer must write what is buffered and then return
-	stopped  bool       // the writer has stopped; further frames are discarded
+	mu         sync.Mutex
+	work       sync.Cond   // wakes the writer when there is something to write
+	room       sync.Cond   // wakes the reader when the writer has taken buf
+	buf        []byte      // frames to write next
+	large      []largeBody // bodies that belong between those frames
+	largeBytes int         // their size
+	replies    int         // bytes in buf that are replies rather than deliveries
+	writing    int         // bytes that the writer is currently writing
+	confirms   []*channel  // channels with confirms to flush, without duplicates
+	stalled    []*channel  // channels whose deliveries are paused by a full buffer, without duplicates
+	ending     bool        // the writer must write what is buffered and then return
+	stopped    bool        // the writer has stopped; further frames are discarded
 
 	sent atomic.Uint64 // number of buffers written, for the heartbeat check
+}
+
+// largeBody is a body that is not copied into the buffer. The writer splits it into frames.
+type largeBody struct {
+	at       int // its place in the buffer
+	channel  uint16
+	frameMax uint32
+	data     []byte
+}
+
+// content appends the header and the body of a message. The caller must hold mu.
+func (w *sendBuffer) content(ch *channel, props, body []byte) {
+	if len(body) <= engine.LargeBody || ch.conn.frameMax <= wire.FrameOverhead || w.stopped {
+		w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, props, body, ch.conn.frameMax)
+		return
+	}
+	w.buf = wire.AppendContentHeader(w.buf, ch.id, wire.ClassBasic, props, uint64(len(body)))
+	w.large = append(w.large, largeBody{len(w.buf), ch.id, ch.conn.frameMax, body})
+	w.largeBytes += len(body)
 }
 
 func newSendBuffer(limit int) *sendBuffer {
@@ -80,7 +103,7 @@ func (w *sendBuffer) raw(b []byte) {
 func (w *sendBuffer) full(ch *channel) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.buf)+w.writing < w.limit || w.stopped {
+	if len(w.buf)+w.largeBytes+w.writing < w.limit || w.stopped {
 		return false
 	}
 	if !ch.stalled {
@@ -102,7 +125,7 @@ func (w *sendBuffer) confirm(ch *channel) {
 func (w *sendBuffer) waitForRoom() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.replies >= w.limit && !w.stopped {
+	for w.replies > 0 && w.replies+w.largeBytes >= w.limit && !w.stopped {
 		w.room.Wait()
 	}
 }
@@ -111,7 +134,7 @@ func (w *sendBuffer) waitForRoom() {
 func (w *sendBuffer) buffered() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.buf) + w.writing
+	return len(w.buf) + w.largeBytes + w.writing
 }
 
 // end tells the writer to write what is buffered and then return.
@@ -127,7 +150,7 @@ func (w *sendBuffer) end() {
 func (w *sendBuffer) run(nc net.Conn, timeout func() time.Duration) error {
 	var spare []byte
 	for {
-		buf, confirms, ok := w.take(spare)
+		buf, large, confirms, ok := w.take(spare)
 		if !ok {
 			return nil
 		}
@@ -137,7 +160,7 @@ func (w *sendBuffer) run(nc net.Conn, timeout func() time.Duration) error {
 		if len(buf) == 0 {
 			continue
 		}
-		err := writeAll(nc, buf, timeout)
+		err := writeFrames(nc, buf, large, timeout)
 		w.sent.Add(1)
 		if spare = buf[:0]; cap(spare) > keepBuffer {
 			spare = nil
@@ -155,25 +178,27 @@ func (w *sendBuffer) run(nc net.Conn, timeout func() time.Duration) error {
 // take waits for work and returns the buffered frames, leaving spare as the new buffer. If channels
 // have confirms to flush, it returns only those channels, so that their confirms are included in the
 // next write.
-func (w *sendBuffer) take(spare []byte) (buf []byte, confirms []*channel, ok bool) {
+func (w *sendBuffer) take(spare []byte) (buf []byte, large []largeBody, confirms []*channel, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.buf) == 0 && len(w.confirms) == 0 {
 		if w.ending {
 			w.stopped = true
-			return nil, nil, false
+			return nil, nil, nil, false
 		}
 		w.work.Wait()
 	}
 	if len(w.confirms) > 0 {
 		confirms, w.confirms = w.confirms, nil
-		return nil, confirms, true
+		return nil, nil, confirms, true
 	}
 	buf, w.buf = w.buf, spare
-	w.writing = len(buf)
+	large, w.large = w.large, nil
+	w.writing = len(buf) + w.largeBytes
+	w.largeBytes = 0
 	w.replies = 0
 	w.room.Broadcast()
-	return buf, nil, true
+	return buf, large, nil, true
 }
 
 // written records the result of a write and returns the stalled channels that may deliver again.
@@ -184,10 +209,12 @@ func (w *sendBuffer) written(err error) []*channel {
 	if err != nil {
 		w.stopped = true
 		w.buf = nil
+		w.large = nil
+		w.largeBytes = 0
 		w.replies = 0
 		w.room.Broadcast()
 	}
-	if len(w.buf) >= w.limit {
+	if len(w.buf)+w.largeBytes >= w.limit {
 		return nil
 	}
 	resume := w.stalled
@@ -196,6 +223,25 @@ func (w *sendBuffer) written(err error) []*channel {
 		ch.stalled = false
 	}
 	return resume
+}
+
+// writeFrames writes buf, with the large bodies in their places.
+func writeFrames(nc net.Conn, buf []byte, large []largeBody, timeout func() time.Duration) error {
+	from := 0
+	var frame []byte
+	for _, b := range large {
+		if err := writeAll(nc, buf[from:b.at], timeout); err != nil {
+			return err
+		}
+		from = b.at
+		for part := range slices.Chunk(b.data, int(b.frameMax-wire.FrameOverhead)) {
+			frame = wire.AppendBody(frame[:0], b.channel, part, b.frameMax)
+			if err := writeAll(nc, frame, timeout); err != nil {
+				return err
+			}
+		}
+	}
+	return writeAll(nc, buf[from:], timeout)
 }
 
 func writeAll(nc net.Conn, buf []byte, timeout func() time.Duration) error {

@@ -32,6 +32,10 @@ type Record struct {
 	Props    []byte // encoded AMQP properties, as received
 	Body     []byte
 
+	// Buffer, if not nil, lets Append avoid a copy of Body. Body must begin at its length, within its capacity, and
+	// must never change. The store overwrites the rest of it.
+	Buffer []byte
+
 	buf []byte // after Read, the buffer that Props and Body point into
 }
 
