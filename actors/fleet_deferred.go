@@ -35,7 +35,7 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 		}
 	case r.Recount && j != nil:
 		err = j.counter.CountNow(ctx)
-	case r.List == nil && len(r.Delete) == 0:
+	case r.List == nil && r.ListRetries == nil && len(r.Delete)+len(r.MoveRetries) == 0:
 		out.Scheduled = s.countETAJobs()
 	case r.Scheduled && r.List != nil:
 		out.Listing, err = s.listETAJobs(ctx, r.List)
@@ -48,6 +48,13 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 		for i := range out.Listing.Jobs {
 			shortenListed(&out.Listing.Jobs[i], r.List.Omit)
 		}
+	case r.ListRetries != nil:
+		out.Listing, err = j.Runtime(private.Access{}).ListStepRetries(ctx, *r.ListRetries)
+		for i := range out.Listing.Jobs {
+			shortenListed(&out.Listing.Jobs[i], "")
+		}
+	case len(r.MoveRetries) > 0:
+		out.Deleted, err = j.Runtime(private.Access{}).RescheduleStepRetries(ctx, r.MoveRetries, r.Due)
 	default:
 		out.Deleted, err = j.Runtime(private.Access{}).DeleteListed(ctx, r.Delete)
 	}

@@ -27,6 +27,7 @@ var lateCases = map[string]func(*lateRig){
 	"the signals of a chain":           lateAdoption,
 	"the end of a cancelled message":   lateDeadLetter,
 	"a new due time":                   lateDueTime,
+	"the time of a step's retry":       lateStepRetry,
 	"the release of a lease":           lateRelease,
 	"a refund":                         lateRefund,
 	"a cancellation at an earlier one": cancellationAfterReplay,
@@ -274,6 +275,16 @@ func lateDueTime(l *lateRig) {
 	for _, delay := range []time.Duration{2 * time.Hour, 3 * time.Hour} {
 		due := time.Now().Add(delay).Truncate(time.Second)
 		l.ok(l.Runtime(private.Access{}).Rescheduled(l.t.Context(), []jobrecord.Message{storetest.MessageOf(order)}, due))
+		storetest.Want(l.t, "the due time", storetest.Must(l.Get(l.t.Context(), order.ID))(l.t).Due, due.UTC())
+	}
+	l.copiesChangeNothing("after a second change")
+}
+
+func lateStepRetry(l *lateRig) {
+	l.suspend(l.claim(order), durable.KindRetry, "charge/1", time.Hour)
+	for _, delay := range []time.Duration{2 * time.Hour, 3 * time.Hour} {
+		due := time.Now().Add(delay).Truncate(time.Second)
+		storetest.Must(l.Runtime(private.Access{}).RescheduleStepRetries(l.t.Context(), []string{order.ID}, due))(l.t)
 		storetest.Want(l.t, "the due time", storetest.Must(l.Get(l.t.Context(), order.ID))(l.t).Due, due.UTC())
 	}
 	l.copiesChangeNothing("after a second change")

@@ -24,7 +24,8 @@ func (s runtime) Locate(ctx context.Context, ids []string) ([]jobrecord.Located,
 	for _, id := range ids {
 		for _, r := range found.current(id, "") {
 			located = append(located, jobrecord.Located{
-				ID: id, Step: r.ID, Queue: r.Queue, State: string(r.State), Restorable: r.awaitsCancellation(), ReplacementWaits: r.ReplacementWaits,
+				ID: id, Step: r.ID, Queue: r.Queue, State: string(r.State),
+				Restorable: r.awaitsCancellation(), Suspended: r.State == Waiting && r.isSuspended(), HasSeveral: r.ReplacementWaits || r.wasSentTwice(),
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -25,6 +26,7 @@ type sendNote struct {
 	Digest         int64 `json:"digest,omitempty"`
 	Expires        int64 `json:"expires,omitempty"` // by the clock of an instance, which is the one that drops the job
 	FollowsExpired bool  `json:"follows_expired,omitempty"`
+	SentTwice      bool  `json:"sent_twice,omitempty"` // the job is delayed, and may have several messages
 
 	// Only a failed record has the other fields.
 	Claim int64    `json:"claim,omitempty"` // of that record
@@ -140,6 +142,27 @@ func (r *row) orResent() *row {
 		}
 	}
 	return &next
+}
+
+// wasSentTwice reports whether the delayed job of r is known to have been sent more than once.
+func (r *row) wasSentTwice() bool {
+	n := cmp.Or(r.failed, r).queuedNote()
+	return n != nil && n.SentTwice
+}
+
+// noteSentTwice notes that a delayed job is about to be sent again. A command that moves the job must then find both
+// messages, because the first one to arrive runs.
+func (s *Store) noteSentTwice(ctx context.Context, r *row) error {
+	isQueued := r.queuedNote() != nil || r.State == Waiting && r.isOnlyQueued() && !r.hasNextJob()
+	if !isQueued || r.until <= r.now || r.wasSentTwice() {
+		return nil
+	}
+	n := *cmp.Or(r.queuedNote(), new(sendNote))
+	n.SentTwice = true
+	return s.writeSingle(ctx, false, statement{
+		sql:  "UPDATE magne_job SET replacement = $3 WHERE id = $1 AND version = $2 AND {unsynced}",
+		args: []any{r.key, r.version, n.column()},
+	})
 }
 
 // resend is a note for a failed record, and the time at which its job is due.

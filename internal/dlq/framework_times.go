@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/eventmark"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -37,6 +38,22 @@ func removeCeleryExpiry(p *broker.Publication, now time.Time) error {
 		return ErrExpired
 	}
 	return nil
+}
+
+// Expires returns the time from which a job no longer starts, or the zero time. An invalid time counts as none, because
+// it makes the job a dead letter in any case.
+func Expires(d *broker.Delivery) time.Time {
+	if at, _ := job.Expires(d.Headers); !at.IsZero() || eventmark.Of(d.Headers) != nil {
+		return at
+	}
+	if d.Headers["task"] == nil && rawjson.Fields(d.Body, "expires")[0] == nil {
+		return time.Time{}
+	}
+	m, err := codec.Celery{}.Decode(job.Raw(d))
+	if err != nil {
+		return time.Time{}
+	}
+	return m.Expires
 }
 
 // SetETA changes the eta of a copy from Again, if it has one in Celery's headers or in Dramatiq's JSON. Otherwise

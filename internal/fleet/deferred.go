@@ -27,6 +27,12 @@ type DeferredRequest struct {
 	// Scheduled applies List or Delete to the jobs that wait in the instance, instead of those in the store.
 	Scheduled bool `json:"scheduled,omitempty"`
 
+	// ListRetries lists the durable jobs that wait for the retry of a step. MoveRetries has keys from that listing, and
+	// gives those retries the time Due.
+	ListRetries *jobrecord.BacklogQuery `json:"list_retries,omitempty"`
+	MoveRetries []string                `json:"move_retries,omitempty"`
+	Due         time.Time               `json:"due,omitzero"`
+
 	Client string `json:"-"` // set by the receiver
 }
 
@@ -34,7 +40,7 @@ type DeferredRequest struct {
 type DeferredResult struct {
 	HasStore bool                     `json:"has_store,omitempty"`
 	Listing  jobrecord.BacklogListing `json:"listing,omitzero"`
-	Deleted  []string                 `json:"deleted,omitempty"`
+	Deleted  []string                 `json:"deleted,omitempty"` // the keys that Delete or MoveRetries has changed
 	PauseResult
 
 	Scheduled map[string]int `json:"scheduled,omitempty"` // the jobs that wait in the instance, by queue

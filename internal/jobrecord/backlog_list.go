@@ -60,6 +60,9 @@ type ListedJob struct {
 	OmittedBytes int `json:"omitted_bytes,omitempty"`
 	// Described is set if the body is missing, because a command needs the body to compute it.
 	Described *Message `json:"described,omitempty"`
-	// Due is set for a job that waits in an instance instead.
+	// Due is set for a job that waits in an instance instead, or for the retry of a step.
 	Due time.Time `json:"due,omitzero"`
+	// Attempt and Error are set for the retry of a step.
+	Attempt int    `json:"attempt,omitempty"`
+	Error   string `json:"error,omitempty"`
 }

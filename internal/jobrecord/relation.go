@@ -22,6 +22,7 @@ type Located struct {
 	Queue string `json:"queue,omitempty"`
 	State string `json:"state"`
 
-	Restorable       bool `json:"restorable,omitempty"` // it is cancelled, and has not reached a worker since
-	ReplacementWaits bool `json:"replacement_waits,omitempty"`
+	Restorable bool `json:"restorable,omitempty"` // it is cancelled, and has not reached a worker since
+	Suspended  bool `json:"suspended,omitempty"`
+	HasSeveral bool `json:"has_several,omitempty"` // more than one message with its id is known to wait, and may run
 }

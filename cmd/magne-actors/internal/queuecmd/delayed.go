@@ -18,14 +18,15 @@ func NewDelayedCmd(e *term.Env) *cobra.Command {
 		Long: "delayed works on the messages in the broker's delay queues, on RabbitMQ and on the embedded broker.\n" +
 			"There are three kinds:\n\n" +
 			"  later      sent with a delay, for example by `publish --in` or `--at`\n" +
-			"  retry      has run and waits for its next attempt\n" +
+			"  retry      has run and waits for its next attempt, or that of a step\n" +
 			"  deferred   deferred by a limit or by fair queuing\n\n" +
 			"With job records, deferred jobs wait in the job store, and these commands reach them through a running instance.\n" +
 			"They also reach the jobs of Celery and Dramatiq that wait in an instance because they are due within 5 minutes.\n\n" +
 			"These commands read a message by taking it from its queue and returning it, so a command that is killed\n" +
 			"loses nothing. A message that becomes due meanwhile is delivered when the command ends. Reading very many\n" +
-			"messages can therefore make some late. --limit bounds how many are read, and a command that was given\n" +
-			"ids stops when it has found them all.\n\n" +
+			"messages can therefore make some late. --limit bounds how many are read.\n\n" +
+			"An id means the job that `job status` shows, and for a chain its current step. Without job records, it\n" +
+			"means every message that has it.\n\n" +
 			"Exit status: 0 ok, 1 no such message, refused or interrupted, 2 usage,\n" +
 			"3 the broker cannot be reached, 75 temporary, try again.",
 		Example: "  magne-actors delayed list\n" +

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -56,6 +57,9 @@ func (f *changeFlags) ask(ctx context.Context, br *browser, what string) error {
 	if err != nil || s.Matched == 0 {
 		return err
 	}
+	if what == "cancel" { // it leaves durable jobs alone
+		s.Kinds[messages.KindRetry] -= s.StepRetries
+	}
 	fmt.Fprintf(br.Env.Stderr, "%s %s? [y/N] ", what, s.Kinds)
 	return term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
 }
@@ -68,7 +72,8 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 			"dead letter. With job records, the id stays cancelled as after `job cancel`. This cannot be undone.\n\n" +
 			"Name the messages by id, or select them with --queue, --task and --kind. For a selection, cancel says how\n" +
 			"many of each kind it would delete and asks first; without a terminal it needs --yes. A message that is\n" +
-			"already due cannot be cancelled here. The exit status is 1 if no message matched, or an id was not found.",
+			"already due cannot be cancelled here, nor can a durable job that waits to retry a step: use `job cancel`.\n" +
+			"The exit status is 1 if no message matched, or an id was not found.",
 		Example: "  magne-actors delayed cancel 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
 			"  magne-actors delayed cancel --task resize --kind later --dry-run\n" +
 			"  magne-actors delayed cancel --all --yes -o json",
@@ -95,5 +100,13 @@ func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
 		verb = "would cancel"
 	}
 	text := fmt.Sprintf("%s %s; scanned %s\n", verb, out.Kinds, display.Count(out.LookedAt, "message"))
-	return errors.Join(br.Env.Print(out, text), explainDelay(err))
+	return errors.Join(br.Env.Print(out, text+notesText(out)), explainDelay(err))
+}
+
+func notesText(out *messages.DelayedChange) string {
+	var text strings.Builder
+	for _, note := range out.Notes() {
+		fmt.Fprintf(&text, "   %s\n", note)
+	}
+	return text.String()
 }

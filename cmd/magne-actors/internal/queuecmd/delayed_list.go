@@ -82,6 +82,9 @@ func delayedTable(list []messages.DelayedMessage, now time.Time) string {
 // kindText says why a message is delayed, and why it will not run if that is known.
 func kindText(m *messages.DelayedMessage) string {
 	text := string(m.Kind)
+	if m.In == messages.InStep {
+		text += " of a step"
+	}
 	if m.Limit != "" {
 		text += " by " + display.Printable(m.Limit)
 	}

@@ -19,7 +19,10 @@ func newDelayedRescheduleCmd(e *term.Env) *cobra.Command {
 		Short: "Change the due time of delayed jobs",
 		Long: "reschedule publishes a copy of each message for the new time, and removes the old one when the broker has\n" +
 			"confirmed the copy. If the command is killed, both may remain, and such a job runs twice.\n" +
-			"Select the messages as for cancel. If the new time is in the past, they are delivered immediately.",
+			"Select the messages as for cancel. If the new time is in the past, they are delivered immediately.\n\n" +
+			"A job that would expire before the new time keeps its old one, and the exit status is 1. A job that waits for\n" +
+			"a limit still starts only when that allows it. In a durable job, only the retry of a step is moved, and never\n" +
+			"a sleep or a wait for a signal.",
 		Example: "  magne-actors delayed reschedule 7c9e6679-7425-40de-944b-e07fc1f90ae7 --in 2h\n" +
 			"  magne-actors delayed reschedule --queue mail --at 2026-12-01T08:00Z --yes",
 	}
@@ -54,7 +57,7 @@ func (br *browser) reschedule(ctx context.Context, f *changeFlags, due time.Time
 	}
 	text := fmt.Sprintf("rescheduled %d of %s to %s\n", *out.Rescheduled, display.Count(out.Matched, "message"), due.Format(time.RFC3339))
 	if f.dryRun {
-		text = fmt.Sprintf("would reschedule %d, scanned %s\n", out.Matched, display.Count(out.LookedAt+out.AlreadyDue, "message"))
+		text = fmt.Sprintf("would reschedule %d, scanned %s\n", out.Matched-out.Expiring, display.Count(out.LookedAt+out.AlreadyDue, "message"))
 	}
-	return errors.Join(br.Env.Print(out, text), explainDelay(err))
+	return errors.Join(br.Env.Print(out, text+notesText(out)), explainDelay(err))
 }

@@ -33,7 +33,7 @@ type filterFlags struct {
 func addFilterFlags(cmd *cobra.Command) *filterFlags {
 	f := &filterFlags{}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID` (repeatable)")
+	fs.StringArrayVar(&f.IDs, "id", nil, "only the job with this `ID`, or the dead letter with this key (repeatable)")
 	fs.StringSliceVar(&f.Groups, "group", nil, "only messages in this `GROUP`, as listed by dlq groups (repeatable)")
 	fs.StringSliceVar(&f.Reasons, "reason", nil, "only messages with this `REASON`, such as max_attempts (repeatable)")
 	fs.StringSliceVar(&f.Tasks, "task", nil, "only messages of this `TASK` (repeatable)")
@@ -55,7 +55,8 @@ func newDlqShowCmd(e *term.Env) *cobra.Command {
 		Short: "Show dead letters in detail",
 		Long: "show prints dead letters: the reason and error, the number of attempts, the worker, the crash report if\n" +
 			"the worker process crashed, RabbitMQ's x-death history, their headers and the\n" +
-			"beginning of their bodies. ID is the message id; a message without one has an id made from its content.",
+			"beginning of their bodies. ID is the message id; a message without one has an id made from its content.\n" +
+			"The dead letter of the job that `job status ID` shows comes first, and those of other jobs are marked as obsolete.",
 		Example: "  magne-actors dlq show work\n" +
 			"  magne-actors dlq show work 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
 			"  magne-actors dlq show work --group 1f0c9a3e -n 1 -o json",

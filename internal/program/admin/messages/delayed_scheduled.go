@@ -39,7 +39,7 @@ func (s *DelayedScan) scanInstances(ctx context.Context, in *instances, limit in
 		if len(result.Scheduled) == 0 || s.client.search.confirmedAll() {
 			continue
 		}
-		err := s.scanPages(ctx, &backlog{instances: in, member: member, scheduled: true}, jobrecord.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)
+		err := s.scanPages(ctx, &backlog{instances: in, member: member, place: InInstance}, jobrecord.BacklogQuery{Queues: s.filter.Queues, After: s.from}, limit)
 		if failure, ok := errors.AsType[storeError](err); ok {
 			return exit.Failed(exit.CodeError, fmt.Errorf("the jobs that wait in an instance were not all scanned: %w", failure.error), "run the command again")
 		} else if err != nil {

@@ -11,30 +11,42 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// scanStore continues a scan with up to limit jobs that wait in the job store. If the store fails, it sets
-// s.unread, because the result from the delay queues is still useful.
+// scanStore continues a scan with up to limit jobs that wait for a limit in the job store, and as many that wait
+// there for the retry of a step. If the store fails, it sets s.unread, because the result from the delay queues is
+// still useful.
 func (s *DelayedScan) scanStore(ctx context.Context, in *instances, limit int) error {
-	filter := cmp.Or(s.client.storeFilter, s.filter)
-	if filter.Kind != "" && filter.Kind != KindDeferred {
+	if s.filter.Kind == KindLater {
 		return nil
 	}
 	if s.records == nil {
 		s.records = s.client.openRecords(ctx)
 		defer func() { _ = s.records.close(ctx) }() // openBacklog reports a failure
 	}
-	ids := filter.IDs
-	if search := s.client.search; search != nil {
-		ids = search.ids
-	}
-	b, err := s.client.openBacklog(ctx, s.records, in, "")
-	if err == nil {
-		err = s.scanPages(ctx, b, jobrecord.BacklogQuery{IDs: ids, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
+	err := s.scanBacklog(ctx, in, limit)
+	if err == nil && s.filter.Kind != KindDeferred {
+		err = s.scanStepRetries(ctx, in, limit)
 	}
 	if failure, ok := errors.AsType[storeError](err); ok && ctx.Err() == nil {
 		s.unread = &failure
 		return nil
 	}
 	return err
+}
+
+func (s *DelayedScan) scanBacklog(ctx context.Context, in *instances, limit int) error {
+	filter := cmp.Or(s.client.storeFilter, s.filter)
+	if filter.Kind != "" && filter.Kind != KindDeferred {
+		return nil
+	}
+	ids := filter.IDs
+	if search := s.client.search; search != nil {
+		ids = search.ids
+	}
+	b, err := s.client.openBacklog(ctx, s.records, in, "")
+	if err != nil {
+		return err
+	}
+	return s.scanPages(ctx, b, jobrecord.BacklogQuery{IDs: ids, Queues: filter.Queues, Tasks: filter.Tasks, After: s.from, Omit: s.omit}, limit)
 }
 
 func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, query jobrecord.BacklogQuery, limit int) error {
@@ -53,7 +65,7 @@ func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, query jobrecord
 		}
 		if tooMany {
 			s.Limited = true
-			s.client.warn(fmt.Sprintf("scanned only the oldest %d of the jobs that wait in %s: raise --limit to scan more; `magne-actors status` counts them", limit, b.place()))
+			s.client.warn(fmt.Sprintf("scanned only the oldest %d of the jobs that wait in %s: raise --limit to scan more; `magne-actors status` counts them", limit, b.place))
 			break
 		}
 	}
@@ -83,9 +95,9 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		err = s.finish(nil, err)
 	}
 	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
-		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place())
+		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place)
 	}
-	if page.backlog.scheduled {
+	if page.backlog.place == InInstance {
 		s.becameDue += len(page.deleted)
 	}
 	return err

@@ -109,7 +109,7 @@ func (s *idSearch) hasMovedOn(id, inMessage string) bool {
 // hasOneMessage reports whether an id means a single job, whose message has the id inMessage.
 func (s *idSearch) hasOneMessage(id, inMessage string) bool {
 	jobs := s.jobs[id]
-	return len(jobs) == 1 && jobs[0].Step == inMessage && !jobs[0].ReplacementWaits
+	return len(jobs) == 1 && jobs[0].Step == inMessage && !jobs[0].HasSeveral
 }
 
 // status describes the job that an id means, for an error message. It returns "" if the store has not shown one.
