@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -111,7 +111,7 @@ func mustTree(a *instance.App) (root *supervisor.Node) {
 	a.T.Helper()
 	a.Until("all replicas answer", func(n *supervisor.Node, _ int) bool {
 		root = n
-		return !slices.ContainsFunc(treeview.Flat(n), func(n *supervisor.Node) bool { return n.State == "stale" })
+		return !slices.ContainsFunc(treequery.Flat(n), func(n *supervisor.Node) bool { return n.State == "stale" })
 	})
 	return root
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -62,7 +62,7 @@ def sleeps():
 
 func (p *project) processes() (n int) {
 	root, _ := p.Tree()
-	for _, node := range treeview.Flat(root) {
+	for _, node := range treequery.Flat(root) {
 		if node.Kind == "slot" {
 			n++
 		}

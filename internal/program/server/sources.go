@@ -10,7 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/sources"
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -106,7 +106,7 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 func (w *sourceWatch) replace(ctx context.Context, pool string, replaced map[string]bool) error {
 	root := w.source.Tree()
 	supervisors := []string{"pool:" + pool}
-	for _, n := range treeview.FindAll(root, pool+"/2") {
+	for _, n := range treequery.FindAll(root, pool+"/2") {
 		if n.Shares != "" && !replaced[n.Shares] {
 			replaced[n.Shares] = true
 			supervisors = append(supervisors, n.Shares)
@@ -122,7 +122,7 @@ func (w *sourceWatch) replace(ctx context.Context, pool string, replaced map[str
 
 func (w *sourceWatch) replaceBelow(ctx context.Context, root *supervisor.Node, id string) error {
 	var workers []*supervisor.Node
-	for _, n := range treeview.FindAll(root, id) {
+	for _, n := range treequery.FindAll(root, id) {
 		workers = append(workers, n.Children...)
 	}
 	if len(workers) == 0 || slices.ContainsFunc(workers, needsRestart) {
@@ -153,7 +153,7 @@ func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct
 			began := time.Now()
 			for i := range in.config.Pools {
 				pool := in.config.Pools[i].Name
-				if err := in.recycle(ctx, began, treeview.Slots(in.source.Tree(), pool)); err != nil && ctx.Err() == nil {
+				if err := in.recycle(ctx, began, treequery.Slots(in.source.Tree(), pool)); err != nil && ctx.Err() == nil {
 					in.log.Error("a worker process could not be replaced; the remaining ones keep the old code", "pool", pool, "err", err)
 				}
 			}
@@ -163,7 +163,7 @@ func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct
 
 // recycle gives the workers new processes, one at a time. They run no code that was loaded before since.
 func (in *instance) recycle(ctx context.Context, since time.Time, slots []*supervisor.Node) error {
-	for _, n := range treeview.InOrderOfReplacement(slots) {
+	for _, n := range treequery.InOrderOfReplacement(slots) {
 		_, err := in.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID, Since: since})
 		if err != nil && !errors.Is(err, supervisor.ErrNotFound) { // autoscaling may have removed the worker
 			return err

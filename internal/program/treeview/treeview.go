@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -92,7 +93,7 @@ type table struct {
 // the prefix of the rows below it.
 func (t *table) add(n *supervisor.Node, first, rest string) {
 	t.rows = append(t.rows, t.row(n, first))
-	children := Children(n)
+	children := treequery.Children(n)
 	if len(children) > 0 {
 		t.indents = append(t.indents, rest+"|  ")
 	} else {

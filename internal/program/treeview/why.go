@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -19,9 +20,9 @@ import (
 // holds the pool conditions from the instance's health check, if it has one.
 func Why(root *supervisor.Node, id string, now time.Time, judged ...control.PoolWork) []string {
 	w := why{now: now, root: root, explained: map[*supervisor.Node]bool{}}
-	if n := Find(root, id); n != nil {
+	if n := treequery.Find(root, id); n != nil {
 		if isPool(n) || n.Kind == treenode.Pool {
-			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
+			w.pool(treequery.Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
 		}
 		for i := range judged {
 			if n == root && judged[i].Listed(supervisor.Warnings(root)) {
@@ -119,13 +120,13 @@ func (w *why) node(n *supervisor.Node) {
 	w.otherProblems(n)
 	switch {
 	case n.Kind == treenode.Router && awaitsFirstWorker(n):
-		w.node(Find(w.root, "pool:"+poolOf(n)))
+		w.node(treequery.Find(w.root, "pool:"+poolOf(n)))
 	case n.Kind == treenode.Router && (n.State == treenode.Connecting || n.State == treenode.Starting):
 		w.explainIfUnhealthy(w.session(n))
 	case n.State == treenode.Paused:
 		w.workers(n)
 	case n.State == treenode.Suspended && !byOperator(n):
-		w.node(Find(w.root, "pool:"+poolOf(n)))
+		w.node(treequery.Find(w.root, "pool:"+poolOf(n)))
 	case n.State == treenode.Down || n.State == treenode.Stopping || n.State == treenode.Failed && parked(w.parent(n)):
 		w.above(n)
 	case isPool(n):
@@ -301,7 +302,7 @@ func (w *why) failed(n *supervisor.Node) {
 	case parked(n):
 		w.addf("%s is parked%s: %s. Its siblings keep running; %s", n.ID, w.lasting(n), w.reason(n), w.recovery(n))
 		w.failures(n)
-		for _, c := range Flat(n)[1:] {
+		for _, c := range treequery.Flat(n)[1:] {
 			w.explained[c] = true // they are down only because their supervisor is parked
 		}
 	case n.Consumer != nil && n.Consumer.Fault == "abandoned":
@@ -338,7 +339,7 @@ func (w *why) workers(router *supervisor.Node) {
 	if parent == nil {
 		return
 	}
-	all := slices.DeleteFunc(Flat(parent), func(n *supervisor.Node) bool { return !isWorker(n) })
+	all := slices.DeleteFunc(treequery.Flat(parent), func(n *supervisor.Node) bool { return !isWorker(n) })
 	busy := 0
 	for _, n := range all {
 		if value(n.Running) > 0 {
@@ -399,7 +400,7 @@ func (w *why) unhealthyWorkers(workers []*supervisor.Node) {
 // below explains up to maxCauses unhealthy descendants of n, likely root causes first.
 func (w *why) below(n *supervisor.Node) {
 	var sick []*supervisor.Node
-	for _, c := range Flat(n)[1:] {
+	for _, c := range treequery.Flat(n)[1:] {
 		if control.NodeHealth(c) != control.Healthy && !w.explained[c] {
 			sick = append(sick, c)
 		}
@@ -463,7 +464,7 @@ func (w *why) router(n *supervisor.Node) *supervisor.Node {
 }
 
 func (w *why) parent(n *supervisor.Node) *supervisor.Node {
-	for _, p := range Flat(w.root) {
+	for _, p := range treequery.Flat(w.root) {
 		if slices.Contains(p.Children, n) {
 			return p
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -170,7 +171,7 @@ func outdated(c *supervisor.Consumer) bool {
 // session returns the broker connection node that n uses. Each replica has its own.
 func (w *why) session(n *supervisor.Node) *supervisor.Node {
 	if _, number := control.CutReplica(n.ID); number > 0 {
-		return Find(w.root, control.At("broker", number))
+		return treequery.Find(w.root, control.At("broker", number))
 	}
-	return Find(w.root, "broker")
+	return treequery.Find(w.root, "broker")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -13,7 +14,7 @@ import (
 // restarts names the nodes in n's subtree that have crashed most often and are running again, each with
 // its restarts and its last error.
 func (w *why) restarts(n *supervisor.Node) {
-	crashed := slices.DeleteFunc(Flat(n), func(c *supervisor.Node) bool {
+	crashed := slices.DeleteFunc(treequery.Flat(n), func(c *supervisor.Node) bool {
 		return c.State != treenode.Up || value(c.Restarts) == 0 || value(c.Failures)+c.LocalRestarts == 0 || c.Window != nil
 	})
 	slices.SortStableFunc(crashed, func(a, b *supervisor.Node) int { return cmp.Compare(value(b.Restarts), value(a.Restarts)) })

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -114,7 +115,7 @@ func (w *why) quarantine(n *supervisor.Node) {
 		if q.Waiting > 0 {
 			w.addf("%s to run alone, because a worker died while running each of them.", display.CountPhrase(q.Waiting, "job waits", "jobs wait"))
 		}
-		slots := slices.DeleteFunc(Flat(w.parent(n)), func(c *supervisor.Node) bool { return !isWorker(c) || c.Quarantine == nil })
+		slots := slices.DeleteFunc(treequery.Flat(w.parent(n)), func(c *supervisor.Node) bool { return !isWorker(c) || c.Quarantine == nil })
 		for _, c := range slots[:min(len(slots), maxCauses)] {
 			w.quarantine(c)
 		}
@@ -154,7 +155,7 @@ func (w *why) ended(router *supervisor.Node) {
 	if c := router.Consumer; c != nil && (c.State == treenode.Blocked || router.LastError != "") || router.State != treenode.Paused && router.State != treenode.Consuming {
 		return // another sentence already explains this
 	}
-	for _, n := range Flat(w.parent(router)) {
+	for _, n := range treequery.Flat(w.parent(router)) {
 		if isWorker(n) && value(n.Running)+value(n.Queued) > 0 {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -33,16 +34,16 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 		figures("FAILURES", func(n *supervisor.Node, _ time.Time) string { return display.Known(n.Failures) }),
 		{column{title: "WINDOW"}, func(n *supervisor.Node, _ time.Time) string { return window(n.Window) }},
 	}
-	if slices.ContainsFunc(Flat(root), func(n *supervisor.Node) bool { return n.Consumer != nil }) {
+	if slices.ContainsFunc(treequery.Flat(root), func(n *supervisor.Node) bool { return n.Consumer != nil }) {
 		all = append(all, extra{column{title: "CONSUMER"}, consumption})
 	}
-	processes := slices.ContainsFunc(Flat(root), hasProcesses)
+	processes := slices.ContainsFunc(treequery.Flat(root), hasProcesses)
 	if processes {
 		all = append(all, figures("GENERATION", func(n *supervisor.Node, _ time.Time) string {
 			return orNone(n.Generation, strconv.FormatInt(n.Generation, 10))
 		}))
 	}
-	if processes || slices.ContainsFunc(Flat(root), func(n *supervisor.Node) bool { return n.RSS > 0 }) {
+	if processes || slices.ContainsFunc(treequery.Flat(root), func(n *supervisor.Node) bool { return n.RSS > 0 }) {
 		all = append(all,
 			figures("CPU%", func(n *supervisor.Node, _ time.Time) string {
 				return orNone(n.RSS, strconv.FormatFloat(n.CPU, 'f', 1, 64))

@@ -1,10 +1,7 @@
 package treeview
 
 import (
-	"slices"
-
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Clean makes s safe to print on one terminal line. Each whitespace character becomes a space, and
@@ -19,25 +16,4 @@ func StateWord(state string) string {
 		return "full"
 	}
 	return clean(state)
-}
-
-// Children returns the children of n in display order. Below the root, the pools come first and then
-// the broker.
-func Children(n *supervisor.Node) []*supervisor.Node {
-	if n.Kind != treenode.Root {
-		return n.Children
-	}
-	all := slices.Clone(n.Children)
-	slices.SortStableFunc(all, func(a, b *supervisor.Node) int { return place(a) - place(b) })
-	return all
-}
-
-func place(n *supervisor.Node) int {
-	switch n.ID {
-	case "pools":
-		return 0
-	case "broker":
-		return 1
-	}
-	return 2
 }

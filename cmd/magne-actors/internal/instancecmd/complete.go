@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -37,7 +37,7 @@ func (l *runner) complete(cmd *cobra.Command, args []string, _ string) (names []
 	if err != nil {
 		return nil, files
 	}
-	for _, n := range treeview.Flat(root) {
+	for _, n := range treequery.Flat(root) {
 		if name, ok := named(n, strings.Trim(words[1], "[]")); ok {
 			names = append(names, cobra.CompletionWithDesc(name, n.State))
 		}

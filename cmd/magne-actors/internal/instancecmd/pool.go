@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -94,7 +94,7 @@ func newMaximum(workers int) string { return "may have up to " + display.Count(w
 
 // watermarkWarning returns a warning if the pool's high watermark keeps some of its workers idle, or "".
 func watermarkWarning(root *supervisor.Node, pool string, workers int) string {
-	for _, n := range treeview.Flat(root) {
+	for _, n := range treequery.Flat(root) {
 		id, _ := control.CutReplica(n.ID)
 		isRouter := id == "router:"+pool || n.ID == "router:"+pool
 		if isRouter && n.High != nil && *n.High < int64(workers) {
@@ -108,7 +108,7 @@ func watermarkWarning(root *supervisor.Node, pool string, workers int) string {
 // isAutoscaled reports whether the pool is autoscaled, in any replica.
 func isAutoscaled(root *supervisor.Node, pool string) bool {
 	pool, _ = control.CutReplica(pool)
-	for _, n := range treeview.Flat(root) {
+	for _, n := range treequery.Flat(root) {
 		if id, _ := control.CutReplica(n.ID); id == "pool:"+pool && n.Workers != nil && n.Workers.Max > 0 {
 			return true
 		}
@@ -219,7 +219,7 @@ func (l *runner) poolError(ctx context.Context, err error, pool string) error {
 		return treeErr
 	}
 	var names []string
-	for _, n := range treeview.Flat(root) {
+	for _, n := range treequery.Flat(root) {
 		if name, ok := strings.CutPrefix(n.ID, "pool:"); ok {
 			names = append(names, display.Printable(name))
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -27,7 +28,7 @@ func NewPsCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := l.Print(withoutChildren(treeview.Flat(root)), treeview.PS(root, time.Now(), l.options())); err != nil {
+		if err := l.Print(withoutChildren(treequery.Flat(root)), treeview.PS(root, time.Now(), l.options())); err != nil {
 			return err
 		}
 		return healthStatus(control.TreeHealth(root))

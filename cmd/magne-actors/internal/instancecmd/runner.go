@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/program/treeview"
 	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -149,7 +150,7 @@ func healthStatus(h control.Health) error {
 
 // node finds a node of a tree by its id.
 func node(root *supervisor.Node, id string) (*supervisor.Node, error) {
-	if n := treeview.Find(root, id); n != nil {
+	if n := treequery.Find(root, id); n != nil {
 		return n, nil
 	}
 	return nil, noNode(root, id)
@@ -158,7 +159,7 @@ func node(root *supervisor.Node, id string) (*supervisor.Node, error) {
 // noNode returns the usage error for an unknown node id, with up to five similar ids as suggestions.
 func noNode(root *supervisor.Node, id string) error {
 	var near []string
-	for _, n := range treeview.Flat(root) {
+	for _, n := range treequery.Flat(root) {
 		if (strings.Contains(n.ID, id) || levenshtein.Distance(n.ID, id, nil) <= 2) && len(near) < 5 {
 			near = append(near, n.ID)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -76,8 +76,8 @@ func describeWait(root *supervisor.Node, id string) string {
 
 // slotsBelow returns the worker processes at and below the node id, in all replicas.
 func slotsBelow(root *supervisor.Node, id string) (slots []*supervisor.Node) {
-	for _, top := range treeview.FindAll(root, id) {
-		for _, n := range treeview.Flat(top) {
+	for _, top := range treequery.FindAll(root, id) {
+		for _, n := range treequery.Flat(top) {
 			if n.Kind == treenode.Slot {
 				slots = append(slots, n)
 			}

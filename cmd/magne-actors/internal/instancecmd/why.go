@@ -10,6 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/program/treeview"
 )
 
@@ -40,7 +41,7 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 		if len(args) == 0 {
 			args = []string{"root"} // explain the whole instance
 		}
-		nodes := treeview.FindAll(root, args[0])
+		nodes := treequery.FindAll(root, args[0])
 		if len(nodes) == 0 && args[0] == "schedules" {
 			return whySchedules(ctx, l)
 		}

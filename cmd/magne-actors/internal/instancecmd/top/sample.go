@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/treeview"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -87,7 +87,7 @@ func (s *Sample) add(n *supervisor.Node, parent int) {
 	i := len(s.Nodes)
 	s.Nodes = append(s.Nodes, Line{Node: n, Children: make([]string, 0, len(n.Children)), parent: parent})
 	s.Nodes[i].queuedJobs, s.Nodes[i].queuedCell = s.allQueued.Node(n)
-	for _, c := range treeview.Children(n) {
+	for _, c := range treequery.Children(n) {
 		s.Nodes[i].Children = append(s.Nodes[i].Children, c.ID)
 		s.add(c, i)
 	}
@@ -145,7 +145,7 @@ type measure struct {
 
 func (m *measure) index(n *supervisor.Node) {
 	m.before[n.ID] = n
-	for _, c := range treeview.Children(n) {
+	for _, c := range treequery.Children(n) {
 		m.index(c)
 	}
 }
