@@ -406,7 +406,11 @@ components:
         running: {type: integer}
         workers: {type: integer, description: That are up.}
         size: {type: integer, description: Workers that it is to have.}
+        min_size: {type: integer, description: "With autoscaling, the least size."}
+        max_size: {type: integer, description: "With autoscaling, the greatest size."}
+        paused: {type: boolean, description: "An operator has paused it, whatever its condition."}
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
+        throttles: {type: array, items: {$ref: "#/components/schemas/Throttle"}, description: Those of the pool and of its tasks.}
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
         scheduled: {type: integer, description: Jobs of Celery or Dramatiq that are due within 5 minutes and wait in this instance.}
         sleeping: {type: integer, description: "Jobs with steps that sleep or retry a step, on all instances."}
@@ -862,6 +866,7 @@ components:
         every_seconds: {type: integer}
         jitter_seconds: {type: integer}
         last: {type: string, format: date-time}
+        triggered: {type: string, format: date-time, description: When an operator last sent its job.}
         next: {type: string, format: date-time}
         error: {type: string, description: Why its job cannot be sent.}
         pause: {$ref: "#/components/schemas/Pause"}
@@ -876,6 +881,7 @@ components:
       required: [by, since]
       properties:
         by: {type: string, description: A user of the broker.}
+        web_ui: {type: boolean, description: "It was made in the web UI, so that user is the instance's."}
         reason: {type: string}
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}

@@ -83,6 +83,14 @@ type Failure struct {
 	Reason  string `json:"reason,omitempty"` // the dead-letter reason
 }
 
+// afterReplay returns what is still true of a dead letter's failure when its job runs again.
+func (f *Failure) afterReplay() *Failure {
+	if f.Reason == string(Cancelled) {
+		return nil
+	}
+	return &Failure{Kind: f.Kind, Message: f.Message}
+}
+
 // MaxID is the greatest length of a job's id in bytes, as in AMQP.
 const MaxID = 255
 

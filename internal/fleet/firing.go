@@ -21,6 +21,7 @@ type progress struct {
 	Error string    `json:"error,omitempty"`
 	Pause *Pause    `json:"pause,omitempty"`
 
+	Triggered   time.Time `json:"triggered,omitzero"`     // when an operator last sent its job
 	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
 	UnknownTask string    `json:"unknown_task,omitempty"` // a sentence about the pool that lacks the task
 	Owner       owner     `json:"owner,omitzero"`
@@ -245,8 +246,11 @@ func (f *firing) trigger(name string, answer func(result any, err error)) {
 	now := f.leader.wall()
 	id := TaskID(a.times.ID(now)+"/"+newID()[:8], a.codec)
 	f.send(name, a.schedule, id, now, now, func(err error) {
-		if err == nil && !f.state.Progress[name].Missed.IsZero() {
-			f.change(name, func(p *progress) { p.Missed = time.Time{} })
+		if _, exists := f.state.Progress[name]; err == nil && exists {
+			f.change(name, func(p *progress) {
+				p.Triggered = now
+				p.Missed = time.Time{}
+			})
 		}
 		answer(id, err)
 	})

@@ -12,6 +12,7 @@ type Waiting struct {
 // Listed is what a list for the web UI says about a record besides the record itself.
 type Listed struct {
 	Kind     WaitingKind // empty unless the job is waiting
+	Wait     string      // for a suspended job: sleep, signal or gather. The retry of a step counts as a sleep
 	Revision int64       // the latest one of its id, which grows with each replacement
 }
 

@@ -121,13 +121,14 @@ func (s *Slot) forSupervisor(err error) error {
 type Crash struct {
 	Exit     string // how it ended, in one line
 	Replaced bool   // the slot starts another process itself; otherwise its actor ends with an error
+	AtStart  bool   // it has never been ready
 	// Signal names the signal that has killed the process, such as "SIGSEGV". It is empty if the
 	// supervisor has sent the signal, or the process is known to have run out of memory.
 	Signal string
 }
 
 func crashOf(a Autopsy, replaced bool) Crash {
-	c := Crash{Exit: a.line(), Replaced: replaced}
+	c := Crash{Exit: a.line(), Replaced: replaced, AtStart: a.Why == WhyStart}
 	if a.Exit.Cause == osproc.Signaled {
 		c.Signal = osproc.SignalName(a.Exit.Signal)
 	}

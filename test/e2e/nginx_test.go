@@ -93,7 +93,7 @@ func TestWebUIBehindNginx(t *testing.T) {
 				{"GET", "", "", 401, "ui/", "Sign in"},
 				{"GET", "ui/static/page.css", "", 200, "ui/static/page.css", "button"},
 				{"POST", "ui/sign-in", "next=pool%3Fname=p&token=" + token, 200, "ui/pool?name=p", "Sign out"},
-				{"POST", "ui/order", "verb=pause&on=p", 200, "ui/order", "The pool is paused."},
+				{"POST", "ui/order", "verb=pause&on=p", 200, "ui/order", "The pool is paused until"},
 				{"POST", "ui/sign-out", "", 401, "ui/", "Sign in"},
 			} {
 				request, _ := http.NewRequestWithContext(t.Context(), step.method, public+step.path, strings.NewReader(step.form))

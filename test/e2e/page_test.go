@@ -192,7 +192,7 @@ func (v visit) commands() {
 	v.Click("Change workers")
 	v.Press(browser.Tab + "3" + browser.Enter)
 	v.Sees("mail/3")
-	v.does("Restart workers", "Restart them", "The workers are restarted.", "ended.")
+	v.does("Restart workers", "Restart them", "Its workers have started.", "ended.")
 }
 
 // onAPhone signs in with the read-only token, on a narrow screen.

@@ -40,8 +40,13 @@ type PoolWork struct {
 	Running  int64 `json:"running"`
 	Workers  int64 `json:"workers"` // how many of the Size workers are up
 	Size     int64 `json:"size"`
+	MinSize  int64 `json:"min_size,omitempty"` // with autoscaling, the limits of Size
+	MaxSize  int64 `json:"max_size,omitempty"`
 
-	Throttle *supervisor.Throttle `json:"throttle,omitempty"`
+	Paused bool `json:"paused,omitempty"` // by an operator, whatever its Condition
+
+	Throttle  *supervisor.Throttle  `json:"throttle,omitempty"`  // the one that holds its jobs back
+	Throttles []supervisor.Throttle `json:"throttles,omitempty"` // those of the pool and of its tasks
 
 	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
 	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
@@ -117,6 +122,11 @@ type Minute struct {
 
 	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
 	Crashes int64 `json:"crashes,omitempty"` // worker crashes
+
+	// FailedStarts is how many of Crashes are failed starts, and FixedStarts how many of those had happened when all
+	// workers were last up.
+	FailedStarts int64 `json:"-"`
+	FixedStarts  int64 `json:"-"`
 
 	Undelivered int64 `json:"undelivered,omitempty"` // child jobs that became dead letters; they are not in Finished
 }

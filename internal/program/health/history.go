@@ -62,7 +62,7 @@ type sample struct {
 	finished, failed, retried, runs int64
 	errors, crashes, deferred       int64
 	snoozes, early, notFailed       int64
-	undelivered                     int64
+	undelivered, failedStarts       int64
 	// progress counts the events that show that the pool is not hung. Tasks cancelled by an operator
 	// do not count.
 	progress int64
@@ -71,7 +71,7 @@ type sample struct {
 func sampleOf(s *actors.PoolStats, now time.Time) sample {
 	m := sample{
 		at: now, finished: s.Acked + s.Suspensions + s.Expired + s.DeadLettered, failed: s.DeadLettered - s.NotFailed, retried: s.Retried,
-		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
+		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, failedStarts: s.Outcomes.FailedStarts, deferred: s.PutOff,
 		snoozes: s.Outcomes.SnoozedInARow, early: s.Early, notFailed: s.NotFailed, undelivered: s.Undelivered,
 	}
 	for _, n := range s.Durations.Counts {
@@ -104,6 +104,7 @@ func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Tim
 	minute.Retried += max(0, m.retried-h.last.retried)
 	minute.Errors += max(0, m.errors-h.last.errors)
 	minute.Crashes += max(0, m.crashes-h.last.crashes)
+	minute.FailedStarts += max(0, m.failedStarts-h.last.failedStarts)
 	minute.Undelivered += max(0, m.undelivered-h.last.undelivered)
 	minute.Waiting = waiting
 	minute.Messages = messages
@@ -111,6 +112,7 @@ func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Tim
 		minute.Stored = control.Backlog(s.Records.Backlog).Total()
 	}
 	h.noteDelays(m, s)
+	h.noteStarts(s)
 	h.consumed = h.consumed || s.Consuming
 	if m.finished > h.last.finished {
 		h.finished = now
@@ -136,6 +138,16 @@ func (h *history) noteDelays(m sample, s *actors.PoolStats) {
 	}
 	if m.early > h.last.early {
 		h.early = m.at
+	}
+}
+
+// noteStarts records that the cause of failed starts is gone once all workers are up.
+func (h *history) noteStarts(s *actors.PoolStats) {
+	if s.Workers == 0 || s.Workers < s.Size {
+		return
+	}
+	for i := range h.hour {
+		h.hour[i].FixedStarts = h.hour[i].FailedStarts
 	}
 }
 

@@ -145,6 +145,7 @@ func addMinute(sum *control.Minute, m control.Minute) {
 	sum.Retried += m.Retried
 	sum.Errors += m.Errors
 	sum.Crashes += m.Crashes
+	sum.FixedStarts += m.FixedStarts
 	sum.Undelivered += m.Undelivered
 	sum.Waiting = max(sum.Waiting, m.Waiting)
 	sum.Messages = max(sum.Messages, m.Messages)

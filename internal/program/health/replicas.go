@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // AddReplica merges the status of the replica with the given number into all. A pool that is stopped,
@@ -89,6 +90,14 @@ func addFigures(sum, p *control.PoolWork) {
 	}
 	sum.Workers += p.Workers
 	sum.Size += p.Size
+	sum.MinSize += p.MinSize
+	sum.MaxSize += p.MaxSize
+	sum.Paused = sum.Paused || p.Paused
+	for _, other := range p.Throttles {
+		if i := slices.IndexFunc(sum.Throttles, func(t supervisor.Throttle) bool { return t.Name == other.Name }); i >= 0 {
+			sum.Throttles[i].Waiting += other.Waiting
+		}
+	}
 	sum.PerMinute += p.PerMinute
 	if sum.Throttle != nil && p.Throttle != nil {
 		sum.Throttle.Waiting += p.Throttle.Waiting

@@ -159,7 +159,8 @@ func (f *facts) hanging() (cause, remedy string) {
 }
 
 func (f *facts) crashing() (cause, remedy string) {
-	crashes := recent(f.work.Hour).Crashes
+	sum := recent(f.work.Hour)
+	crashes := sum.Crashes - sum.FixedStarts
 	if crashes < leastCrashes || f.state == Parked {
 		return "", ""
 	}

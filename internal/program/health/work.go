@@ -22,7 +22,8 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 	o := &s.Outcomes
 	w := control.PoolWork{
 		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool}, Revokes: s.Revokes, KeepsRecords: s.KeepsRecords,
-		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
+		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, MinSize: s.MinSize, MaxSize: s.MaxSize,
+		Paused: s.Suspended && !s.Purging, Throttle: s.Throttle, Throttles: s.Throttles,
 		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry, Scheduled: s.Scheduled,
 		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather, DroppedResults: s.DroppedResults,
 		LastError: o.LastError, FailedInARow: o.FailedInARow, FailingSince: o.FailingSince, Crashes: o.Crashes, LastCrash: o.LastCrash,
@@ -68,9 +69,9 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (control.Condition, control.Stage, string) {
 	switch {
 	case p.State == Parked && s.Recovers:
-		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it is parked. It keeps trying to start one worker, and resumes when that is up."
+		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it is parked. It keeps trying to start one worker, and resumes when that is up." + alsoPaused(w)
 	case p.State == Parked:
-		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up."
+		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up." + alsoPaused(w)
 	case p.State == Draining:
 		return control.Stopped, control.AtQueue, whyDraining(s) + " Running jobs may finish."
 	case p.State == Suspended:
@@ -119,6 +120,13 @@ func whyDraining(s *actors.PoolStats) string {
 		return "It is being restarted or removed."
 	}
 	return "The instance is shutting down."
+}
+
+func alsoPaused(w *control.PoolWork) string {
+	if w.Paused {
+		return " It is also paused."
+	}
+	return ""
 }
 
 func whyPaused(s *actors.PoolStats) string {

@@ -1,2 +1,2 @@
-// Package treequery finds nodes in a snapshot of the supervision tree. Its functions are pure.
+// Package treequery finds nodes in a snapshot of the supervision tree, and reads outcomes from it. Its functions are pure.
 package treequery

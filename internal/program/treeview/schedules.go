@@ -32,7 +32,7 @@ func Schedules(list []fleet.ScheduleStatus, o Options) string {
 	var table, notes strings.Builder
 	for _, s := range list {
 		g.rows = append(g.rows, row{cells: []string{
-			clean(s.Name), clean(s.State), clean(s.When), inZone(s.Last, &s), inZone(s.Next, &s), clean(s.Queue), clean(s.Task),
+			clean(s.Name), clean(s.State), clean(s.When), inZone(s.LastRun(), &s), inZone(s.Next, &s), clean(s.Queue), clean(s.Task),
 		}})
 		if s.State != fleet.ScheduleActive || s.Versions > 1 || len(s.Warnings()) > 0 {
 			notes.WriteString(WhySchedule(&s) + "\n")

@@ -103,5 +103,5 @@ func TestErrorPageOfAProxyIsAnOutage(t *testing.T) {
 	a.views.Store(false)
 	testenv.Eventually(t, "the buttons to work again", func() bool { return b.Eval(`document.querySelector("button:disabled")`) == "null" })
 	b.Click("Pause the pool")
-	b.Sees("The pool is paused.")
+	b.Sees("The pool is paused until")
 }

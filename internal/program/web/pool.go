@@ -20,7 +20,7 @@ const mostEvents = 12
 type poolView struct {
 	poolRow
 	Warnings warningList
-	Each     int64 // the number of workers in each replica
+	Each     int64 // the number of workers in each replica, or its maximum
 	Stages   []stage
 	Parts    []treeRow
 	Pager    pager
@@ -48,7 +48,7 @@ func (p *Page) pool(f *frame, r *http.Request) any {
 		return nil
 	}
 	f.Title += ": " + w.Condition.Word()
-	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: eventRows(p.o.Source.Events.About(w.Pool))}
+	v := &poolView{poolRow: rowOf(f, w), Each: cmp.Or(w.MaxSize, w.Size) / int64(len(w.Nodes)), Stages: stages(f, w), Events: eventRows(p.o.Source.Events.About(w.Pool))}
 	v.Warnings = listWarnings(r, f.Warnings, func(one warningView) bool { return one.concerns(w) })
 	v.Parts, v.Pager = p.treeRows(w, r)
 	return v
@@ -66,7 +66,7 @@ func stages(f *frame, w *control.PoolWork) []stage {
 	all := []stage{
 		{at: control.AtBroker, Name: "Broker", Text: atBroker(f)},
 		{at: control.AtQueue, Name: "Queue", Text: atQueue(w)},
-		{at: control.AtWorkers, Name: "Workers", Text: fmt.Sprintf("%s of %s %s up on this instance.", display.Number(w.Workers), display.Number(w.Size), display.Plural(w.Workers, "is", "are"))},
+		{at: control.AtWorkers, Name: "Workers", Text: atWorkers(w)},
 		{at: control.AtTasks, Name: "Jobs", Text: atTasks(w, f.Now)},
 	}
 	class := "good"
@@ -91,6 +91,14 @@ func atBroker(f *frame) string {
 		return "Connected. It has not reported the length of the queue yet."
 	}
 	return "Connected. It reported the length of the queue " + display.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
+}
+
+func atWorkers(w *control.PoolWork) string {
+	text := fmt.Sprintf("%s of %s %s up on this instance.", display.Number(w.Workers), display.Number(w.Size), display.Plural(w.Workers, "is", "are"))
+	if w.MaxSize > 0 {
+		text += fmt.Sprintf(" It is autoscaled between %s and %s.", display.Number(w.MinSize), display.Number(w.MaxSize))
+	}
+	return text
 }
 
 // atQueue uses the broker's figures only. Arrivals cannot be derived from them, because this

@@ -22,6 +22,7 @@ type jobRecord struct {
 	store.Record
 	Now  time.Time
 	kind jobrecord.WaitingKind
+	wait string // see jobrecord.Listed
 }
 
 func visibleRecord(f *frame, r store.Record) jobRecord {
@@ -56,6 +57,22 @@ func (r jobRecord) Word() string {
 	return display.Capital(tab{r.State, r.kind}.name())
 }
 
+// SuspendedFor says what a suspended job in a list waits for, or returns "".
+func (r jobRecord) SuspendedFor() string {
+	switch kind := store.StepKind(r.wait); {
+	case r.kind != jobrecord.WaitingSuspended:
+	case kind == store.StepSignal:
+		return "waits for a signal"
+	case kind == store.StepGather:
+		return "waits for its jobs"
+	case r.Error != nil:
+		return "retries a step"
+	case kind == store.StepSleep:
+		return "sleeps"
+	}
+	return ""
+}
+
 // NotStarted reports whether the job has been sent, and waits for its first attempt.
 func (r jobRecord) NotStarted() bool {
 	return r.State == store.Waiting && r.Task != "" && r.Started.IsZero() && r.Error == nil
@@ -83,15 +100,17 @@ func (r jobRecord) ErrorKind() string {
 }
 
 // Duration returns how long the latest attempt has run, or "" if the record does not tell. The last
-// change of a job that was cancelled, has expired or was replayed may be long after that attempt.
+// change of a job that waits, was cancelled or has expired may be long after that attempt.
 func (r jobRecord) Duration() string {
 	switch {
 	case r.Started.IsZero():
 		return ""
 	case r.State == store.Running:
 		return display.Brief(r.Now.Sub(r.Started))
-	case r.State == store.Done, r.State == store.Failed, r.State == store.Waiting && r.Due.After(r.Updated):
+	case r.State == store.Done, r.State == store.Failed:
 		return display.Precise(r.Updated.Sub(r.Started))
+	case r.State == store.Waiting && len(r.Failures) > 0 && r.Failures[len(r.Failures)-1].Attempt == r.Attempt && r.Error != nil:
+		return r.Took(r.Failures[len(r.Failures)-1])
 	}
 	return ""
 }

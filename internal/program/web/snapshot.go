@@ -60,13 +60,29 @@ func plainBody(d *broker.Delivery) []byte {
 
 // indented pretty-prints a JSON body, and returns any other body unchanged.
 func indented(body string) string {
-	const mostBrackets = 1000 // the size of the indentation is quadratic in the nesting depth
 	var b bytes.Buffer
-	text := []byte(body)
-	if bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) > mostBrackets || json.Indent(&b, text, "", "  ") != nil {
+	if isDeep(body) || json.Indent(&b, []byte(body), "", "  ") != nil {
 		return body
 	}
 	return b.String()
+}
+
+// isDeep reports whether JSON is nested so deeply that its indentation would be many times its size.
+func isDeep(text string) bool {
+	const deepest = 20
+	tokens := json.NewDecoder(strings.NewReader(text))
+	tokens.UseNumber() // a number that is too large for a float would end the loop
+	for depth := 0; depth <= deepest; {
+		switch token, err := tokens.Token(); {
+		case err != nil:
+			return false
+		case token == json.Delim('['), token == json.Delim('{'):
+			depth++
+		case token == json.Delim(']'), token == json.Delim('}'):
+			depth--
+		}
+	}
+	return true
 }
 
 // preview returns the start of a job's arguments, or of its body if it has no field args. A Celery job

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/internal/program/treequery"
 )
 
 const poolsHint = "magne-actors tree --all lists the pools and nodes"
@@ -32,7 +33,7 @@ func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 		cmd := fleet.Command{Op: o.Verb, On: done.Pool, Workers: o.Workers, Kept: kept != nil}
 		g, err := gather(ctx, c, cmd, func(_ fleet.Identity, autoscaled bool) *pooled { // only scale has a result
 			if autoscaled {
-				text = newMaximum(o.Workers)
+				text = treequery.NewMaximum(o.Workers)
 			}
 			return &done
 		})

@@ -15,7 +15,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/treequery"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 const poolStatus = "Exit status: 0 done, 1 failed, 2 no such pool, 3 no instance answers."
@@ -42,7 +41,7 @@ func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 		}
 		o.On = poolName(args[0])
 		if o.Verb == "scale" {
-			err = l.doAndWait(ctx, o, "pool:"+o.On, l.note)
+			err = l.doAndWait(ctx, o, "pool:"+o.On)
 		} else {
 			_, err = l.client.Do(ctx, o)
 		}
@@ -52,10 +51,13 @@ func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 		done.Pool = o.On
 		if o.Verb == "scale" {
 			root, _ := l.client.Tree(ctx) // the pool has been scaled, even if this request fails
-			if isAutoscaled(root, o.On) {
-				text = newMaximum(o.Workers)
+			var warning string
+			if text, warning = treequery.Scaled(root, o.On, o.Workers); warning != "" {
+				l.note(warning + " (warning)")
 			}
-			fmt.Fprint(l.Stderr, watermarkWarning(root, o.On, o.Workers))
+		}
+		if o.Verb == "pause" {
+			text += " until you resume it or the instance restarts"
 		}
 		return l.Print(done, display.Printable(o.On)+" "+text+"\n")
 	})
@@ -87,33 +89,6 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 		}
 		return control.Command{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
 	})
-}
-
-// newMaximum returns the text of scale for an autoscaled pool.
-func newMaximum(workers int) string { return "may have up to " + display.Count(workers, "worker") }
-
-// watermarkWarning returns a warning if the pool's high watermark keeps some of its workers idle, or "".
-func watermarkWarning(root *supervisor.Node, pool string, workers int) string {
-	for _, n := range treequery.Flat(root) {
-		id, _ := control.CutReplica(n.ID)
-		isRouter := id == "router:"+pool || n.ID == "router:"+pool
-		if isRouter && n.High != nil && *n.High < int64(workers) {
-			return fmt.Sprintf("watermarks.high is %d, so the other workers stay idle; raise it with `magne-actors limit %s high=%d` (warning)\n",
-				*n.High, display.ShellWord(pool), workers)
-		}
-	}
-	return ""
-}
-
-// isAutoscaled reports whether the pool is autoscaled, in any replica.
-func isAutoscaled(root *supervisor.Node, pool string) bool {
-	pool, _ = control.CutReplica(pool)
-	for _, n := range treequery.Flat(root) {
-		if id, _ := control.CutReplica(n.ID); id == "pool:"+pool && n.Workers != nil && n.Workers.Max > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 func NewPauseCmd(e *term.Env) *cobra.Command {

@@ -34,7 +34,7 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
-		err := l.doAndWait(ctx, control.Command{Verb: "restart", On: id}, id, l.note)
+		err := l.doAndWait(ctx, control.Command{Verb: "restart", On: id}, id)
 		switch {
 		case errors.Is(err, control.ErrNotFound):
 			return l.notFound(ctx, err, id)
@@ -44,7 +44,7 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 			return exit.Failed(exit.CodeError, err, "magne-actors why %s says more", id)
 		}
 		text := display.Printable(id) + " is up\n"
-		if l.awaitFirstStarts(ctx, id, l.note) != nil || !l.becomesHealthy(ctx, id) {
+		if l.awaitFirstStarts(ctx, id) != nil || !l.becomesHealthy(ctx, id) {
 			text = fmt.Sprintf("%[1]s is up, but not all of it is healthy yet: `magne-actors why %[1]s` says more\n", display.Printable(id))
 		}
 		return l.Print(restarted{id, true}, text)

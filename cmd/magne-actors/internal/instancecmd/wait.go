@@ -8,25 +8,22 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/internal/program/treequery"
+	"github.com/magne-actors/magne-actors/internal/program/restart"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // This file lets commands wait for worker processes that take minutes to start.
 
-const (
-	waitReportEvery = 10 * time.Second
-	startPoll       = 100 * time.Millisecond
-)
+const waitReportEvery = 10 * time.Second
 
 // note prints a line of progress.
 func (l *runner) note(text string) { fmt.Fprintln(l.Stderr, text) }
 
 // doAndWait carries out a command without a time limit, and reports what the workers below the node id are doing
 // meanwhile.
-func (l *runner) doAndWait(ctx context.Context, c control.Command, id string, report func(string)) error {
-	defer l.reportWait(ctx, id, report)()
+func (l *runner) doAndWait(ctx context.Context, c control.Command, id string) error {
+	defer l.reportWait(ctx, id, l.note)()
 	c.Wait = true
 	_, err := l.client.Do(ctx, c)
 	return err
@@ -53,7 +50,7 @@ func (l *runner) reportWait(ctx context.Context, id string, report func(string))
 
 // describeWait says what a command on the node id is waiting for.
 func describeWait(root *supervisor.Node, id string) string {
-	slots := slotsBelow(root, id)
+	slots := restart.SlotsBelow(root, id)
 	var starting []string
 	for _, n := range slots {
 		switch {
@@ -74,57 +71,8 @@ func describeWait(root *supervisor.Node, id string) string {
 	return "waiting for " + display.Printable(id)
 }
 
-// slotsBelow returns the worker processes at and below the node id, in all replicas.
-func slotsBelow(root *supervisor.Node, id string) (slots []*supervisor.Node) {
-	for _, top := range treequery.FindAll(root, id) {
-		for _, n := range treequery.Flat(top) {
-			if n.Kind == treenode.Slot {
-				slots = append(slots, n)
-			}
-		}
-	}
-	return slots
-}
-
-// awaitFirstStarts blocks until each worker process below a restarted node is up, or has failed to start once. It
-// returns a worker that has failed, or nil.
-func (l *runner) awaitFirstStarts(ctx context.Context, id string, report func(string)) (failed *supervisor.Node) {
-	defer l.reportWait(ctx, id, report)()
-	starts := firstStarts{}
-	for ; ctx.Err() == nil; sleep(ctx, startPoll) {
-		root, err := l.client.Tree(ctx)
-		if err != nil {
-			return nil // the restart itself has succeeded
-		}
-		if pending, failed := starts.judge(slotsBelow(root, id)); !pending {
-			return failed
-		}
-	}
-	return nil
-}
-
-// firstStarts has the generation with which each worker was first seen starting, or hasStarted.
-type firstStarts map[string]int64
-
-const hasStarted = -1
-
-// judge reports whether a worker is still in its first start, and returns one whose start has failed.
-func (f firstStarts) judge(slots []*supervisor.Node) (pending bool, failed *supervisor.Node) {
-	for _, n := range slots {
-		first, seen := f[n.ID]
-		isLater := seen && n.Generation > first
-		switch {
-		case n.Scaling, first == hasStarted:
-		case n.State == treenode.Up, isLater && n.LastExitWhy == "": // its first process has exited as asked
-			f[n.ID] = hasStarted
-		case n.State == treenode.Backoff, n.State == treenode.Failed, isLater:
-			return false, n
-		case n.State == treenode.Starting:
-			pending = true
-			if n.PID != nil { // before that, the generation may be that of the previous process
-				f[n.ID] = n.Generation
-			}
-		}
-	}
-	return pending, nil
+// awaitFirstStarts is restart.AwaitFirstStarts, and reports what the workers are doing meanwhile.
+func (l *runner) awaitFirstStarts(ctx context.Context, id string) (failed *supervisor.Node) {
+	defer l.reportWait(ctx, id, l.note)()
+	return restart.AwaitFirstStarts(ctx, l.client, id)
 }

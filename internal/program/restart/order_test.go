@@ -1,4 +1,4 @@
-package instancecmd
+package restart
 
 import (
 	"context"
@@ -9,14 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // replaceEightPools replaces the two processes of each of eight pools. Each takes 3 s, and broken fails.
 func replaceEightPools(t *testing.T, broken string) (r *replacement, output string) {
 	var out strings.Builder
-	r = &replacement{progress: term.NewProgress(&out, "")}
+	r = &replacement{progress: func(done, all int) { fmt.Fprintf(&out, "replaced %d of %d processes\n", done, all) }}
 	for i := range 16 {
 		r.nodes = append(r.nodes, &supervisor.Node{ID: fmt.Sprintf("q%d/%d", i/2, i%2+1)})
 	}
