@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
@@ -198,4 +199,12 @@ func TestAnOldListIsReadAgainWhateverItsAddress(t *testing.T) {
 	lacks(t, ask(p, view).Body.String(), "data-due")
 	now = now.Add(2 * snapshotMaxAge)
 	instance.Contains(t, ask(p, view).Body.String(), "data-due")
+}
+
+func TestEachDeadLetterQueueIsReadOnce(t *testing.T) {
+	pools := []control.PoolWork{{Pool: "delayed", Queue: "mail.DQ", DeadQueue: "mail.XQ"}, {Pool: "mail", Queue: "mail", DeadQueue: "mail.XQ"}}
+	got := deadQueues(pools, []deadQueue{{Pool: "remote", Work: "mail", Name: "mail.XQ"}})
+	if want := (deadQueue{Pool: "mail", Work: "mail", Name: "mail.XQ"}); len(got) != 2 || got[0] != want {
+		t.Errorf("got %v, want %v and the queue of undelivered jobs", got, want)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // This file finds the dead-letter queues of all instances.
@@ -26,8 +27,11 @@ type deadQueue = messages.DeadQueue
 // queue of undelivered delayed jobs.
 func deadQueues(pools []control.PoolWork, others []deadQueue) (all []deadQueue) {
 	add := func(q deadQueue) {
-		if !slices.ContainsFunc(all, func(known deadQueue) bool { return known.Work == q.Work }) {
+		switch i := slices.IndexFunc(all, func(known deadQueue) bool { return known.Name == q.Name }); {
+		case i < 0:
 			all = append(all, q)
+		case codec.DramatiqForward(all[i].Work) == q.Work: // a queue of Dramatiq shares it with its delay queue
+			all[i] = q
 		}
 	}
 	for i := range pools {

@@ -48,7 +48,7 @@ type batch struct {
 
 // batchKey ignores the time and the attempt of a retry, because backoff spreads the retries of one outage over many.
 func batchKey(j *messages.DelayedJob) string {
-	parts := []string{j.Queue, j.Task, string(j.Kind), dlq.Normalize(j.Error), j.State, j.Limit}
+	parts := []string{j.Queue, j.Task, string(j.Kind), dlq.Normalize(j.Error), j.State, j.Limit, strconv.FormatBool(j.InStep)}
 	if j.Kind != messages.KindRetry {
 		parts = append(parts, j.Due.Format(localTime), strconv.Itoa(j.Attempt))
 	}

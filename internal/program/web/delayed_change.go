@@ -40,11 +40,9 @@ func (p *Page) cancelDelayed(w http.ResponseWriter, r *http.Request) (string, er
 
 func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error) {
 	now := p.o.Now()
-	verb := "Rescheduled"
 	due, err := time.ParseInLocation(localTime, r.PostFormValue("at"), now.Location())
 	switch {
 	case r.PostForm.Has("now"):
-		verb = "Started"
 		due = now
 	case err != nil:
 		return "", errors.New("that is not a valid time: enter a day, an hour and a minute")
@@ -59,11 +57,26 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 	}
 	out, err := p.o.Messages.Reschedule(p.scans, which, due)
 	p.readDelayedAgain(w, r)
-	o := delayedOutcome(verb, *out.Rescheduled, which)
-	if out.AlreadyDue > 0 {
-		o.notes = append(o.notes, display.Number(out.AlreadyDue)+" had that time already.")
+	o := delayedOutcome("Rescheduled", *out.Rescheduled, which)
+	o.notes = rescheduleNotes(&out)
+	switch {
+	case r.PostForm.Has("now") && out.Deferred+out.StillCancelled > 0:
+		o.verb = "Requeued"
+	case r.PostForm.Has("now"):
+		o.verb = "Started"
 	}
 	return o.report(err)
+}
+
+// rescheduleNotes returns sentences about the jobs that do not simply start at their new time.
+func rescheduleNotes(out *messages.DelayedChange) (notes []string) {
+	for _, note := range out.Notes() {
+		notes = append(notes, sentence(note))
+	}
+	if out.AlreadyDue > 0 {
+		notes = append(notes, display.Number(out.AlreadyDue)+" had that time already.")
+	}
+	return notes
 }
 
 // readDelayedAgain replaces the snapshot after a change, because it may list jobs that are gone.

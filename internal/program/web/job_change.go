@@ -78,7 +78,11 @@ func (p *Page) startJob(w http.ResponseWriter, r *http.Request) (string, error) 
 		return "", err
 	}
 	out, err := p.o.Messages.Reschedule(p.scans, which, p.o.Now())
-	return p.reportOnJob(w, r, *out.Rescheduled, "The job is in its queue, and starts when a worker is free.", err)
+	done := "The job is in its queue, and starts when a worker is free."
+	if out.Deferred+out.StillCancelled > 0 {
+		done = "The job is in its queue. " + strings.Join(rescheduleNotes(&out), " ")
+	}
+	return p.reportOnJob(w, r, *out.Rescheduled, done, err)
 }
 
 // reportOnJob returns the result of an action that has changed n messages. It searches again, so that the job's view

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/store"
@@ -27,10 +29,11 @@ type start struct {
 	Keys    string               // selects Message
 }
 
-// Startable returns nil unless the job waits only for its time. A record is enough for that, so that opening the view
-// need not read the delay queues.
+// Startable returns nil unless the job waits for its time or for the retry of a step. A record is enough for that, so
+// that opening the view need not read the delay queues.
 func (v *jobView) Startable(now time.Time) *start {
-	if v.State == store.Waiting && v.Due.After(now) && len(v.WaitsFor) == 0 && !v.CancelRequested {
+	retriesStep := slices.ContainsFunc(v.WaitsFor, func(w store.StepKey) bool { return w.Kind == durable.KindRetry })
+	if v.State == store.Waiting && v.Due.After(now) && (len(v.WaitsFor) == 0 || retriesStep) && !v.CancelRequested {
 		return &start{Due: v.Due}
 	}
 	if m := v.delayedMessage(); m != nil && m.Kind != messages.KindDeferred {

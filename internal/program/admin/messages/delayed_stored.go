@@ -38,6 +38,9 @@ func (s *DelayedScan) scanBacklog(ctx context.Context, in *instances, limit int)
 	if filter.Kind != "" && filter.Kind != KindDeferred {
 		return nil
 	}
+	if s.client.storeFilter != nil {
+		limit = delayedScanLimit // the web UI has shown only the oldest jobs
+	}
 	ids := filter.IDs
 	if search := s.client.search; search != nil {
 		ids = search.ids
