@@ -90,7 +90,7 @@ func (ch *channel) get(m *wire.BasicGet) error {
 		defer w.mu.Unlock()
 		before := len(w.buf)
 		w.buf = wire.AppendGetOk(w.buf, ch.id, d.Tag, d.Redelivered, d.Exchange, d.Key, d.Remaining)
-		w.content(ch, d.Props, d.Body)
+		w.replyContent(ch, d.Props, d.Body)
 		w.countReply(before)
 	})
 	if err == nil && !ok {

@@ -30,7 +30,7 @@ func (ch *channel) pick(m *wire.BasicConsume, queue string, list []any) error {
 		defer w.mu.Unlock()
 		before := len(w.buf)
 		w.buf = wire.AppendDeliver(w.buf, ch.id, m.ConsumerTag, d.Tag, d.Redelivered, d.Exchange, d.Key)
-		w.content(ch, d.Props, d.Body)
+		w.replyContent(ch, d.Props, d.Body)
 		w.countReply(before)
 	})
 }

@@ -46,7 +46,7 @@ func (ch *channel) returnMessage(p *engine.Publish) {
 	defer w.mu.Unlock()
 	before := len(w.buf)
 	w.buf = wire.AppendReturn(w.buf, ch.id, wire.CodeNoRoute, "NO_ROUTE", p.Exchange, p.Key)
-	w.content(ch, p.Props, p.Body)
+	w.replyContent(ch, p.Props, p.Body)
 	w.countReply(before)
 }
 

@@ -29,7 +29,7 @@ type sendBuffer struct {
 	buf        []byte      // frames to write next
 	large      []largeBody // bodies that belong between those frames
 	largeBytes int         // their size
-	replies    int         // bytes in buf that are replies rather than deliveries
+	replies    int         // bytes in buf and large that are replies rather than deliveries
 	writing    int         // bytes that the writer is currently writing
 	confirms   []*channel  // channels with confirms to flush, without duplicates
 	stalled    []*channel  // channels whose deliveries are paused by a full buffer, without duplicates
@@ -56,6 +56,13 @@ func (w *sendBuffer) content(ch *channel, props, body []byte) {
 	w.buf = wire.AppendContentHeader(w.buf, ch.id, wire.ClassBasic, props, uint64(len(body)))
 	w.large = append(w.large, largeBody{len(w.buf), ch.id, ch.conn.frameMax, body})
 	w.largeBytes += len(body)
+}
+
+// replyContent is like content for a message that is a reply. It counts a large body, which countReply does not see.
+func (w *sendBuffer) replyContent(ch *channel, props, body []byte) {
+	before := w.largeBytes
+	w.content(ch, props, body)
+	w.replies += w.largeBytes - before
 }
 
 func newSendBuffer(limit int) *sendBuffer {
@@ -125,7 +132,7 @@ func (w *sendBuffer) confirm(ch *channel) {
 func (w *sendBuffer) waitForRoom() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.replies > 0 && w.replies+w.largeBytes >= w.limit && !w.stopped {
+	for w.replies >= w.limit && !w.stopped {
 		w.room.Wait()
 	}
 }
