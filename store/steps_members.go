@@ -192,12 +192,20 @@ func (s *Store) reportOf(j *Job, r *Record) *stepValue {
 	v := s.memberValue(j.Member, r)
 	refused := r.Error != nil && r.Error.Reason == "id_reused"
 	if v != nil && (r.State == Cancelled || refused) {
-		v.stopped = &stoppedMember{key: j.ID, replayed: max(j.replayedAt()+j.origin.ReplayOffset, 0)}
+		v.stopped = &stoppedMember{key: j.ID, replayed: j.replayedInDatabaseTime()}
 	}
 	return v
 }
 
-// isRepairedMember reports whether a job that ends in this state is a member that has succeeded after a replay.
-func (c *Claim) isRepairedMember(state State) bool {
-	return state == Done && c.job.Member.Parent != "" && !c.job.Replayed.IsZero()
+// replayedInDatabaseTime returns when j was last replayed, by the database's clock, or 0.
+func (j *Job) replayedInDatabaseTime() int64 { return max(j.replayedAt()+j.origin.ReplayOffset, 0) }
+
+// ReplayedAt returns when the claimed job was last replayed, by the database's clock, or 0.
+func (runtime) ReplayedAt(c *Claim) int64 { return c.job.replayedInDatabaseTime() }
+
+// mayBeSentAgain reports whether a replay may send a member again although it has succeeded. Its record must then be
+// kept as long as a dead letter's. That is so if the member has a dead letter, or its parent has another outcome of
+// it, such as a timeout. report has been written.
+func (c *Claim) mayBeSentAgain(report *stepValue) bool {
+	return !c.job.Replayed.IsZero() || report.written && !durable.HasSucceeded(durable.Row{Value: []byte(report.value)})
 }

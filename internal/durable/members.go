@@ -160,8 +160,11 @@ func (p Replay) retriedGathers(rows []Row) []Gather {
 }
 
 // isNewFor reports whether this is the first run since a replay. Later runs have the same Count.
+// 0.11.0 does not record that it has run a replay, but a gather that began after the replay shows it too.
 func (p Replay) isNewFor(rows []Row) bool {
-	isSeen := func(r Row) bool { return r.Kind == KindReplayed && r.Name == p.ID }
+	isSeen := func(r Row) bool {
+		return r.Kind == KindReplayed && r.Name == p.ID || r.Kind == "gather" && p.Time > 0 && r.At > p.Time
+	}
 	return p.SentAgain || p.Count > 0 && !slices.ContainsFunc(rows, isSeen)
 }
 

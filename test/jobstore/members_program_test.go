@@ -1,6 +1,7 @@
 package jobstore
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -20,7 +21,16 @@ import (
 // their members in the pool parts. The second member of a job fails while the file ID.broken exists.
 type gathers struct{ *rounds }
 
-func newGathers(t *testing.T, program, sdk, mode, url string) gathers {
+// servers has the URLs of a broker and a database. The defaults are the embedded broker and SQLite.
+type servers struct{ broker, database string }
+
+func startServers(t *testing.T) servers {
+	t.Helper()
+	_, url := testenv.SharedNode(t).VirtualHost(t)
+	return servers{url, testenv.StartPostgres(t).URL}
+}
+
+func newGathers(t *testing.T, program, sdk, mode string, with servers) gathers {
 	t.Helper()
 	env := map[string]string{"EFFECTS": "effects", "MODE": mode, "PYTHONPATH": sdk + "/python", "PYTHONDONTWRITEBYTECODE": "1"}
 	command := []string{testenv.Program(t, "python3"), testenv.File(t, "test/jobstore/testdata/members.py")}
@@ -29,7 +39,8 @@ func newGathers(t *testing.T, program, sdk, mode, url string) gathers {
 	}
 	process := must(json.Marshal(map[string]any{"command": command, "env": env}))(t)
 	pool := fmt.Sprintf("{mode: process, workers: 1, store: true, start_timeout: 2m, process: %s}", process)
-	a := instance.Setup{URL: url, Top: `store: {url: "sqlite:magne-data/jobs.db"}`, Pools: "work: " + pool + "\nparts: " + pool}.Write(t)
+	top := fmt.Sprintf("store: {url: %q}", cmp.Or(with.database, "sqlite:magne-data/jobs.db"))
+	a := instance.Setup{URL: with.broker, Top: top, Pools: "work: " + pool + "\nparts: " + pool}.Write(t)
 	for _, dir := range []string{"effects", "magne-data"} {
 		want(t, "the error of Mkdir", os.Mkdir(filepath.Join(a.Dir, dir), 0o700), nil)
 	}
@@ -85,14 +96,14 @@ func (g gathers) wantResult(id, result, effects string) {
 
 func TestReplayRunsTheMembersThatHaveNotSucceeded(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{"plain", "python", "async", "node", "python on RabbitMQ"} {
+	for _, mode := range []string{"plain", "python", "async", "node", "python on RabbitMQ and PostgreSQL"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			var url string
-			if strings.HasSuffix(mode, "RabbitMQ") {
-				_, url = testenv.SharedNode(t).VirtualHost(t)
+			var with servers
+			if strings.Contains(mode, "RabbitMQ") {
+				with = startServers(t)
 			}
-			g := newGathers(t, instance.Program(t), testenv.File(t, "sdk"), mode, url)
+			g := newGathers(t, instance.Program(t), testenv.File(t, "sdk"), mode, with)
 			g.start()
 			g.replayFailures()
 			g.replayHandledFailure()
@@ -197,7 +208,7 @@ func TestReplayOfGathersOfThePreviousRelease(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	dir := instance.Release(t)
-	g := newGathers(t, filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk"), "python", "")
+	g := newGathers(t, filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk"), "python", servers{})
 	g.start()
 	g.fail("failed", "nested")
 	g.create("handled.unsaved")
@@ -208,6 +219,7 @@ func TestReplayOfGathersOfThePreviousRelease(t *testing.T) {
 	g.do("resume parts")
 	g.awaitDeadLetter("work", "cancelled")
 	g.awaitDeadLetter("parts", "cancelled/g/2")
+	g.suspendAfterReplay("replayed")
 	g.Stop()
 
 	g.program = instance.Program(t)
@@ -216,4 +228,23 @@ func TestReplayOfGathersOfThePreviousRelease(t *testing.T) {
 	g.wantResult("failed", "[[1,2]]", "1 2")
 	g.wantResult("handled", `[1,"failed"]`, "1 refund")
 	g.wantResult("cancelled", "[1,2]", "1 2")
+	g.wantResult("replayed", `[1,"failed"]`, "1")
+}
+
+// suspendAfterReplay leaves a job that has begun its gather after a replay, and whose second member has failed since.
+func (g gathers) suspendAfterReplay(id string) {
+	g.do("pause work")
+	g.send(id, "--queue", "work", "parent", "lenient")
+	g.do("job cancel " + id)
+	g.do("resume work")
+	g.awaitDeadLetter("work", id)
+	g.do("pause parts")
+	g.replay("--id", id)
+	g.await(id, store.Waiting, "g gather")
+	g.do("pause work")
+	g.create(id + ".broken")
+	g.do("resume parts")
+	g.await(id+"/g/1", store.Done, "")
+	g.await(id+"/g/2", store.Failed, "")
+	g.remove(id + ".broken")
 }

@@ -11,6 +11,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -47,6 +48,46 @@ func testMembersOfAJobSentAgain(t *testing.T, db *sql.DB) {
 	want(t, "runs of the members", [2]int64{runs[1].Load(), runs[2].Load()}, [2]int64{1, 3})
 	must(part.Wait(ctx, m, "a/g/2"))(t)
 	want(t, "records that are kept as long as dead letters", storetest.CountRows(t, db, "magne_job WHERE state = 'done' AND until - updated > 86400000"), 1)
+}
+
+func testLateSuccessOfAMember(t *testing.T, db *sql.DB) {
+	var runs atomic.Int64
+	finish := make(chan struct{})
+	order := magne.Func[int, int]{Name: "order", Durable: true}
+	charge := magne.Func[int, int]{Name: "charge"}
+	ctx := storetest.Context(t)
+	m := start(t, "", db, order.Do(func(ctx context.Context, amount int) (int, error) {
+		all, err := magne.Gather(ctx, "g", time.Hour, charge.With(amount))
+		if err != nil {
+			return 0, err
+		}
+		if all[0].State != store.Done {
+			return 0, task.Discard(errors.New("the member is not done"))
+		}
+		return all[0].Result, nil
+	}), charge.Do(func(ctx context.Context, amount int) (int, error) {
+		runs.Add(1)
+		select {
+		case <-finish:
+			return amount, nil
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}))
+	must(order.Send(ctx, m, 7, magne.ID("a")))(t)
+	testenv.Eventually(t, "the parent waits", func() bool { return storetest.CountRows(t, db, "magne_suspended") == 1 })
+	storetest.Exec(t, db, "UPDATE magne_step SET due = at WHERE job = 'a' AND value IS NULL")
+	storetest.Exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'a'")
+	_, err := order.Wait(ctx, m, "a")
+	storetest.WantError(t, err, "the member is not done")
+	close(finish)
+	must(charge.Wait(ctx, m, "a/g/1"))(t)
+
+	const twoDays = "172800000"
+	storetest.Exec(t, db, "UPDATE magne_job SET updated = updated - "+twoDays+", until = until - "+twoDays)
+	must(storetest.Start(t, db, store.Options{}).Sweep(ctx))(t)
+	want(t, "result", must(order.Call(ctx, m, 7, magne.ID("a")))(t), 7)
+	want(t, "runs of the member", runs.Load(), 1)
 }
 
 func testLateReportOfAResentMember(t *testing.T, db *sql.DB) {

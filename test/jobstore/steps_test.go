@@ -49,6 +49,7 @@ func stepCases() []storetest.Case {
 		{Name: "signals of a durable chain", Run: testDurableSignals},
 		{Name: "a cancelled durable job is undone", Run: testDurableCancellation},
 		{Name: "a job that is sent again retries its members", Run: testMembersOfAJobSentAgain},
+		{Name: "a member succeeds after the timeout of its gather", Run: testLateSuccessOfAMember},
 		{Name: "a late cancellation of a member that is sent again", Run: testLateReportOfAResentMember},
 	}
 }
