@@ -13,7 +13,7 @@ func TestForceAppliesToOneReplay(t *testing.T) {
 		d := new(broker.Delivery)
 		d.Headers = map[string]any{job.HeaderRecord: "a:1", job.HeaderSteps: job.StepsForced}
 		r := &replay{records: new(records), opts: ReplayOptions{To: "work", MaxReplays: 3, Force: force, Explicit: true}, filter: new(dlq.Filter)}
-		if got := r.copyOf(&deadLetter{Delivery: d, letter: new(dlq.Letter)}).Headers[job.HeaderSteps]; got != want {
+		if got := r.copyOf(d, new(dlq.Letter)).Headers[job.HeaderSteps]; got != want {
 			t.Errorf("with Force %v: got the header %v, want %v", force, got, want)
 		}
 	}
