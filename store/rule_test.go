@@ -80,6 +80,11 @@ func deferredDuplicate(j *Job) { j.origin.Repeats = true }
 
 func replayedByID(j *Job) { j.Replayed = time.UnixMilli(afterwards) }
 
+func resentMember(j *Job) {
+	replayedByID(j)
+	j.origin.Resent = true
+}
+
 func replayedInBulk(j *Job) {
 	replayedByID(j)
 	j.origin.BulkReplay = true
@@ -128,6 +133,8 @@ func TestOnlyOneMessageOfAJobRuns(t *testing.T) {
 		{"not even after a replay", copies{recordIn(Done)}, message(replayedByID), shareOutcome},
 		{"a duplicate that has waited shares a failure", copies{recordIn(Failed)}, message(deferredDuplicate), shareOutcome},
 		{"a duplicate that has waited shares a purge", copies{recordIn(Cancelled, purged)}, message(deferredDuplicate), shareOutcome},
+		{"a member that is sent again shares a later failure", copies{recordIn(Failed)}, message(resentMember), shareOutcome},
+		{"it shares a success even with other arguments", copies{recordIn(Done)}, message(resentMember, otherArguments), shareOutcome},
 		{"a failed job may be sent again", copies{recordIn(Failed)}, message(), useRecord},
 		{"each queue runs the id once", copies{recordIn(Done, inAnotherQueue)}, message(), useRecord},
 	})
