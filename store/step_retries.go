@@ -21,12 +21,13 @@ import (
 const isOpenRetry = `w.job = u.job AND w.claim = u.claim AND w.value IS NULL
   AND (w.name > 'retry:' AND w.name < 'retry;' OR w.name > 'snooze:' AND w.name < 'snooze;')`
 
-// listStepRetries has the job, its queue, the size of its message, and the time and name of its first retry. %s selects the jobs. No index has
-// these jobs, so it reads each suspended job until it has found $1 of them.
+// listStepRetries has the job, its queue, the size of its message, and the time and name of its first retry. %s selects
+// the jobs, and %d is the time before which a retry must have begun. No index has these jobs, so it reads each
+// suspended job until it has found $1 of them.
 const listStepRetries = `SELECT u.job, u.queue, {bytes}(u.message), (SELECT MIN(w.due) FROM magne_step w WHERE ` + isOpenRetry + `),
   (SELECT w.name FROM magne_step w WHERE ` + isOpenRetry + ` ORDER BY w.due LIMIT 1)
 FROM magne_suspended u WHERE u.job > $2 %s AND u.due + 0 > {now}
-  AND (SELECT 1 FROM magne_step w WHERE ` + isOpenRetry + ` LIMIT 1) IS NOT NULL ORDER BY u.job LIMIT $1`
+  AND (SELECT 1 FROM magne_step w WHERE ` + isOpenRetry + ` AND w.at < %d LIMIT 1) IS NOT NULL ORDER BY u.job LIMIT $1`
 
 // AnyStepRetry reports whether a job waits for the retry of a step.
 func (s runtime) AnyStepRetry(ctx context.Context) (bool, error) {
@@ -48,7 +49,7 @@ func (s runtime) ListStepRetries(ctx context.Context, q jobrecord.BacklogQuery) 
 		jobs = append(jobs, r.ListedJob)
 		keys = append(keys, r.Key)
 		if bytes += r.bytes; bytes > listingBytes || len(jobs) == jobrecord.BacklogBatch {
-			page.Next = &jobrecord.BacklogCursor{Key: r.Key}
+			page.Next = &jobrecord.BacklogCursor{Key: r.Key, End: q.After.End}
 			break
 		}
 	}
@@ -66,7 +67,7 @@ func (s runtime) ListStepRetries(ctx context.Context, q jobrecord.BacklogQuery) 
 }
 
 func (s *Store) readStepRetries(ctx context.Context, q *jobrecord.BacklogQuery, limit int) (jobs []listedRow, err error) {
-	st := statement{fmt.Sprintf(listStepRetries, ""), []any{limit, q.After.Key}, func(r *sql.Rows) error {
+	st := statement{fmt.Sprintf(listStepRetries, "", q.After.EndMillis()), []any{limit, q.After.Key}, func(r *sql.Rows) error {
 		var j listedRow
 		var name string
 		err := r.Scan(&j.Key, &j.Queue, &j.bytes, fromMillis(&j.Due), &name)
@@ -82,7 +83,7 @@ func (s *Store) readStepRetries(ctx context.Context, q *jobrecord.BacklogQuery, 
 		if err != nil {
 			return nil, fmt.Errorf("store: read the jobs that retry a step: %w", err)
 		}
-		st.sql = strings.NewReplacer("$1", "$2", "$2", "$3").Replace(fmt.Sprintf(listStepRetries, "AND u.job {among}"))
+		st.sql = strings.NewReplacer("$1", "$2", "$2", "$3").Replace(fmt.Sprintf(listStepRetries, "AND u.job {among}", q.After.EndMillis()))
 		st.args = append([]any{encode(keys)}, st.args...)
 	}
 	if err := s.read(ctx, st); err != nil {

@@ -38,6 +38,11 @@ func ArrivedBy(t time.Time) BacklogCursor {
 	return BacklogCursor{Due: -ArrivalOffset, Key: " ", End: t.UnixMicro() - ArrivalOffset} // a cursor without a key gets another End
 }
 
+// EndMillis returns the time that was passed to ArrivedBy, in Unix milliseconds. Without one, it is later than any time.
+func (c BacklogCursor) EndMillis() int64 {
+	return (c.End + ArrivalOffset) / 1000
+}
+
 // Includes reports whether a job that has arrived at t belongs to the listing.
 func (c BacklogCursor) Includes(t time.Time) bool {
 	return c.End == 0 || t.UnixMicro()-ArrivalOffset <= c.End

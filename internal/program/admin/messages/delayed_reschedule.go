@@ -26,6 +26,9 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 	}
 	defer unlock()
 	r := &reschedule{due: due, result: out, records: new(records)}
+	if len(filter.IDs) > 0 || c.only != nil {
+		r.moved = map[string]bool{}
+	}
 	if !dryRun {
 		if r.mover, err = c.newMover(ctx, 0); err != nil {
 			return nil, err
@@ -43,7 +46,8 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 	r.records.report(func(all []jobrecord.Message) {
 		r.records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: s.newTime})
 	})
-	err = s.change(ctx, c, cutoffNow(r.records.ahead))
+	r.began = cutoffNow(r.records.ahead)
+	err = s.change(ctx, c, r.began)
 	if !dryRun {
 		*out.Rescheduled += r.mover.confirmed
 		out.Failed = r.mover.failed
@@ -66,6 +70,8 @@ type reschedule struct {
 	result  *DelayedChange
 	mover   *mover // nil in a dry run
 	records *records
+	began   cutoff
+	moved   map[string]bool // the ids so far; nil in a bulk change, whose scan skips all new messages
 
 	imminent int       // the jobs that wait in an instance, and are due too soon to be moved
 	expires  time.Time // the earliest expiry time of the jobs in result.Expiring
@@ -84,6 +90,9 @@ func (r *reschedule) visit(ctx context.Context, remove removeFunc, d *broker.Del
 		}
 	}
 	r.result.add(m)
+	if r.moved != nil {
+		r.moved[m.ID] = true
+	}
 	if m.State == jobrecord.StateCancelled {
 		r.result.StillCancelled++
 	} else if m.Kind == KindDeferred {
@@ -110,6 +119,8 @@ func (r *reschedule) leaves(d *broker.Delivery, m *DelayedMessage) bool {
 	case m.Due != nil && m.Due.Equal(r.due):
 		r.result.AlreadyDue++        // for example a copy that this call has published
 		r.records.add(m.describe(d)) // an interrupted command may have left the old time in its record
+	case r.moved[m.ID] && m.Kind == KindRetry && r.began.precedes(delayqueue.Entered(d)): // it has failed again, and keeps its backoff
+		r.result.AlreadyDue++
 	case m.In == InInstance && time.Until(*m.Due) < rescheduleMargin:
 		r.imminent++
 	case !expires.IsZero() && !r.due.Before(expires):

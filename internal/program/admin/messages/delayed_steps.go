@@ -17,7 +17,8 @@ const InStep = "a step"
 
 // scanStepRetries continues a scan with up to limit such jobs.
 func (s *DelayedScan) scanStepRetries(ctx context.Context, in *instances, limit int) error {
-	var query jobrecord.BacklogQuery
+	// A job that the command has just started may have failed again, and must keep its new backoff.
+	query := jobrecord.BacklogQuery{After: jobrecord.BacklogCursor{End: s.from.End}}
 	if search := s.client.search; search != nil {
 		if query.IDs = search.suspendedSteps(); query.IDs == nil {
 			return nil
