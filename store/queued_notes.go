@@ -11,8 +11,8 @@ import (
 
 // This file keeps what a sender has said about a queued job, if the other columns of its record cannot hold that.
 //
-// The note is part of the JSON in the column replacement, where 0.11.0 ignores it. The rule in rule.go never reads it,
-// so it does not change whether or how a published message runs.
+// The note is part of the JSON in the column replacement, where 0.11.0 ignores it. Only after a cancellation does
+// it change whether a published message runs; see cancel_resent.go.
 //
 // A failed record with steps or a revision cannot be emptied for a job that is sent again, because the next claim needs
 // its state and its digest to decide about the steps. It stays Failed, and the status of its id comes from the note.
@@ -35,6 +35,8 @@ type sendNote struct {
 	At    int64    `json:"at,omitempty"`    // when the job was sent, or has ended
 	State State    `json:"state,omitempty"` // empty unless it has ended without having run
 	Error *Failure `json:"error,omitempty"`
+
+	Cancelled int64 `json:"cancelled,omitempty"` // when the id was cancelled after the failure; see cancel_resent.go
 }
 
 const (

@@ -126,6 +126,9 @@ func cancelJob(ctx context.Context, l *runner, id string) error {
 		return l.Print(r, "job "+name+" was told to stop\n")
 	case r.State != store.Cancelled:
 		ended := fmt.Errorf("job %s was not cancelled: it has already ended in the state %s", name, r.State)
+		if r.State == store.Failed {
+			ended = fmt.Errorf("%w. If it has been sent again without a record, as by the outbox, that job does not run", ended)
+		}
 		return errors.Join(l.Print(r, ""), exit.Failed(exit.CodeError, ended, "%s shows the details", statusCommand(id)))
 	case r.Task == "" && r.Step == "":
 		fmt.Fprintf(l.Stderr, "according to the job store, no worker has started a job with the id %s, so check the id; if the job is queued or delayed for a pool with store: true, it will not run\n", name)
