@@ -69,4 +69,17 @@
 //   - late: jobs do not wait while both the workers and their limit are mostly unused.
 //   - status: in the end, a job is done if it has run, and no job is waiting.
 //   - views: delayed list, job status, status and the metrics show the same waiting jobs.
+//
+// # Repairs
+//
+// The files repair*_test.go send jobs, chains and gathers that give an id several messages, and repair them with the
+// dlq, delayed and job commands. The instances come to rest after each step, so the model predicts exactly which tasks
+// and steps run, how many jobs the command reports, and each id's status and result. In the end, a replay must give
+// every job the result that it would have had without its failure or cancellation.
+//
+//	go -C test test ./lifecycle -run 'TestRepairs$' -repairs 500                        # the seeds 1 to 500
+//	go -C test test ./lifecycle -run TestRepairsOnServers -repairs 500 -timeout 1h      # RabbitMQ, PostgreSQL and two instances
+//	MAGNE_TEST_SEED=517 go -C test test ./lifecycle -run 'TestRepairs$' -repairs 1
+//
+// A failure shows its steps as Go code for TestKnownRepairs.
 package lifecycle

@@ -25,7 +25,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-var onServers = flag.Int("sequences", 0, "how many sequences TestOnServers runs")
+var sequences = flag.Int("sequences", 0, "how many sequences TestOnServers runs")
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // saves about a quarter of the CPU time
@@ -75,19 +75,25 @@ func TestSequences(t *testing.T) {
 	})
 }
 
+// onServers returns a cluster of two instances that have not started, with a virtual host and a schema of its own.
+func onServers(t *testing.T, server *testenv.Database, n int) *cluster {
+	t.Helper()
+	db := must(database.Open(fmt.Sprint(server.URL, "&search_path=test", n), database.Options{}))
+	t.Cleanup(func() { db.Close() })
+	must(db.ExecContext(t.Context(), fmt.Sprint("CREATE SCHEMA test", n)))
+	_, url := testenv.SharedNode(t).VirtualHost(t)
+	return &cluster{db: db, instances: make([]*magne.Runtime, 2), dialer: amqp.Dialer{URL: url}, observer: amqp.Dialer{URL: url}}
+}
+
 func TestOnServers(t *testing.T) {
-	if *onServers == 0 {
+	if *sequences == 0 {
 		return // it runs in real time, so it belongs to `make soak`
 	}
 	server := testenv.StartPostgres(t)
-	for n := range *onServers {
+	for n := range *sequences {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			db := must(database.Open(fmt.Sprint(server.URL, "&search_path=test", n), database.Options{}))
-			defer db.Close()
-			must(db.ExecContext(t.Context(), fmt.Sprint("CREATE SCHEMA test", n)))
-			_, url := testenv.SharedNode(t).VirtualHost(t)
-			c := &cluster{db: db, instances: make([]*magne.Runtime, 2), dialer: amqp.Dialer{URL: url}, observer: amqp.Dialer{URL: url}}
+			c := onServers(t, server, n)
 			s := rapid.Custom(drawSequence).Example(int(testenv.Seed()%(1<<30)) + n)
 			c.claimAhead = s.claimAhead
 			if h := c.test(t.Context(), s.steps, 2*time.Second); h.violations != nil {
