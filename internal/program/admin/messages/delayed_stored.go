@@ -94,9 +94,7 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		err = s.count(ctx, page.remove, d, &m, true)
 		c.search.noteFound(l.Names()...)
 	}
-	if s.finish != nil {
-		err = s.finish(nil, err)
-	}
+	err = s.endPart(ctx, nil, err)
 	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
 		return failure.explained("some of the selected jobs may still wait in " + page.backlog.place)
 	}

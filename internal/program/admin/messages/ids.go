@@ -99,6 +99,11 @@ func (s *idSearch) foundAll() bool { return s != nil && len(s.missing) == 0 }
 // confirmedAll reports whether the message of every id's job has been read. It is false if s is nil.
 func (s *idSearch) confirmedAll() bool { return s != nil && len(s.unconfirmed) == 0 }
 
+func (s *idSearch) isUnconfirmed(id string) bool {
+	_, found := s.unconfirmed[id]
+	return found
+}
+
 // hasMovedOn reports whether id is that of a chain whose current step is not the message with the id inMessage.
 func (s *idSearch) hasMovedOn(id, inMessage string) bool {
 	isStep := func(j jobrecord.Located) bool { return j.Step == inMessage }
