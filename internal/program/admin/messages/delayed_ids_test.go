@@ -15,6 +15,20 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
+func TestASearchThatHasFoundItsIDsDoesNotNeedTheStore(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.delay("a", time.Hour)
+		s.check(s.session.Declare(s.Context(), amqp.QuorumQueue(store.Queue)))
+		for id, isIncomplete := range map[string]bool{"a": false, "b": true} {
+			scan, err := s.FindDelayed(s.Context(), []string{id}, func(*broker.Delivery, *DelayedMessage) {})
+			s.check(err)
+			if err := scan.StoreError(); (err != nil) != isIncomplete {
+				s.Errorf("%s: got %v, want an error: %v", id, err, isIncomplete)
+			}
+		}
+	})
+}
+
 func TestASearchAsksTheStoreAboutManyDelayedMessagesAtOnce(t *testing.T) {
 	inScene(t, func(s *scene) {
 		var ids []string
