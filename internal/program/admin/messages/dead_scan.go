@@ -96,17 +96,22 @@ type deadScan struct {
 
 	removes  bool     // visit may ack messages
 	readsAll bool     // a search by id does not end early
+	streams  bool     // in a long queue, the first dead letter of an id's job is visited at once, without choose
 	records  *records // if nil, a search by id opens its own
 
 	client    *Client
-	letters   []*deadLetter // those that a search by id has found
-	unrelated int           // how many at the end of letters have no relation yet
-	others    int           // the result: how many were not chosen, although their id had another one that was
+	letters   []*deadLetter   // those that a search by id has found
+	found     map[string]int  // how many of those each id selects
+	visited   map[string]bool // the ids whose dead letters have been visited during the scan
+	unrelated int             // how many at the end of letters have no relation yet
+	others    int             // the result: how many were not chosen, although their id had another one that was
 }
 
 // run scans the queue.
 func (s *deadScan) run(ctx context.Context, c *Client) (Scan, error) {
 	s.client = c
+	s.found = map[string]int{}
+	s.visited = map[string]bool{}
 	if len(s.filter.IDs) > 0 && s.records == nil {
 		s.records = c.openRecordsFor(ctx, s.queue)
 		defer func() { _ = s.records.close(ctx) }() // a failure leaves the relations unchecked
@@ -127,8 +132,7 @@ func (s *deadScan) run(ctx context.Context, c *Client) (Scan, error) {
 		case c.search == nil:
 			return s.visit(t, &deadLetter{Delivery: d, letter: l})
 		}
-		s.hold(ctx, t, &deadLetter{Delivery: d, letter: l})
-		return nil
+		return s.hold(ctx, t, &deadLetter{Delivery: d, letter: l})
 	}, func(t *amqp.Taking, err error) error {
 		if err == nil && c.search != nil {
 			err = s.visitChosen(ctx, t)
@@ -140,20 +144,55 @@ func (s *deadScan) run(ctx context.Context, c *Client) (Scan, error) {
 	})
 }
 
-// hold keeps a dead letter until the end of a search by id.
-func (s *deadScan) hold(ctx context.Context, t *amqp.Taking, l *deadLetter) {
+// hold keeps a dead letter until it is known whether its id means it.
+func (s *deadScan) hold(ctx context.Context, t *amqp.Taking, l *deadLetter) error {
+	search := s.client.search
+	ids := search.selecting(l.letter.Names()...)
+	if len(ids) == 1 && s.visited[ids[0]] {
+		s.others++
+		t.Pass(l.Tag)
+		return nil
+	}
+	for _, id := range ids {
+		s.found[id]++
+	}
 	if !s.removes {
 		t.Pass(l.Tag)
 	}
 	l.describe(s.queue)
 	s.letters = append(s.letters, l)
 	s.unrelated++
-	search := s.client.search
 	search.noteFound(l.letter.Names()...)
 	mayEnd := search.foundAll() && !s.readsAll && t.Ready > readsAllUpTo && s.unrelated >= len(search.unconfirmed)
-	if mayEnd || s.unrelated == jobsPerBatch {
+	isFull := s.unrelated == jobsPerBatch
+	if mayEnd || isFull {
 		s.relate(ctx)
 	}
+	if isFull && s.streams && t.Ready > readsAllUpTo {
+		return s.visitConfirmed(t)
+	}
+	return nil
+}
+
+// visitConfirmed visits the dead letters of the latest batch that a search for their id alone would end at. A search
+// for many ids would otherwise keep all their messages in memory.
+func (s *deadScan) visitConfirmed(t *amqp.Taking) error {
+	search := s.client.search
+	first := len(s.letters) - jobsPerBatch
+	batch := slices.Clone(s.letters[first:])
+	s.letters = slices.Delete(s.letters, first, len(s.letters))
+	for _, l := range batch {
+		ids := search.selecting(l.letter.Names()...)
+		if len(ids) > 1 || s.found[ids[0]] > 1 || l.relation != jobrecord.OwnJob || search.hasMovedOn(ids[0], l.letter.ID) {
+			s.letters = append(s.letters, l)
+			continue
+		}
+		s.visited[ids[0]] = true
+		if err := s.visit(t, l); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // relate asks the store about the latest dead letters.
@@ -181,7 +220,8 @@ func (s *deadScan) relate(ctx context.Context) {
 
 func (s *deadScan) visitChosen(ctx context.Context, t *amqp.Taking) error {
 	s.relate(ctx)
-	groups := groupByID(s.client.search, s.filter.IDs, s.letters)
+	ids := slices.DeleteFunc(slices.Clone(s.filter.IDs), func(id string) bool { return s.visited[id] })
+	groups := groupByID(s.client.search, ids, s.letters)
 	chosen, err := s.choose(groups, !t.Shared && (t.Most >= t.Ready || s.client.brokerSearches()))
 	if err != nil {
 		return err
