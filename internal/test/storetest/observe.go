@@ -76,6 +76,23 @@ func testObservedCancellation(t *testing.T, db *sql.DB) {
 	Want(t, "for a running instance", pending(time.Now().Add(-time.Hour)), "[false]")
 }
 
+func testUndoBesideObservations(t *testing.T, db *sql.DB) {
+	s := Start(t, db, store.Options{})
+	runtime := s.Runtime(private.Access{})
+	observe(t, s, jobrecord.Observation{ID: "revoked", Task: "add", Queue: "work", State: "waiting", Attempt: 1, At: time.Now()})
+	for _, id := range []string{"a", "b"} {
+		j := store.Job{ID: id, Task: "add", Queue: "work", Digest: 1, Attempt: 1}
+		Finish(s, Claim(t, s, j, store.Run), store.Outcome{State: store.Waiting, After: time.Hour})
+	}
+	ids := []string{"a", "revoked", "b", "unrecorded"}
+	Must(runtime.CancelAll(t.Context(), ids))(t)
+	restored := Must(runtime.RestoreAll(t.Context(), append(ids, "unknown"), "work", true))(t)
+	Want(t, "restored", fmt.Sprint(restored), "[a b unrecorded]")
+	for id, want := range map[string]store.State{"a": store.Waiting, "b": store.Waiting, "revoked": store.Cancelled, "unrecorded": store.Unknown} {
+		Want(t, id, Must(s.Get(t.Context(), id))(t).State, want)
+	}
+}
+
 func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
 	s := Start(t, db, store.Options{})
 	j := store.Job{ID: "a", Task: "charge", Digest: 1, Attempt: 1}

@@ -66,6 +66,7 @@ func Cases() []Case {
 		{"observations keep a cancellation", testObservedCancellation},
 		{"the observed failure of a dependency", testObservedFailureOfADependency},
 		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
+		{"an undo can leave the observed records cancelled", testUndoBesideObservations},
 		{"a job replaces one that has not started", testReplaceWaiting},
 		{"a replacement waits for a job that has started", testReplaceStarted},
 		{"a replacement is not deferred until the timeout of a wait that has ended", testReplaceResumed},
