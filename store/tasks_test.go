@@ -37,3 +37,15 @@ func TestAReplayedJobIsNoDeadLetter(t *testing.T) {
 		t.Errorf("got %v for a dead letter", got)
 	}
 }
+
+func TestAReplayedJobStartsWithoutProgress(t *testing.T) {
+	j := Job{ID: "a", reference: reference("a", 1)}
+	for state, want := range map[State]bool{Waiting: true, Failed: false, Cancelled: false} {
+		old := &row{Record: Record{State: state, Progress: &Progress{Percent: 70}}, key: "a", digest: 1}
+		c := &Claim{job: j}
+		c.inherit(old)
+		if got := c.progress.Load() != nil; got != want {
+			t.Errorf("after the state %s: got the earlier progress: %t, want %t", state, got, want)
+		}
+	}
+}
