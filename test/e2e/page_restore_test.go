@@ -21,7 +21,7 @@ func TestPageUndoesCancellations(t *testing.T) {
 	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{
 			URL: r.URL, Top: fmt.Sprintf("store: {url: %q}", "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")),
-			Pools: "shop: {store: true, tasks: {echo: {builtin: echo}}}",
+			Pools: "plain: {tasks: {nap: {builtin: sleep}}}\nshop: {store: true, tasks: {echo: {builtin: echo}}}", // the first pool cannot undo anything
 		})
 		v := visit{t: t, app: a, queues: r}
 		echo := magne.Job[int]{Name: "echo", Queue: "shop", RecordQueued: true}
@@ -82,5 +82,30 @@ func TestPageUndoesCancellations(t *testing.T) {
 		a.Settled("shop", 2+5)
 		r.Holds("shop", 0)
 		r.Holds(instance.Dead("shop"), 1)
+	})
+}
+
+// TestPageReplaysMoreJobsThanASearchHolds replays the first jobs while the search for the others goes on.
+func TestPageReplaysMoreJobsThanASearchHolds(t *testing.T) {
+	testenv.Slow(t)
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
+		const others = 1100
+		a := instance.Start(t, instance.Setup{
+			URL: r.URL, Top: fmt.Sprintf("store: {url: %q}", "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")),
+			Pools: "mail: {store: true, workers: 16, tasks: {fail: {builtin: fail}}}",
+		})
+		v := visit{t: t, app: a, queues: r}
+		v.fails("wrong", 1, "corrected")
+		v.fails("no", 2, "twice")
+		a.Look(0, "publish", "-n", fmt.Sprint(others), "--queue", "mail", "fail", `"no"`, `"discard"`)
+		r.Holds(instance.Dead("mail"), others+2)
+		v.fails("no", others+4, "twice", "corrected")
+		a.Look(0, "pause", "mail")
+		v.eventuallyShows("jobs?state=failed", []string{"Replay 1,102 failed jobs"})
+
+		v.confirms("jobs?state=failed&confirm=replay", "jobs/replay", "Replayed 1,102 jobs.")
+		r.Holds("mail", others+2)
+		r.Holds(instance.Dead("mail"), 2)
+		instance.Contains(t, a.Look(0, "dlq", "show", "mail", "corrected"), "wrong")
 	})
 }

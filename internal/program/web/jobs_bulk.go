@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -235,6 +237,8 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 	for i := range jobs {
 		byQueue[jobs[i].Queue] = append(byQueue[jobs[i].Queue], jobs[i].ID)
 	}
+	found := len(jobs) // the records need not stay in memory during the replay
+	hasLaterSteps := slices.ContainsFunc(jobs, func(j listedJob) bool { return j.Error != nil && j.Error.Reason == jobrecord.ReasonDependency })
 	var total messages.ReplayResult
 	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
 		out, failure := p.replayIDs(queue, byQueue[queue])
@@ -245,9 +249,9 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 		err = cmp.Or(err, failure)
 	}
 	o := outcomeOf("Replayed", total.Replayed+total.Restored, shown, "job")
-	if n := len(jobs) - o.n; n > 0 {
+	if n := found - o.n; n > 0 {
 		o.notes = append(o.notes, display.Number(n)+display.Plural(n, " has", " have")+" no dead letter to replay.")
-		if slices.ContainsFunc(jobs, func(j listedJob) bool { return j.Error != nil && j.Error.Reason == jobrecord.ReasonDependency }) {
+		if hasLaterSteps {
 			o.notes = append(o.notes, "The later jobs of a chain need none: they run after the replayed job.")
 		}
 	}
@@ -256,10 +260,15 @@ func (p *Page) replayJobs(_ http.ResponseWriter, r *http.Request) (string, error
 }
 
 // replayIDs does what `dlq replay --id` does for the pool of a queue. The queue is empty for jobs that were cancelled
-// before they had a record, and any pool can undo that.
+// before they had a record, and any pool with a job store can undo that.
 func (p *Page) replayIDs(queue string, ids []string) (messages.ReplayResult, error) {
+	if queue == "" && !p.mayRestore(queue) {
+		return messages.ReplayResult{}, errors.New("a job that was cancelled without a record may belong to Celery or Dramatiq: use `magne-actors dlq replay POOL --id ID`")
+	}
+	pools := p.o.Source.Work().Pools
 	q, found := p.findDeadQueue(p.scans, func(q deadQueue) bool {
-		return q.Work != "" && q.Pool != store.Queue && (q.Work == queue || queue == "")
+		lacksRecords := func(pool control.PoolWork) bool { return pool.Queue == q.Work && !pool.KeepsRecords }
+		return q.Work != "" && q.Pool != store.Queue && (q.Work == queue || queue == "" && !slices.ContainsFunc(pools, lacksRecords))
 	})
 	if !found {
 		return messages.ReplayResult{}, fmt.Errorf("no running instance has a pool for the queue %q: start one, or use `magne-actors dlq replay`", queue)
