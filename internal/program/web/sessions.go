@@ -2,11 +2,10 @@ package web
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/magne-actors/magne-actors/internal/program/control"
 )
 
 const (
@@ -24,17 +23,19 @@ type sessions struct {
 }
 
 type session struct {
-	id, token string
-	until     time.Time
+	hash  [sha256.Size]byte // of its id, so that the time of a comparison says nothing about that
+	token string
+	until time.Time
 }
 
 // begin returns the id of a new session.
 func (s *sessions) begin(token string, now time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	added := session{rand.Text(), token, now.Add(signedInFor)}
+	id := rand.Text()
+	added := session{sha256.Sum256([]byte(id)), token, now.Add(signedInFor)}
 	s.all = append(s.all[max(0, len(s.all)-maxSessions+1):], added)
-	return added.id
+	return id
 }
 
 // token returns the token with which a session has begun, or "" if it has ended.
@@ -57,7 +58,8 @@ func (s *sessions) end(id string) {
 
 // remove returns the zero value for an unknown id.
 func (s *sessions) remove(id string) (found session) {
-	if i := slices.IndexFunc(s.all, func(each session) bool { return control.IsToken(id, each.id) }); i >= 0 {
+	hash := sha256.Sum256([]byte(id))
+	if i := slices.IndexFunc(s.all, func(each session) bool { return each.hash == hash }); i >= 0 {
 		found = s.all[i]
 		s.all = slices.Delete(s.all, i, i+1)
 	}
