@@ -60,7 +60,7 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 	o := delayedOutcome("Rescheduled", *out.Rescheduled, which)
 	o.notes = rescheduleNotes(&out)
 	switch {
-	case r.PostForm.Has("now") && out.Deferred+out.StillCancelled > 0:
+	case r.PostForm.Has("now") && out.Deferred+out.StillCancelled+out.Expired > 0:
 		o.verb = "Requeued"
 	case r.PostForm.Has("now"):
 		o.verb = "Started"

@@ -79,7 +79,7 @@ func (p *Page) startJob(w http.ResponseWriter, r *http.Request) (string, error) 
 	}
 	out, err := p.o.Messages.Reschedule(p.scans, which, p.o.Now())
 	done := "The job is in its queue, and starts when a worker is free."
-	if out.Deferred+out.StillCancelled > 0 {
+	if out.Deferred+out.StillCancelled+out.Expired > 0 {
 		done = "The job is in its queue. " + strings.Join(rescheduleNotes(&out), " ")
 	}
 	return p.reportOnJob(w, r, *out.Rescheduled, done, err)

@@ -93,9 +93,12 @@ func (r *reschedule) visit(ctx context.Context, remove removeFunc, d *broker.Del
 	if r.moved != nil {
 		r.moved[m.ID] = true
 	}
-	if m.State == jobrecord.StateCancelled {
+	switch {
+	case m.State == jobrecord.StateCancelled:
 		r.result.StillCancelled++
-	} else if m.Kind == KindDeferred {
+	case r.hasExpired(dlq.Expires(d)):
+		r.result.Expired++
+	case m.Kind == KindDeferred:
 		r.result.Deferred++
 	}
 	switch {
@@ -123,7 +126,7 @@ func (r *reschedule) leaves(d *broker.Delivery, m *DelayedMessage) bool {
 		r.result.AlreadyDue++
 	case m.In == InInstance && time.Until(*m.Due) < rescheduleMargin:
 		r.imminent++
-	case !expires.IsZero() && !r.due.Before(expires):
+	case !expires.IsZero() && !r.due.Before(expires) && !r.hasExpired(expires):
 		r.result.Expiring++
 		if r.expires.IsZero() || expires.Before(r.expires) {
 			r.expires = expires
@@ -133,6 +136,12 @@ func (r *reschedule) leaves(d *broker.Delivery, m *DelayedMessage) bool {
 		return false
 	}
 	return true
+}
+
+// hasExpired reports whether an expiry time had passed when the command began. No new time lets such a job run, but
+// moving a retry makes it a dead letter sooner, which can be replayed.
+func (r *reschedule) hasExpired(expires time.Time) bool {
+	return !expires.IsZero() && expires.Before(r.began.at)
 }
 
 // refusal returns the error for the selected jobs that were not moved, or nil.
@@ -159,6 +168,7 @@ func (c *DelayedChange) Notes() (notes []string) {
 	}
 	add(c.Deferred, "job waits for a limit, and starts only when that allows it", "jobs wait for a limit, and start only when that allows it")
 	add(c.StillCancelled, "job is cancelled, and does not run", "jobs are cancelled, and do not run")
+	add(c.Expired, "job has already expired, and does not run", "jobs have already expired, and do not run")
 	add(c.Obsolete, "other message with the same id will not run, and keeps its time", "other messages with the same id will not run, and keep their times")
 	add(c.StepRetries, "durable job still waits to retry a step; `job cancel ID` cancels it", "durable jobs still wait to retry a step; `job cancel ID` cancels each")
 	return notes
