@@ -29,14 +29,14 @@ const listStepRetries = `SELECT u.job, u.queue, {bytes}(u.message), (SELECT MIN(
 FROM magne_suspended u WHERE u.job > $2 %s AND u.due + 0 > {now}
   AND (SELECT 1 FROM magne_step w WHERE ` + isOpenRetry + ` AND w.at < %d LIMIT 1) IS NOT NULL ORDER BY u.job LIMIT $1`
 
-// AnyStepRetry reports whether a job waits for the retry of a step.
-func (s runtime) AnyStepRetry(ctx context.Context) (bool, error) {
-	jobs, err := s.readStepRetries(ctx, &jobrecord.BacklogQuery{}, 1)
+// AnyStepRetry reports whether a job of the queues waits for the retry of a step. No queues stand for all.
+func (s runtime) AnyStepRetry(ctx context.Context, queues ...string) (bool, error) {
+	jobs, err := s.readStepRetries(ctx, &jobrecord.BacklogQuery{Queues: queues}, 1)
 	return len(jobs) > 0, err
 }
 
-// ListStepRetries returns the next page of the jobs that wait for the retry of a step. It uses only the ids and the
-// cursor of the query.
+// ListStepRetries returns the next page of the jobs that wait for the retry of a step. It uses the cursor of the
+// query, and its ids or else its queues.
 func (s runtime) ListStepRetries(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
 	rows, err := s.readStepRetries(ctx, &q, jobrecord.BacklogBatch)
 	if err != nil || len(rows) == 0 {
@@ -78,13 +78,16 @@ func (s *Store) readStepRetries(ctx context.Context, q *jobrecord.BacklogQuery, 
 		jobs = append(jobs, j)
 		return err
 	}}
+	column, values := "u.queue", q.Queues
 	if len(q.IDs) > 0 {
-		keys, err := s.keysOf(ctx, q.IDs)
-		if err != nil {
+		column = "u.job"
+		if values, err = s.keysOf(ctx, q.IDs); err != nil {
 			return nil, fmt.Errorf("store: read the jobs that retry a step: %w", err)
 		}
-		st.sql = strings.NewReplacer("$1", "$2", "$2", "$3").Replace(fmt.Sprintf(listStepRetries, "AND u.job {among}", q.After.EndMillis()))
-		st.args = append([]any{encode(keys)}, st.args...)
+	}
+	if len(q.IDs)+len(q.Queues) > 0 {
+		st.sql = strings.NewReplacer("$1", "$2", "$2", "$3").Replace(fmt.Sprintf(listStepRetries, "AND "+column+" {among}", q.After.EndMillis()))
+		st.args = append([]any{encode(values)}, st.args...)
 	}
 	if err := s.read(ctx, st); err != nil {
 		return nil, fmt.Errorf("store: list the jobs that retry a step: %w", err)

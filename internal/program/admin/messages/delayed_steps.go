@@ -18,12 +18,12 @@ const InStep = "a step"
 // scanStepRetries continues a scan with up to limit such jobs.
 func (s *DelayedScan) scanStepRetries(ctx context.Context, in *instances, limit int) error {
 	// A job that the command has just started may have failed again, and must keep its new backoff.
-	query := jobrecord.BacklogQuery{After: jobrecord.BacklogCursor{End: s.from.End}}
+	query := jobrecord.BacklogQuery{Queues: s.filter.Queues, After: jobrecord.BacklogCursor{End: s.from.End}}
 	if search := s.client.search; search != nil {
 		if query.IDs = search.suspendedSteps(); query.IDs == nil {
 			return nil
 		}
-	} else if found, err := s.records.hasStepRetries(ctx); !found {
+	} else if found, err := s.records.hasStepRetries(ctx, query.Queues); !found {
 		return err
 	}
 	member, err := in.findStore(ctx)
@@ -47,12 +47,12 @@ func (s *idSearch) suspendedSteps() (ids []string) {
 }
 
 // hasStepRetries is like hasBacklog. Without an instance it returns false, because no such job can be started then.
-func (r *records) hasStepRetries(ctx context.Context) (bool, error) {
+func (r *records) hasStepRetries(ctx context.Context, queues []string) (bool, error) {
 	if r.began.IsZero() {
 		return false, nil
 	}
 	var result job.ReportResult
-	if err := r.callWithin(ctx, storeTimeout, store.TaskStatus, job.Report{StepRetries: true}, &result); err != nil {
+	if err := r.callWithin(ctx, storeTimeout, store.TaskStatus, job.Report{StepRetries: true, RetryQueues: queues}, &result); err != nil {
 		return false, storeError{err}
 	}
 	return result.HasStepRetries, nil
