@@ -20,7 +20,8 @@ worker.task(
   'parent',
   async (how) => {
     const t = current()
-    const jobs = how === 'nested' ? [job('parent', 'strict')] : [1, 2].map((n) => job('part', n).options({ queue: 'parts' }))
+    const jobs =
+      how === 'nested' ? [job('parent', 'strict')] : [1, 2].map((n) => job('part', n).options({ queue: 'parts' }))
     const members = await t.gather('g', jobs, 3600)
     const isStrict = how === 'strict' || how === 'nested'
     if (isStrict && members.some((m) => m.state !== 'done')) throw new Discard('a member is not done')
