@@ -51,6 +51,7 @@ func TestJobCommands(t *testing.T) {
 
 	instance.Contains(t, a.Look(0, "publish", "--id", "job-1", "fail", "no\x1bcountry", "discard"), "job id: job-1\n")
 	fails(4, `failed: "no\x1bcountry"`, "wait", "job-1")
+	fails(1, "If it was sent again at least 2 s ago", "cancel", "job-1")
 
 	a.Look(0, "publish", "--id", "job-2", "nap", "600")
 	a.Look(0, "publish", "--id", "unrecorded", "rest", "600")

@@ -127,7 +127,7 @@ func cancelJob(ctx context.Context, l *runner, id string) error {
 	case r.State != store.Cancelled:
 		ended := fmt.Errorf("job %s was not cancelled: it has already ended in the state %s", name, r.State)
 		if r.State == store.Failed {
-			ended = fmt.Errorf("%w. If it has been sent again without a record, as by the outbox, that job does not run", ended)
+			ended = fmt.Errorf("%w. If it was sent again at least 2 s ago without a record, as by the outbox, that job is cancelled when it reaches a worker", ended)
 		}
 		return errors.Join(l.Print(r, ""), exit.Failed(exit.CodeError, ended, "%s shows the details", statusCommand(id)))
 	case r.Task == "" && r.Step == "":
