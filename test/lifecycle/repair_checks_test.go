@@ -117,7 +117,7 @@ func (r *repair) differenceFrom(ctx context.Context, want expectation) error {
 	r.dead = r.deadLetters(ctx)
 	for _, j := range r.model.all() {
 		record := r.status(ctx, j.id)
-		mustBeDead := j.stands == hasFailed || j.cancelled && !j.hasDueTime() || j.cancelled && j.isDurable() && j.stands == awaitsRetry
+		mustBeDead := j.stands == hasFailed || j.arrived || j.cancelled && !j.hasDueTime() || j.cancelled && j.isDurable() && j.stands == awaitsRetry
 		switch {
 		case j.unknown:
 		case string(record.State) != j.state(), jobIn(record) != j.number:
