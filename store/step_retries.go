@@ -78,7 +78,8 @@ func (s *Store) readStepRetries(ctx context.Context, q *jobrecord.BacklogQuery, 
 		jobs = append(jobs, j)
 		return err
 	}}
-	column, values := "u.queue", q.Queues
+	column := "u.queue"
+	values := q.Queues
 	if len(q.IDs) > 0 {
 		column = "u.job"
 		if values, err = s.keysOf(ctx, q.IDs); err != nil {
