@@ -40,7 +40,7 @@ func (v ruling) cancellationOfResent(j *Job) int64 {
 	switch {
 	case n == nil || !j.Replayed.IsZero() || j.Digest == 0:
 		return 0
-	case r.State == Cancelled && v.action == endReused && r.cancelledResendNote() != nil && n.Digest == j.Digest:
+	case r.State == Cancelled && r.cancelledResendNote() != nil && n.Digest == j.Digest && (v.action == endReused || v.action == endCancelled):
 		return r.cancelled
 	case r.State != Failed || r.resendNote() != nil || v.action != useRecord && v.action != takeOver:
 		return 0
@@ -51,12 +51,10 @@ func (v ruling) cancellationOfResent(j *Job) int64 {
 }
 
 // giveToCancelled makes a record describe j as a job that was cancelled before it started, unless the record has
-// changed. The steps are treated as if j had claimed it.
+// changed. It hands over the steps even to the same job, whose replays are counted from 0 again.
 func (s *Store) giveToCancelled(ctx context.Context, r *row, j *Job, cancelled int64) error {
-	if r.isOtherJob(j) {
-		if err := s.handOverSteps(ctx, r, j); err != nil {
-			return err
-		}
+	if err := s.handOverSteps(ctx, r, j); err != nil {
+		return err
 	}
 	return s.writeSingle(ctx, true, statement{
 		sql: `UPDATE magne_job SET state = 'cancelled', version = version + 1, updated = {now}, cancelled = $3, task = $4, digest = $5, args = $6,

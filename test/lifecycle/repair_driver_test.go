@@ -111,6 +111,9 @@ func (r *repair) carryOut(ctx context.Context, s repairStep) (out report) {
 	switch s.op {
 	case send, sendDirectly, replace:
 		out.err = r.send(ctx, s)
+	case sendAgain:
+		j := r.model.jobs[s.id]
+		must(jobFor(j.repairStep, j.number, []magne.Option{magne.ID(ids[0]), magne.In(time.Hour)}).Send(ctx, r.instance()))
 	case fix:
 		r.tasks.locked(func() { r.tasks.fixed = r.model.sent })
 	case pause, resume:

@@ -5,6 +5,8 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -43,17 +45,25 @@ func TestRepairs(t *testing.T) {
 // TestRepairsOnServers runs many sequences on each cluster, because a new one takes longer than a sequence.
 func TestRepairsOnServers(t *testing.T) {
 	const perCluster = 25
+	names := []string{"a corrected job has failed too", "a reminder has been moved", "a gather is cancelled", "a failed job is sent again"}
+	all := knownRepairs()
+	if *repairs > 0 {
+		names = slices.Sorted(maps.Keys(all))
+	}
+	for n := range uint64(*repairs) {
+		seed := testenv.Seed() + n
+		names = append(names, fmt.Sprint(seed))
+		all[fmt.Sprint(seed)] = drawRepairs(seed)
+	}
 	server := testenv.StartPostgres(t)
-	count := cmp.Or(*repairs, 3)
-	for first := 0; first < count; first += perCluster {
-		t.Run(fmt.Sprint(first), func(t *testing.T) {
+	for i, some := range slices.Collect(slices.Chunk(names, perCluster)) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			r := &repair{cluster: onServers(t, server, first), quiet: 40 * time.Millisecond}
+			r := &repair{cluster: onServers(t, server, i), quiet: 40 * time.Millisecond}
 			err := r.guarded(t.Context(), func(ctx context.Context) {
 				r.start(ctx)
-				for n := first; n < min(first+perCluster, count); n++ {
-					seed := testenv.Seed() + uint64(n)
-					r.test(ctx, fmt.Sprint(seed), drawRepairs(seed))
+				for _, name := range some {
+					r.test(ctx, name, all[name])
 				}
 			})
 			if err != nil {
@@ -64,11 +74,17 @@ func TestRepairsOnServers(t *testing.T) {
 }
 
 func TestKnownRepairs(t *testing.T) {
+	for name, steps := range knownRepairs() {
+		t.Run(name, func(t *testing.T) { simulateRepair(t, steps) })
+	}
+}
+
+func knownRepairs() map[string][]repairStep {
 	failing := repairStep{op: send, id: "a", kind: single, fails: whole}
 	reminder := repairStep{op: replace, id: "a", kind: single, delayed: true}
 	on := func(op string) repairStep { return repairStep{op: op, id: "a"} }
 	gathering := []repairStep{{op: pause}, {op: send, id: "a", kind: lenient}}
-	for name, steps := range map[string][]repairStep{
+	return map[string][]repairStep{
 		"a corrected job has failed too":        {failing, failing, {op: fix}, on(show), on(replayOne)},
 		"a corrected job has succeeded":         {failing, {op: send, id: "a", kind: single}, {op: fix}, on(replayOne)},
 		"a corrected job is cancelled":          {failing, {op: send, id: "a", kind: single, delayed: true}, on(jobCancel), {op: fix}, on(replayOne)},
@@ -90,8 +106,7 @@ func TestKnownRepairs(t *testing.T) {
 			{op: send, id: "a", kind: strict, fails: firstStep}, on(replayOne), {op: send, id: "a", kind: strict, delayed: true}, on(jobCancel),
 		},
 		"a job fails during its reschedule": {{op: send, id: "a", kind: single, delayed: true, retries: whole}, on(postpone), on(postpone), on(startNow)},
+		"the same job had been replayed":    {{op: send, id: "a", kind: strict, fails: firstStep}, on(replayOne), on(sendAgain), on(jobCancel)},
 		"a step waits for its retry":        {{op: send, id: "a", kind: strict, retries: secondStep}, on(startNow)},
-	} {
-		t.Run(name, func(t *testing.T) { simulateRepair(t, steps) })
 	}
 }
