@@ -42,10 +42,14 @@ func TestPageJobs(t *testing.T) {
 	v.jobWithSteps()
 	v.pausedBuiltInPool()
 
-	v.Open("http://" + web + "/ui/job?id=watched")
-	v.Eval(`document.querySelector("[name=token]").focus()`)
-	v.Press(pageToken + browser.Enter)
-	v.Sees("You have read-only access.", "magne-actors ui", "Traceback (most recent call last)")
+	signIn := func() {
+		v.Open("http://" + web + "/ui/job?id=watched")
+		v.Eval(`document.querySelector("[name=token]").focus()`)
+		v.Press(pageToken + browser.Enter)
+		v.Sees("You have read-only access.")
+	}
+	signIn()
+	v.Sees("magne-actors ui", "Traceback (most recent call last)")
 	v.lacks("Replay job")
 	v.Click("Schedules")
 	v.Sees("yearly")
@@ -60,6 +64,7 @@ func TestPageJobs(t *testing.T) {
 	setup.Env = append(setup.Env, "MAGNE_CONTROL_WEB_BODIES=false")
 	a.Again(t, setup)
 	a.Healthy()
+	signIn() // the restart has ended the session
 	for view, loaded := range map[string]string{"job?id=watched": "First failed at", "job?id=steps": "cooling-off", "jobs": "watched", "dead?id=watched": "Message 1 of 1"} {
 		v.Open("http://" + web + "/ui/" + view)
 		v.Sees(loaded)

@@ -68,20 +68,20 @@ func (p *Page) bulkOf(f *frame, r *http.Request, filter store.Filter, records re
 		b.Replay.Jobs += int64(records.states[state])
 	}
 	p.excludeRevoked(r.Context(), &b, filter)
-	fill := func(id string, form *bulkForm, states []store.State) {
+	fill := func(ctx context.Context, id string, form *bulkForm, states []store.State) {
 		jobs := whole
 		if err != nil || form.Jobs == 0 || !f.hasKeys(id, form.Jobs) {
 			return
 		}
 		if jobs == nil {
-			ctx, cancel := context.WithTimeout(r.Context(), selectTimeout)
+			limited, cancel := context.WithTimeout(ctx, selectTimeout)
 			defer cancel()
-			jobs, err = p.matchingJobs(ctx, filter, b.Kind, states, nil)
+			jobs, err = p.matchingJobs(limited, filter, b.Kind, states, nil)
 		}
 		*form = p.formFor(q, jobs, states)
 	}
-	fill("cancel", &b.Cancel, cancellable(filter))
-	fill("replay", &b.Replay, replayable(filter))
+	fill(r.Context(), "cancel", &b.Cancel, cancellable(filter))
+	fill(r.Context(), "replay", &b.Replay, replayable(filter))
 	return b, err
 }
 
