@@ -36,6 +36,8 @@ type repair struct {
 	steps  int
 	dead   []letter // after the last step
 	log    strings.Builder
+
+	replaced time.Time // when a job was last sent with replace
 }
 
 // report is what a command has answered.
@@ -214,6 +216,9 @@ func (s directSender) Send(ctx context.Context, queue string, m *task.Message, o
 
 // send returns an error if the id is in use.
 func (r *repair) send(ctx context.Context, s repairStep) error {
+	if s.op != replace { // a timestamp has no fractions of a second, so an earlier send would count as replaced
+		elapse(time.Until(r.replaced.Add(3 * sameTime)))
+	}
 	r.model.sent++
 	r.tasks.locked(func() { r.tasks.plans[r.model.sent] = s })
 	options := []magne.Option{magne.ID(r.prefix + s.id)}
@@ -228,6 +233,9 @@ func (r *repair) send(ctx context.Context, s repairStep) error {
 		to = directSender{r.instance()}
 	}
 	_, err := jobFor(s, r.model.sent, options).Send(ctx, to)
+	if s.op == replace {
+		r.replaced = time.Now()
+	}
 	if !errors.Is(err, publisher.ErrIDInUse) {
 		check(err)
 	}

@@ -67,7 +67,8 @@ func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
 	for _, m := range instances {
 		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))
 	}
-	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: system.Store().Runtime(private.Access{}).WaitingKind})
+	records := system.Store().Runtime(private.Access{})
+	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: records.WaitingKind, ListJobs: records.ListWithKinds})
 	return v
 }
 
