@@ -288,12 +288,19 @@ func (r *repair) deadLetters(ctx context.Context) (all []letter) {
 	return all
 }
 
+// delayedLetters first lets short delays end. A member that was sent again has one while its first message runs.
 func (r *repair) delayedLetters(ctx context.Context) (all []letter) {
-	command(ctx, r.observer, func(c *messages.Client) error {
-		_, err := c.ListDelayed(ctx, &messages.DelayedFilter{}, func(d *broker.Delivery, m *messages.DelayedMessage) {
-			all = append(all, letter{call: callOf(d), due: *m.Due})
+	for began := time.Now(); ; elapse(r.quiet) {
+		all = nil
+		command(ctx, r.observer, func(c *messages.Client) error {
+			_, err := c.ListDelayed(ctx, &messages.DelayedFilter{}, func(d *broker.Delivery, m *messages.DelayedMessage) {
+				all = append(all, letter{call: callOf(d), due: *m.Due})
+			})
+			return err
 		})
-		return err
-	})
-	return all
+		if !slices.ContainsFunc(all, func(l letter) bool { return time.Until(l.due) < patience }) {
+			return all
+		}
+		r.require(time.Since(began) < 2*patience, "%v do not leave the delay queues", all)
+	}
 }
