@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
@@ -18,6 +19,16 @@ func (all copies) judgeSent(sent *jobrecord.SentJob) ruling {
 	j := &Job{ID: sent.ID, Queue: sent.Queue, Task: sent.Task, Digest: sent.Digest}
 	j.origin.Timestamp = all.latestRevision() + clockMargin.Milliseconds() // it is sent after all replacements
 	return all.judge(j)
+}
+
+// followsReplacementTooSoon reports whether the timestamp of a job that is sent now would not show that it came after
+// the last replacement. Timestamps have no fractions of a second.
+func (all copies) followsReplacementTooSoon() bool {
+	var j Job
+	if len(all) > 0 {
+		j.origin.Timestamp = time.UnixMilli(all[0].now).Truncate(time.Second).UnixMilli()
+	}
+	return all.latestRevision() > 0 && !j.sentAfter(all.latestRevision())
 }
 
 // refusal says why a job would not run if it were sent now, or returns "". A repeat of a job that is pending or has
@@ -36,6 +47,8 @@ func (found snapshot) refusal(sent *jobrecord.SentJob, v ruling) string {
 		return jobrecord.RefusedAsCancelled
 	case v.action == endReused, v.action == shareOutcome && r.Task != sent.Task:
 		return jobrecord.RefusedAsOtherJob
+	case v.action.decision() == Run && found[sent.ID].followsReplacementTooSoon():
+		return jobrecord.RefusedAsTooSoon
 	case v.action != shareOutcome:
 		return ""
 	}
