@@ -18,6 +18,13 @@ func IsCorrected(rows []Row, digest func() int64) bool {
 	return !slices.ContainsFunc(rows, func(r Row) bool { return r.Kind == "step" && r.At > rows[i].At })
 }
 
+// IsFirstRunSinceHandover reports whether the steps were handed over to a job that has not recorded any since. Its claim
+// does not show that if the job was cancelled before it started.
+func IsFirstRunSinceHandover(rows []Row) bool {
+	i := slices.IndexFunc(rows, func(r Row) bool { return r.Kind == KindCorrected })
+	return i >= 0 && !slices.ContainsFunc(rows, func(r Row) bool { return (r.IsWork() || r.Kind == KindFailure) && r.At > rows[i].At })
+}
+
 // RefusesNewJob reports whether a newly sent job with this digest would fail because the steps are those of another job.
 // After a restart it would not, because it begins a round of its own or continues the latest one.
 func RefusesNewJob(rows []Row, digest int64) bool {

@@ -61,3 +61,21 @@ func TestMembersAreComparedOnlyAfterTheArgumentsHaveChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestAHandoverCountsOnlyUntilTheJobHasRun(t *testing.T) {
+	rows := []Row{{Kind: KindFailure, Name: "charge", At: 1}}
+	for _, c := range []struct {
+		added Row
+		want  bool
+	}{
+		{Row{Kind: KindHook, At: 2}, false},
+		{Row{Kind: KindCorrected, At: 3}, true},
+		{Row{Kind: KindInbox, At: 4}, true},
+		{Row{Kind: "sleep", At: 5}, false},
+	} {
+		rows = append(rows, c.added)
+		if got := IsFirstRunSinceHandover(rows); got != c.want {
+			t.Errorf("after the row %s: got %v, want %v", c.added.Kind, got, c.want)
+		}
+	}
+}
