@@ -41,7 +41,7 @@ func (found snapshot) refusal(sent *jobrecord.SentJob, v ruling) string {
 		return jobrecord.RefusedAsCancelled
 	case isQueued && !v.record.hasExpiredInQueue() && r.isKnownToDiffer(sent, v.record.queuedNote()):
 		return jobrecord.RefusedAsOtherJob
-	case isQueued:
+	case isQueued, v.action == useRecord && r.inProgress:
 		return ""
 	case v.action == endReused && r.State == Cancelled:
 		return jobrecord.RefusedAsCancelled
