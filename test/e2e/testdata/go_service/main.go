@@ -34,7 +34,8 @@ func start(ctx context.Context) (magne.Sender, http.Handler, func(context.Contex
 		m := must(instance.Start(ctx, magne.Options{}, roles...))
 		return m, m.UI("/admin/jobs/"), m.Stop
 	}
-	m := must(magne.Start(ctx, magne.Options{URL: os.Getenv("MAGNE_BROKER_URL")}, roles...))
+	url := os.Getenv("MAGNE_BROKER_URL")
+	m := must(magne.Start(ctx, magne.Options{URL: url, InMemory: url == ""}, roles...))
 	c := must(control.New(m.System(), control.Options{Broker: m.Broker()}))
 	go func() { must(0, c.Serve(ctx, "")) }()
 	return m, c.UI("/admin/jobs/"), m.Stop
