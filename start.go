@@ -45,10 +45,6 @@ type Options struct {
 	// [Cancel]. It also makes job ids idempotency keys.
 	Store *store.Store
 
-	// ClaimAhead speeds up short jobs with records: the next few are claimed in the job store before they have a
-	// slot. Such a job counts as started up to 250 ms early, so [Cancel] and [Replace] can come too late for it.
-	ClaimAhead bool
-
 	// Outbox, if not nil, is the application's PostgreSQL or SQLite database. The Runtime publishes
 	// the jobs that [InTx] and [InPgx] commit to it. Close it after Stop.
 	Outbox *sql.DB
@@ -146,7 +142,6 @@ func (o *Options) systemOptions(to *Runtime, roles []Role, internal startup.Opti
 	system.Store = o.Store
 	for i := range system.Pools {
 		system.Pools[i].BaseContext = to.baseContext
-		system.Pools[i].ClaimAhead = o.ClaimAhead
 		system.Pools[i].Store = o.Store != nil || len(system.Pools[i].Unique) > 0
 	}
 	o.allowQueues(&system, sent)

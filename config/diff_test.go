@@ -74,7 +74,6 @@ pools:
 		case below == "state_dir": // see TestStateDirNeedsARestart
 		case below == "throttles", below == "outboxes": // see DiffThrottles and DiffOutbox
 		case strings.HasPrefix(below, "store"), below == "unique": // see TestStore
-		case below == "claim_ahead": // see TestClaimAheadIsReloaded
 		case below == "shared", below == "unknown_task_wait": // see diff.txt
 		case strings.HasPrefix(below, "events"), below == "exchange.keys": // see TestEventsAreReloaded
 		case below == "program": // see TestAProgramIsComparedByItsCommand

@@ -27,7 +27,6 @@ func (l *linter) all() {
 		l.lengthLimit(p)
 		l.priorities(p)
 		l.fair(p)
-		l.claimAhead(p)
 		l.times(p)
 		l.httpRetries(p)
 		l.sizes(p)

@@ -31,6 +31,8 @@ func (r *reader) unknown(n *node, p path, e entry) {
 	switch near := n.child(n.meant(name)); {
 	case p.String() == "store" && name == "max_result":
 		r.errorAt(at, e.key, "unknown key: remove it; the max_body of a pool limits its results, to 1MiB by default")
+	case len(p) == 2 && p[0].name == "pools" && name == "claim_ahead":
+		r.errorAt(at, e.key, "unknown key: remove it; every pool with records claims short jobs early")
 	case near != nil && near.name == "workers" && strings.ContainsAny(e.value.Value, ":.") && !r.given(p.String()+".process"): // it names a program
 		r.markMeant(p.String() + ".process")
 		r.errorAt(at, e.key, "unknown key: to run a program, write %s", programExample)

@@ -66,51 +66,11 @@ func TestStoreErrors(t *testing.T) {
 	}
 }
 
-func TestClaimAheadWarnsWhereItHasNoEffect(t *testing.T) {
-	const (
-		hello   = "tasks: {hello: {builtin: echo}}"
-		program = "mode: process, process: {command: [sh]}"
-	)
-	for keys, want := range map[string]string{
-		"store: true, workers: 2, " + hello:                                              "",
-		"store: true, workers: 1, " + program:                                            "",
-		"workers: 2, unique: {a: task}, tasks: {a: {builtin: echo}, b: {builtin: echo}}": "",
-		"workers: 2, " + hello:                                                           "keeps no records",
-		"store: true, workers: 1, " + hello:                                              "one job at a time",
-		"store: true, workers: 1, concurrency: 1, " + program:                            "one job at a time",
-		"store: true, workers: 2, fair: {by: task}, " + hello:                            "fair queuing",
-		"store: true, workers: 2, throttle: slow, " + hello:                              "a throttle",
-		"store: true, size: {min: 1, max: 4, share: a, running: 2}, " + program:          "size.running",
-		"store: true, codec: celery, app: shop":                                          "Celery or Dramatiq",
-		"workers: 2, unique: {hello: task}, " + hello:                                    "are unique",
-	} {
-		f := parsed(t, "throttles: {slow: {rate: 1/s}}\npools: {p: {claim_ahead: true, "+keys+"}}")
-		got := ""
-		for _, w := range f.Warnings() {
-			if w.Path == "pools.p.claim_ahead" {
-				got = w.Message
-			}
-		}
-		if (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: got the warning %q, want %q", keys, got, want)
-		}
-	}
-}
-
-func TestClaimAheadIsOffUnlessItIsSet(t *testing.T) {
-	for keys, want := range map[string]bool{"store: true": false, "store: true, claim_ahead: true": true} {
-		o, err := parsed(t, "pools: {p: {"+keys+", tasks: {hello: {builtin: echo}}}}").Options(nil, nil)
-		if err != nil || o.Pools[0].ClaimAhead != want {
-			t.Errorf("%s: got %+v, %v", keys, o.Pools, err)
-		}
-	}
-}
-
-func TestClaimAheadIsReloaded(t *testing.T) {
-	const pool = "pools: {p: {store: true, mode: process, process: {command: [sh]}"
-	changes := config.Diff(parsed(t, pool+"}}"), parsed(t, pool+", claim_ahead: true}}"))
-	if len(changes) != 1 || changes[0].Action != config.ActionRestart || !cmp.Equal(changes[0].Keys, []string{"claim_ahead"}) {
-		t.Errorf("got %+v, want a restart of the pool", changes)
+func TestClaimAheadIsRefusedWithAdvice(t *testing.T) {
+	const file = "version: 1\npools: {p: {store: true, claim_ahead: true, tasks: {hello: {builtin: echo}}}}"
+	_, err := config.Parse(strings.NewReader(file), "magne.yaml", nil)
+	if err == nil || !strings.Contains(err.Error(), "pools.p.claim_ahead: unknown key: remove it; every pool with records") {
+		t.Errorf("got %v, want advice to remove the key", err)
 	}
 }
 

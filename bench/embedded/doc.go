@@ -6,5 +6,4 @@
 //
 // It reads batches of jobs from stdin, as ../feed.go describes, and runs until SIGTERM. The environment
 // variables BENCH_WORK and BENCH_TALLY name the workload and the file of completion times.
-// CLAIM_AHEAD=1 sets Options.ClaimAhead.
 package main

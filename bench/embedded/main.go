@@ -29,7 +29,6 @@ func main() {
 	concurrency := flag.Int("concurrency", 0, "how many jobs run at a time (default: that of magne.Options)")
 	flag.Parse()
 	o := magne.Options{Concurrency: *concurrency}
-	o.ClaimAhead = os.Getenv("CLAIM_AHEAD") != ""
 	exitOn(run(context.Background(), o))
 }
 

@@ -9,5 +9,5 @@
 // work runs jobs until it is killed.
 // feed reads batches of jobs from stdin, as ../feed.go describes. The environment variables
 // BENCH_URL, BENCH_QUEUE and BENCH_TALLY name the broker, the queue and the file of completion times,
-// and BENCH_STORE is the URL of the job store. CLAIM_AHEAD=1 sets Options.ClaimAhead.
+// and BENCH_STORE is the URL of the job store.
 package main

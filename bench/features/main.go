@@ -85,7 +85,6 @@ func run(ctx context.Context, words []string) (err error) {
 	if o.Concurrency, err = strconv.Atoi(words[len(words)-1]); err != nil {
 		return err
 	}
-	o.ClaimAhead = os.Getenv("CLAIM_AHEAD") != ""
 	return p.work(ctx, o)
 }
 

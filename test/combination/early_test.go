@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// This file has the driver's step for claim_ahead.
+// This file has the driver's step for early claims.
 
 const (
 	shortMillis = 20  // short enough for early claims, and too long for pipelining in two processes

@@ -31,7 +31,6 @@ const (
 	jobStore      = "job store"
 	postgres      = "store in PostgreSQL"
 	outage        = "database outage"
-	claimAhead    = "claim ahead"
 )
 
 // features lists all features in the order in which they are chosen.
@@ -169,9 +168,8 @@ func databaseFeatures() []feature {
 			j := g.cancelled()
 			g.step(func(d *driver) { d.cancelInStore(j) })
 		}},
-		{name: claimAhead, percent: 75, needs: jobStore, apply: func(g *generator) { g.set("claim_ahead: true") }},
 		{
-			name: "undone early claims", percent: 100, needs: claimAhead, excludes: []string{"one worker", "fair", "rate limit", "running limit"},
+			name: "undone early claims", percent: 75, needs: jobStore, excludes: []string{"one worker", "fair", "rate limit", "running limit"},
 			apply: func(g *generator) { g.step((*driver).undoEarlyClaims) },
 		},
 		{name: outage, percent: 50, needs: jobStore, apply: func(g *generator) {

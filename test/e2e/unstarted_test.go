@@ -161,9 +161,9 @@ func TestReplaceReplacesAJobThatPipeliningHasTakenBack(t *testing.T) {
 }
 
 // The naps are too slow for pipelining, so only an early claim gives a record to a job that has not started.
-func TestRunWithClaimAheadClaimsJobsEarly(t *testing.T) {
+func TestRunClaimsJobsEarly(t *testing.T) {
 	t.Parallel()
-	p := startGatedProject(t, "--claim-ahead")
+	p := startGatedProject(t)
 	var undone []string
 	for began := time.Now(); len(undone) == 0; { // a busy machine can make the naps too slow for early claims
 		if time.Since(began) > 2*testenv.Timeout {

@@ -32,8 +32,6 @@ type cluster struct {
 	instances []*magne.Runtime
 	began     time.Time
 
-	claimAhead bool
-
 	mu      sync.Mutex
 	runs    []*run
 	fillers []*run
@@ -86,7 +84,6 @@ func (c *cluster) startWith(ctx context.Context, workers int, configure func(*ac
 	for i := range c.instances {
 		c.instances[i] = must(magne.Start(ctx, magne.Options{
 			URL: c.dialer.URL, Concurrency: workers, Logger: slog.New(slog.DiscardHandler), Store: must(store.Open(ctx, c.db, store.Options{})),
-			ClaimAhead: c.claimAhead,
 			Configure: func(o *actors.Options) {
 				o.Dialer = c.dialer
 				o.CrashDir = ""

@@ -76,12 +76,11 @@ func TestSequencesReachEarlyClaimsAndTheirUndo(t *testing.T) {
 	var withKey, undone int
 	for seed := range examples {
 		s := rapid.Custom(drawSequence).Example(seed)
-		if !s.claimAhead {
+		if !s.hasFillers {
 			continue
 		}
 		withKey++
 		inVirtualTime(t, s.brokerMillis, s.storeMillis, 1, func(ctx context.Context, c *cluster) {
-			c.claimAhead = true
 			c.logUndos(ctx)
 			if h := c.test(ctx, s.steps, 500*time.Millisecond); h.violations != nil {
 				t.Errorf("%#v\n%v", s, h)

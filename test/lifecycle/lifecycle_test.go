@@ -36,7 +36,6 @@ func TestMain(m *testing.M) {
 func simulate(t *testing.T, s sequence, instances int) (h *history) {
 	t.Helper()
 	inVirtualTime(t, s.brokerMillis, s.storeMillis, instances, func(ctx context.Context, c *cluster) {
-		c.claimAhead = s.claimAhead
 		h = c.test(ctx, s.steps, 500*time.Millisecond)
 	})
 	return h
@@ -95,7 +94,6 @@ func TestOnServers(t *testing.T) {
 			t.Parallel()
 			c := onServers(t, server, n)
 			s := rapid.Custom(drawSequence).Example(int(testenv.Seed()%(1<<30)) + n)
-			c.claimAhead = s.claimAhead
 			if h := c.test(t.Context(), s.steps, 2*time.Second); h.violations != nil {
 				t.Errorf("%#v\n%v", s, h)
 			}

@@ -104,7 +104,7 @@ func (s step) String() string {
 
 type sequence struct {
 	brokerMillis, storeMillis int // the latencies
-	claimAhead                bool
+	hasFillers                bool
 	steps                     []step
 }
 
@@ -113,7 +113,7 @@ func (s sequence) GoString() string {
 	for _, step := range s.steps {
 		fmt.Fprintf(&lines, "\t%v,\n", step)
 	}
-	return fmt.Sprintf("{%d, %d, %v, []step{\n%s}}", s.brokerMillis, s.storeMillis, s.claimAhead, &lines)
+	return fmt.Sprintf("{%d, %d, %v, []step{\n%s}}", s.brokerMillis, s.storeMillis, s.hasFillers, &lines)
 }
 
 // oneOf draws a value. A failure shrinks towards the first.
@@ -137,14 +137,14 @@ func drawSequence(t *rapid.T) sequence {
 	for range 2 {
 		tasks = append(tasks, oneOf(t, "task", ordinary, durable, elsewhere, longBackoff, unique, limited))
 	}
-	s.claimAhead = oneOf(t, "claim ahead", false, true, false)
+	s.hasFillers = oneOf(t, "early claims", false, true, false)
 	draw := func(t *rapid.T, ops []string) step {
-		if s.claimAhead && oneOf(t, "has fillers", false, true, false, false, false) {
+		if s.hasFillers && oneOf(t, "has fillers", false, true, false, false, false) {
 			return drawStepBehindFillers(t, tasks)
 		}
 		return drawStep(t, ops, tasks)
 	}
-	if s.claimAhead { // an id gets an early claim only while it has no record, or that of a queued job
+	if s.hasFillers { // an id gets an early claim only while it has no record, or that of a queued job
 		s.steps = []step{drawStepBehindFillers(t, tasks), drawStep(t, ops, tasks)}
 		s.steps[1].after = oneOf(t, "after the early claim", 0, 0, 1)
 	} else {

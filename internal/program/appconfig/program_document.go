@@ -31,8 +31,6 @@ type Layout struct {
 	Workers int    // for each queue; 0 for the default
 	Outbox  bool   // OutboxVariable is set
 
-	ClaimAhead bool // for each queue
-
 	Environ []string // the environment, whose variables may override keys
 
 	// autoscaled remembers the choice for each queue, because changing it in a reload would restart the pool.
@@ -59,7 +57,6 @@ type programPool struct {
 	Priorities      int            `yaml:"priorities,omitempty"`
 	MaxBody         string         `yaml:"max_body,omitempty"`
 	Store           bool           `yaml:"store"`
-	ClaimAhead      bool           `yaml:"claim_ahead,omitempty"`
 	Retry           programRetry   `yaml:"retry,flow"`
 	UnknownTaskWait string         `yaml:"unknown_task_wait"`
 	StartTimeout    string         `yaml:"start_timeout"`
@@ -194,7 +191,7 @@ func (p *Program) queues() []string {
 
 func (p *Program) pool(l *Layout, queue, name string) programPool {
 	pool := programPool{
-		Queue: literal(queueKey(queue, name)), Mode: workerprogram.Mode, Priorities: p.Priorities, Store: workerprogram.Store, ClaimAhead: l.ClaimAhead,
+		Queue: literal(queueKey(queue, name)), Mode: workerprogram.Mode, Priorities: p.Priorities, Store: workerprogram.Store,
 		Workers:         cmp.Or(l.Workers, min(max(usableCPUs(), 2), 8)),
 		UnknownTaskWait: workerprogram.UnknownTaskWait, StartTimeout: workerprogram.StartTimeout,
 		Retry:   programRetry{MaxAttempts: workerprogram.MaxAttempts, Max: workerprogram.RetryMax, Delay: workerprogram.RetryDelay},

@@ -65,9 +65,6 @@ const maxWorkers = 100_000
 func poolSection(p *actors.Pool) section {
 	s := queueSection(&p.Queue)
 	s["store"] = p.Store || p.RecordOnly
-	if p.ClaimAhead {
-		s["claim_ahead"] = true
-	}
 	s["max_body"] = fmt.Sprintf("%dB", p.MaxBody)
 	s["workers"] = min(max(p.Workers, 1), maxWorkers) // `doctor` compares them with the watermarks
 	watermarks := section{"high": p.High}

@@ -42,8 +42,6 @@ func programArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("--print needs a program, such as tasks:worker or worker.js")
 	case len(args) == 0 && given("workers"):
 		return errors.New("--workers needs a program, such as tasks:worker: in a configuration file, each pool has its own workers")
-	case len(args) == 0 && given("claim-ahead"):
-		return errors.New("--claim-ahead needs a program, such as tasks:worker: in a configuration file, write claim_ahead: true in a pool")
 	case len(args) == 0:
 		return nil
 	case strings.HasSuffix(args[0], ".yaml") || strings.HasSuffix(args[0], ".yml"):
@@ -78,7 +76,6 @@ func AddProgram(e *term.Env, cmd *cobra.Command) *Program {
 	p := &Program{env: e, cmd: cmd}
 	cmd.Args = programArgs
 	cmd.Flags().IntVar(&p.layout.Workers, "workers", 0, "the `number` of processes for each busy queue of PROGRAM (default: MAGNE_WORKERS, or the CPUs, from 2 to 8)")
-	cmd.Flags().BoolVar(&p.layout.ClaimAhead, "claim-ahead", false, "claim the next short jobs of PROGRAM before they have a slot: faster, but they count as started up to 250 ms early")
 	cmd.Flags().StringVar(&p.settings, "settings", "", "Django's settings `module` for PROGRAM (default: DJANGO_SETTINGS_MODULE)")
 	return p
 }
