@@ -2,13 +2,15 @@
 
 import dataclasses
 import datetime
+import json
 import os
 import random
 import unittest
+import unittest.mock
 import uuid
-from typing import Annotated, Any, Dict, List, Optional, Union
+from typing import Annotated, Any, Dict, List, Optional, Tuple, Union
 
-from magne_actors import Jobs, Worker
+from magne_actors import Jobs, Worker, _decode, _roundtrip
 
 try:
     import pydantic
@@ -118,3 +120,76 @@ class RoundTrip(unittest.TestCase):
             )
             got = deliver(Union[mail, sms], sms(to="1", dry_run=True))
             self.assertEqual((type(got), got.model_dump(exclude_unset=True)), (sms, {"to": "1", "dry_run": True}))
+
+
+def encode_result(hint, value):
+    def task():
+        pass
+
+    task.__annotations__ = {"return": hint}
+    worker = Worker(decode=True)
+    worker.add(task)
+    return json.loads(worker._tasks["task"].encode_result(value))
+
+
+@dataclasses.dataclass
+class Embedding:
+    day: datetime.date
+    vector: List[float]
+
+
+@dataclasses.dataclass
+class Padded:
+    rows: List[List[float]]
+
+    def __post_init__(self):
+        self.rows[0].append(0.0)
+
+
+class ListsOfNumbers(unittest.TestCase):
+    VECTOR = [n / 7 for n in range(1024)]
+
+    def test_the_numbers_of_a_result_are_not_checked_one_by_one(self):
+        vector, rows = self.VECTOR, [[0.5, 1.5]] * 512
+        for hint, value, want in [
+            (List[float], vector, vector),
+            (List[float], [0, *vector], [0, *vector]),
+            (List[int], list(range(1024)), list(range(1024))),
+            (Optional[Tuple[float, ...]], tuple(vector), vector),
+            (List[List[float]], rows, rows),
+            (Dict[int, List[float]], {1: vector}, {"1": vector}),
+            (Dict[str, Any], {"v": vector}, {"v": vector}),
+            (List[Embedding], [Embedding(DAY, vector)], [{"day": "2030-01-31", "vector": vector}]),
+        ]:
+            with unittest.mock.patch.object(_decode, "decode", wraps=_decode.decode) as decode:
+                with unittest.mock.patch.object(_roundtrip, "_difference", wraps=_roundtrip._difference) as compare:
+                    self.assertEqual(encode_result(hint, value), want)
+            self.assertTrue(0 < decode.call_count + compare.call_count < 20, hint)
+
+    def test_numbers_that_decoding_would_change_are_refused(self):
+        value = Padded([self.VECTOR[:]])
+        self.assertRaisesRegex(_decode.Mismatch, "result.rows.0.: would arrive", encode_result, Padded, value)
+        self.assertEqual(len(value.rows[0]), 1025)
+        if PYDANTIC:
+            doubled = List[Annotated[float, pydantic.AfterValidator(lambda n: 2 * n)]]
+            self.assertRaisesRegex(_decode.Mismatch, "result.1.: would arrive", encode_result, doubled, self.VECTOR)
+
+    def test_each_number_of_an_argument_is_still_converted_or_refused(self):
+        self.assertEqual(repr(deliver(List[List[float]], [[1, 0.5], []])), "[[1.0, 0.5], []]")
+        self.assertEqual(repr(deliver(List[int], [1, 2.0])), "[1, 2]")
+        for hint, value in (List[int], [1, True]), (List[int], [0.5]), (List[float], [[0.5]]), (List[List[int]], [1]):
+            self.assertRaisesRegex(TypeError, "want a", deliver, hint, value)
+
+    def test_as_parsed_equals_parsing(self):
+        class Score(float):
+            pass
+
+        for value in [
+            [(1, 2.5), [], [[3]]],
+            {1: "a", "1": "b"},
+            {None: (True, None), 1.5: {"x": [Score(0.5)]}},
+            [[[[[[1.0]]]]], "a", Score(2)],
+        ]:
+            parsed = _roundtrip.as_parsed(value)
+            self.assertEqual(repr(parsed), repr(json.loads(json.dumps(value))))
+        self.assertIs(type(_roundtrip.as_parsed([Score(1)])[0]), float)

@@ -45,7 +45,7 @@ class _Task:
         """Return the JSON of what the function has returned."""
         return _result_json(result, self.decodes, self.check_result_keys)
 
-    def check_result_keys(self, result: Any, text: str) -> None:
+    def check_result_keys(self, result: Any, encoded: Any) -> None:
         """Raise TypeError unless a caller gets back the keys of a result that are not strings."""
         raise TypeError("the keys of the result would arrive as strings: convert them")
 
