@@ -188,6 +188,19 @@ class Prefork(CeleryCase):
             )
             self.assertEqual(found.get("pool") or found["do"], want)
 
+    def test_solo_starts_no_companion_only_to_mark_revoked_jobs(self):
+        self.write("import celery\napp = celery.Celery(backend='cache+memory://')")
+
+        def inspect(*options):
+            command = [self.python, "-m", "magne_actors.celery", "inspect", "-A", "proj", *options]
+            found = json.loads(subprocess.run(command, cwd=self.folder, env=self.env, capture_output=True).stdout)
+            return found["remote"]["companion"], found["remote"]["marks_revoked"]
+
+        needed, marks = inspect("-P", "prefork")  # it depends on the version of Celery
+        self.assertEqual(needed, marks)
+        self.assertEqual(inspect("-P", "solo"), (False, False))
+        self.assertEqual(inspect("-P", "solo", "--beat"), (True, marks))
+
 
 class DramatiqGevent(test_dramatiq.DramatiqCase):
     @classmethod
