@@ -2,10 +2,13 @@
 
 import dataclasses
 import json
+import sys
+import types
 import unittest
+import unittest.mock
 from typing import Any, Dict, List
 
-from magne_actors import JobFailed, Jobs, Worker, current
+from magne_actors import JobFailed, Jobs, Worker, batched, current
 
 from .test_magne_worker import Supervisor
 
@@ -112,6 +115,43 @@ class Results(unittest.TestCase):
         self.assertEqual(fake.call(as_list), [1, 1])
         with self.assertRaisesRegex(JobFailed, "ndarray"):
             fake.call(as_array)
+
+    def test_a_batched_function_may_return_an_array(self) -> None:
+        @batched(4)
+        def encode(texts: List[str]) -> Any:
+            return np.ones((len(texts), 2))
+
+        self.assertEqual(call(encode.blocking("a")), [1, 1])
+
+
+class Tensor:
+    """What the SDK uses of PyTorch's class, which is too large to install for the tests."""
+
+    def __init__(self, values: Any) -> None:
+        self.array = np.asarray(values)
+
+    def numel(self) -> int:
+        return self.array.size
+
+    def tolist(self) -> Any:
+        return self.array.tolist()
+
+
+@unittest.mock.patch.dict(sys.modules, torch=types.SimpleNamespace(Tensor=Tensor))
+class Tensors(unittest.TestCase):
+    def test_a_result_arrives_as_numbers_and_lists(self) -> None:
+        worker = Worker(decode=True)
+
+        @worker.task
+        def match() -> Match:
+            return Match(Tensor(1), Tensor([0.5, 2.0]))  # type: ignore[arg-type]
+
+        self.assertEqual(Jobs.fake("q", worker=worker).call(match), Match(1, [0.5, 2.0]))
+        self.assertEqual(call({"score": Tensor(0.5)}), {"score": 0.5})
+
+    def test_large_results_and_arguments_are_refused(self) -> None:
+        self.assertRaisesRegex(JobFailed, "more than 1,000,000", call, Tensor(np.zeros(1_000_001, bool)))
+        self.assertRaisesRegex(TypeError, "a tensor would arrive", Jobs.fake("q").send, "f", Tensor(1))
 
 
 class OtherValues(unittest.TestCase):
