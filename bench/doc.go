@@ -37,6 +37,7 @@
 // prefetch compares the fixed prefetch of declare: existing with the adaptive one.
 // backup measures what `magne-actors backup` costs a busy instance.
 // sends -against DIR compares the time of each way of sending with that in another checkout, such as the last release.
+// batches measures what the Python SDK's batched gains, for a simulated model and for inserts into PostgreSQL.
 //
 // # Output
 //

@@ -22,6 +22,7 @@ func subcommands() []subcommand {
 		{prefetchArg, "the rate of events with the fixed prefetch of declare: existing, compared with the adaptive one", runPrefetch},
 		{backupArg, "a backup of a busy instance: its duration and memory, and how much longer sends wait", runBackup},
 		{sendsArg, "the time of a send and of a batch, with and without ids, compared with other checkouts", runSends},
+		{batchesArg, "jobs that share calls of a model or inserts into PostgreSQL, compared with a call for each job", runBatches},
 		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }
