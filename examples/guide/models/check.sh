@@ -5,3 +5,6 @@ sed -i.old 's/version = 1/version = 2/' tasks.py
 magne-actors worker restart
 magne-actors publish --wait embed '"hello"'
 magne-actors status --strict >&2
+# A job that breaks its process becomes a dead letter, and the next job succeeds.
+if magne-actors publish --wait embed '""' >&2; then exit 1; fi
+magne-actors publish --wait embed '"bye"'

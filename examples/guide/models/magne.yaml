@@ -4,7 +4,7 @@ pools:
   work:
     program: tasks:worker
     workers: 2                      # one for each device
-    process: {env: {DEVICES: "cuda:0,cuda:1"}}
+    process: {env: {DEVICES: "0,1"}}
     start_timeout: 5m               # longer than the slowest load
     reload: {surge: 0}              # the old model exits before the new one loads
     recycle: {max_rss: 12GiB}       # replace a process that leaks
