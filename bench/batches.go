@@ -149,7 +149,7 @@ func batchesTable(w io.Writer, rows []batchesRow) error {
 	for _, r := range rows {
 		n := len(r.Ratios)
 		fmt.Fprintf(&text, "| %s | %s | %.0f | %.1f | %.1f–%.1f | %.0f | %.0f |\n",
-			r.Work, r.Way, r.JobsPerS, r.Ratios[n/2], r.Ratios[0], r.Ratios[n-1], r.WorkerCPU, r.InstanceCPU)
+			r.Work, r.Way, r.JobsPerS, median(r.Ratios, func(ratio float64) float64 { return ratio }), r.Ratios[0], r.Ratios[n-1], r.WorkerCPU, r.InstanceCPU)
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
