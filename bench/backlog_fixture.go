@@ -18,6 +18,7 @@ import (
 type backlogConfig struct {
 	throttles, pool string // YAML
 	workers         int    // 2 by default
+	concurrency     int    // of each worker; 1 by default
 	separateBroker  bool   // so that the instance's memory does not include the embedded broker's
 }
 
@@ -98,9 +99,9 @@ pools:
     workers: %d
     store: true
     retry: {max_attempts: 20, max: 4h, delay: durable}
-    process: {command: [python3, %q], env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: "1"}}
+    process: {command: [python3, %q], env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: "1", CONCURRENCY: "%d"}}
     %s
-`, f.connections, c.throttles, cmp.Or(c.workers, 2), filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, c.pool), 0o600))
+`, f.connections, c.throttles, cmp.Or(c.workers, 2), filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, cmp.Or(c.concurrency, 1), c.pool), 0o600))
 }
 
 func (f *backlogFixture) stop() {

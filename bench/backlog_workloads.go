@@ -1,18 +1,21 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 )
 
-const allBacklogRows = "slow,keys,unique,cost,raise,quota,refused"
+const allBacklogRows = "slow,keys,unique,cost,raise,quota,refused,short"
 
 func backlogWorkloads() map[string]func(*backlogFixture, context.Context) []backlogRow {
 	return map[string]func(*backlogFixture, context.Context) []backlogRow{
 		"slow": (*backlogFixture).behindSlowJobs, "keys": (*backlogFixture).behindExhaustedKeys, "unique": (*backlogFixture).behindDuplicates,
 		"cost": (*backlogFixture).costOfWaiting, "raise": (*backlogFixture).raisedLimit, "quota": (*backlogFixture).manyKeys,
-		"refused": (*backlogFixture).behindRefusedKeys,
+		"refused": (*backlogFixture).behindRefusedKeys, "short": (*backlogFixture).behindShortJobs,
 	}
 }
 
@@ -49,6 +52,39 @@ func (f *backlogFixture) behindDuplicates(ctx context.Context) []backlogRow {
 	f.awaitStarts(ctx, 1)
 	f.send(ctx, n, 1, 0)
 	return f.waitsBehind(ctx, fmt.Sprintf("%d duplicates", n), "an idle instance", idle)
+}
+
+// behindShortJobs compares pools that take turns between keys with pools that run the same jobs in order.
+func (f *backlogFixture) behindShortJobs(ctx context.Context) (rows []backlogRow) {
+	n := f.scaled(10_000)
+	measure := func(c backlogConfig) (ahead, rate float64) {
+		f.start(ctx, c)
+		f.fail(f.command(ctx, "", "pause", "work"))
+		f.send(ctx, n, 1, 10*time.Millisecond)
+		f.fail(f.command(ctx, "", "publish", "job", "other", "0"))
+		f.fail(f.command(ctx, "", "resume", "work"))
+		began := time.Now()
+		f.awaitStarts(ctx, n+1)
+		rate = float64(f.starts()) / time.Since(began).Seconds()
+		starts, err := os.ReadFile(filepath.Join(f.dir, "starts"))
+		f.fail(err)
+		return float64(bytes.IndexByte(starts, '!')), rate
+	}
+	compare := func(name string, c backlogConfig, slots int) {
+		ahead, rate := measure(c)
+		aheadInOrder, rateInOrder := measure(backlogConfig{concurrency: slots / 2})
+		against := fmt.Sprintf("%d slots, in order", slots)
+		rows = append(rows,
+			backlogRow{Figure: name + ": jobs of 10 ms that start before another key's", Unit: "jobs", Value: ahead, Against: against, Baseline: aheadInOrder},
+			backlogRow{Figure: name + ": rate", Unit: "jobs/s", Value: rate, Against: against, Baseline: rateInOrder})
+	}
+	const fair = "fair: {by: 'arg:0'}"
+	compare("`fair`, 20 slots", backlogConfig{pool: fair, concurrency: 10}, 20)
+	compare("`fair`, 100 slots", backlogConfig{pool: fair, concurrency: 50}, 100)
+	perKey := taskLimit("running: 12, per: 'arg:0'")
+	perKey.concurrency = 18
+	compare("12 of 36 slots for each key", perKey, 12)
+	return rows
 }
 
 // waitsBehind measures another task's first wait, which includes reading the burst, and its later waits.
@@ -99,9 +135,9 @@ func (f *backlogFixture) costWith(ctx context.Context, c backlogConfig, jobs int
 	if float64(started) < 8*f.window.Seconds() {
 		f.notes = append(f.notes, fmt.Sprintf("only %d jobs started in %v", started, f.window))
 	}
-	bytes, err := f.instance.pss()
+	pss, err := f.instance.pss()
 	f.fail(err)
-	return cpu / float64(max(started, 1)), float64(bytes) / (1 << 20)
+	return cpu / float64(max(started, 1)), float64(pss) / (1 << 20)
 }
 
 func (f *backlogFixture) raisedLimit(ctx context.Context) []backlogRow {

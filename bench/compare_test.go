@@ -292,27 +292,6 @@ func TestIOTargetsHaveTheConcurrencyOfTheirPeers(t *testing.T) {
 	}
 }
 
-func TestClaimAheadTargetsAreMainRowsWithTheSameRatios(t *testing.T) {
-	peers := map[[2]string][]string{} // by workload and target
-	for _, r := range summaryRatios() {
-		key := [2]string{r.Work, r.Ours}
-		peers[key] = append(peers[key], r.Others...)
-	}
-	for _, c := range targets() {
-		if c.WithoutClaimAhead == "" {
-			continue
-		}
-		for _, work := range c.works {
-			if !slices.Contains(mainTargets()[work], c.Name) {
-				t.Errorf("%s is not a main row of %s", c.Name, work)
-			}
-			if diff := cmp.Diff(peers[[2]string{work, c.WithoutClaimAhead}], peers[[2]string{work, c.Name}]); diff != "" {
-				t.Errorf("the peers of %s in %s (-want +got):\n%s", c.Name, work, diff)
-			}
-		}
-	}
-}
-
 func TestCompareFillsTheQueueOfAProgramThatContainsTheBroker(t *testing.T) {
 	testenv.Extended(t)
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-work io -n 20 -runs 1 -only io-go")

@@ -124,9 +124,9 @@ func mainTargets() map[string][]string {
 	python := []string{"magne-python-run", "huey"}
 	river := []string{"magne-go-sqlite", "magne-go-postgres", "magne-postgres", "river"}
 	return map[string][]string{
-		report.IO:           append(andClaimAhead(readmeSystems()...), "io-huey-fsync", "io-celery-prefork"),
+		report.IO:           append(readmeSystems(), "io-huey-fsync", "io-celery-prefork"),
 		report.IODefault:    readmeSystems(),
-		report.Distant:      andClaimAhead(distantSystems()...),
+		report.Distant:      distantSystems(),
 		report.Live:         slices.Concat(python, river),
 		report.LiveSingle:   river,
 		report.Latency:      python,

@@ -58,9 +58,6 @@ func ratios() []report.Ratio {
 func summaryRatios() (all []report.Ratio) {
 	add := func(work string, m report.Metric, ours string, others ...string) {
 		all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
-		if measuresClaimAhead(work) && slices.Contains(claimAheadSystems(), ours) {
-			all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours + claimAheadSuffix, Others: others})
-		}
 	}
 	add(report.IO, report.Rate(), "io-python", "io-huey")
 	add(report.IO, report.Rate(), "io-python", "io-huey-fsync")
@@ -84,6 +81,9 @@ func summaryRatios() (all []report.Ratio) {
 		add(work, report.Rate(), "magne-go-postgres", "river")
 	}
 	add(report.LiveSingle, report.Rate(), "magne-postgres", "river")
+	add(report.IO, report.TotalCPU(), "io-python", "io-dramatiq")
+	add(report.IO, report.TotalCPU(), "io-node", "io-bullmq")
+	add(report.IO, report.TotalCPU(), "io-go-postgres", "io-river")
 	add(report.IODefault, report.Memory(), "io-python", "io-huey")
 	add(report.Latency, report.Memory(), "magne-python-run", "huey")
 	add(report.OneSend, report.TotalCPU(), "magne-python-run", "huey")

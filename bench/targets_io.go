@@ -3,7 +3,6 @@ package main
 import (
 	"runtime"
 	"slices"
-	"strings"
 
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
@@ -31,48 +30,6 @@ func ioTargets() (all []*target) {
 		}
 		c.command = func(t *trial) string { return t.setup().line }
 		all = append(all, c)
-		if slices.Contains(claimAheadSystems(), c.Name) {
-			all = append(all, withClaimAhead(*c))
-		}
-	}
-	return all
-}
-
-// claimAheadSystems returns the targets that are also measured with claim_ahead: ours that keep records.
-func claimAheadSystems() []string {
-	return []string{"io-python", "io-node", "io-go", "io-go-postgres", "distant-python", "distant-node", "distant-go"}
-}
-
-// claimAheadSuffix ends the name of a target with claim_ahead.
-const claimAheadSuffix = "-claim-ahead"
-
-func measuresClaimAhead(work string) bool { return work == report.IO || work == report.Distant }
-
-// withClaimAhead returns the target with claim_ahead.
-func withClaimAhead(c target) *target {
-	c.Target = report.Target{
-		Name: c.Name + claimAheadSuffix, Label: c.Label + ", claim_ahead", WithoutClaimAhead: c.Name,
-		About: "The same with `claim_ahead`.",
-	}
-	c.works = slices.DeleteFunc(slices.Clone(c.works), func(work string) bool { return !measuresClaimAhead(work) })
-	switch line := c.tuned.line; {
-	case strings.Contains(line, "magne-actors run -c "):
-		c.tuned.line = "MAGNE_POOLS_WORK_CLAIM_AHEAD=true " + line
-	case strings.Contains(line, "magne-actors run "):
-		c.tuned.line = line + " --claim-ahead"
-	default:
-		c.tuned.line = "CLAIM_AHEAD=1 " + line // our Go programs then set Options.ClaimAhead
-	}
-	return &c
-}
-
-// andClaimAhead returns the names of the targets, each followed by that of its form with claim_ahead if it has one.
-func andClaimAhead(names ...string) (all []string) {
-	for _, name := range names {
-		all = append(all, name)
-		if slices.Contains(claimAheadSystems(), name) {
-			all = append(all, name+claimAheadSuffix)
-		}
 	}
 	return all
 }
@@ -85,7 +42,7 @@ func (t *trial) setup() setup {
 	return t.target.tuned
 }
 
-// distantSystems returns the targets of the workload Distant, apart from those with claim_ahead.
+// distantSystems returns the targets of the workload Distant.
 func distantSystems() []string {
 	return []string{"distant-python", "distant-python-no-records", "io-dramatiq", "distant-node", "io-bullmq", "distant-go", "io-go-postgres", "io-river"}
 }

@@ -5,14 +5,14 @@ import time
 
 from magne_worker import RateLimited, Retry, Worker
 
-worker = Worker()
+worker = Worker(concurrency=int(os.environ["CONCURRENCY"]))
 starts = os.open("starts", os.O_WRONLY | os.O_APPEND)
 refusals = os.open("refusals", os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 
 
 @worker.task
-def job(key: int, seconds: float) -> None:
-    os.write(starts, b".")  # the size of the file is the number of starts
+def job(key: object, seconds: float) -> None:
+    os.write(starts, b"!" if key == "other" else b".")  # the size of the file is the number of starts
     if seconds:
         time.sleep(seconds)
 

@@ -49,15 +49,10 @@ func (r *Report) plot(title string, panels []series) string {
 	var tops, counts []int
 	y := headHeight
 	for i, target := range rows {
-		sameSystem := i > 0 && target.WithoutClaimAhead == rows[i-1].Name
-		if i > 0 && target.Against == "" && !sameSystem {
+		if i > 0 && target.Against == "" {
 			y += groupGap
 		}
-		if sameSystem { // the whole label would be too long
-			c.text(28, y+12, target.class(), "with claim_ahead")
-		} else {
-			c.text(12, y+12, target.class(), target.Label)
-		}
+		c.text(12, y+12, target.class(), target.Label)
 		tops = append(tops, y)
 		y = y + rowHeight
 	}
@@ -90,9 +85,6 @@ func (r *Report) panel(c *canvas, s series, rows []Target, tops []int, left, wid
 	for i, target := range rows {
 		v := r.cell(s, target.Name)
 		y := tops[i]
-		if s.work == IODefault && target.WithoutClaimAhead != "" {
-			continue // claim_ahead is not a default
-		}
 		if v.runs == 0 {
 			c.text(left, y+12, "note", cmp.Or(v.failure, "not measured"))
 			continue

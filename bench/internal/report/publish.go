@@ -71,7 +71,7 @@ func (r *Report) write(root, omitted string) error {
 	}
 	files := map[string]string{headlinePlot: r.headlineChart()}
 	files[detailsFile] = r.details(files, omitted)
-	for name, part := range map[string]string{"docs/benchmarks.md": r.summary() + omitted, "README.md": r.headlineTable()} {
+	for name, part := range map[string]string{"docs/benchmarks.md": r.summary() + omitted, "README.md": r.headlineTable(headlineColumns())} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			return err
@@ -103,7 +103,7 @@ func (r *Report) write(root, omitted string) error {
 func (r *Report) checkBuilds() error {
 	var compared [][]string
 	for _, target := range r.Targets {
-		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault}, []string{target.Name, target.WithoutClaimAhead})
+		compared = append(compared, []string{target.Name, target.Against}, []string{target.Name, target.RedisDefault})
 	}
 	inRatios := map[string][][]string{} // by workload
 	for _, q := range r.Ratios {
@@ -164,13 +164,14 @@ func (r *Report) of(work string) *Report {
 	return &Report{Runs: slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Work != work })}
 }
 
-// summary returns the text for docs/benchmarks.md: the README's table, its chart, and the main ratios.
+// summary returns the text for docs/benchmarks.md: the README's table with one more column, its chart, and the main ratios.
 func (r *Report) summary() string {
 	chart := fmt.Sprintf("![%s](%s)\n\n", headlineTitle, strings.TrimPrefix(headlinePlot, "docs/"))
 	link := fmt.Sprintf("Each figure is the median of at least %d runs. "+
 		"The [full results](../%s) have more figures, the spread of each, the measured commits, and the command line of each system.\n\n", LeastRuns, detailsFile)
 	ratios := slices.DeleteFunc(slices.Clone(r.Ratios), func(q Ratio) bool { return !q.Summary })
-	return r.origin("on "+r.machines()) + r.headlineTable() + chart + link + r.ratioTable(ratios)
+	columns := slices.Insert(headlineColumns(), 2, series{"of which anonymous", IO, 0, anonymousMemory()})
+	return r.origin("on "+r.machines()) + r.headlineTable(r.recorded(columns)) + chart + link + r.ratioTable(ratios)
 }
 
 // details returns the text of detailsFile, and adds its plots to files.

@@ -80,7 +80,7 @@ func TestPublishedTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, wants := range map[string][]string{
-		"README.md":                {"| **Ours** | 2,000 | 5,000 | – | 150 | 70.0 |\n| B & B | 2,000 | 50.0 | – | 150 | 70.0 |\n"},
+		"README.md":                {"| **Ours** | 2,000 | 5,000 | 150 | 70.0 |\n| B & B | 2,000 | 50.0 | 150 | 70.0 |\n"},
 		"docs/benchmarks.md":       {"`go run ./bench compare` on ", "| **Ours** | 2,000 | 5,000 |", "**100**"},
 		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (io)"},
 	} {
@@ -246,36 +246,6 @@ func TestATableOfSeveralMachinesNamesTheMachineOfEachRow(t *testing.T) {
 	}
 }
 
-func TestClaimAheadIsPublishedBesideItsTarget(t *testing.T) {
-	root, read := documents(t, document)
-	r := publishable()
-	r.Targets = slices.Insert(r.Targets, 1, report.Target{Name: "a2", Label: "Ours, claim_ahead", WithoutClaimAhead: "a"})
-	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), "io on a2 has 0") {
-		t.Errorf("got %v, want an error about the missing runs of a2", err)
-	}
-	for range report.LeastRuns {
-		r.Runs = append(r.Runs, report.Run{Work: report.IO, System: "a2", N: 10, Done: 10, TasksPerS: 6000, TotalMiB: 159})
-	}
-	if err := r.Publish(root); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{
-		"README.md":                    "| **Ours** | 2,000 | 5,000 | 6,000 | 150 | 70.0 |\n| B & B |",
-		"docs/benchmarks/headline.svg": ">with claim_ahead<",
-		"bench/results/compare.md":     "| **Ours, claim_ahead** | 6,000 | 0.00 | 159 |",
-	} {
-		if got := read(name); !strings.Contains(got, want) || strings.Contains(got, ">not measured<") {
-			t.Errorf("%s: want %q, and no missing bar:\n%s", name, want, got)
-		}
-	}
-	for i := range report.LeastRuns {
-		r.Runs[len(r.Runs)-1-i].Build = "abc1234"
-	}
-	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), "several builds") {
-		t.Errorf("got %v, want an error about the other build of a2", err)
-	}
-}
-
 func TestAnonymousMemoryIsPublishedWhereRunsHaveIt(t *testing.T) {
 	root, read := documents(t, document)
 	r := publishable()
@@ -291,7 +261,7 @@ func TestAnonymousMemoryIsPublishedWhereRunsHaveIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, wants := range map[string][]string{
-		"README.md":                {"| memory with servers, MiB | of which anonymous |", "| 150 | 40.0 | 70.0 |", "| 150 | – | 70.0 |"},
+		"docs/benchmarks.md":       {"| memory with servers, MiB | of which anonymous |", "| 150 | 40.0 | 70.0 |", "| 150 | – | 70.0 |"},
 		"bench/results/compare.md": {"| memory with servers, MiB | anonymous memory with servers, MiB |", "| 150 | 40.0 |", "| 150 | – |"},
 	} {
 		for _, want := range wants {

@@ -19,10 +19,6 @@ type Target struct {
 	// RedisDefault is set if the target's Redis syncs every write. It names the target that has Redis's
 	// faster default, without which this one is not published.
 	RedisDefault string
-
-	// WithoutClaimAhead is set if the target has claim_ahead. It names the target that differs only in
-	// that, which comes just before this one.
-	WithoutClaimAhead string
 }
 
 // rowLabel is the label in Markdown: bold for the rows of magne-actors.
@@ -217,12 +213,7 @@ func (r *Report) ahead(columns []series) string {
 	var peers []string
 	rows := r.present(columns)
 	above := "" // the last row of magne-actors
-	which := "row"
 	for _, target := range rows {
-		if target.WithoutClaimAhead != "" {
-			which = "row without `claim_ahead`"
-			continue
-		}
 		ours := target.Against
 		if ours == "" {
 			above = target.Name
@@ -245,7 +236,7 @@ func (r *Report) ahead(columns []series) string {
 	if peers == nil {
 		return ""
 	}
-	return "Ahead of the magne-actors " + which + " above them: " + strings.Join(peers, ", ") + ".\n\n"
+	return "Ahead of the magne-actors row above them: " + strings.Join(peers, ", ") + ".\n\n"
 }
 
 // absent returns a sentence naming the targets that were not measured, or "" if all were.
