@@ -68,7 +68,7 @@ func (o *deferrer) deferOne(now time.Time) bool {
 		id = id.wholeKey()
 	}
 	slots, gap := o.speed(id)
-	wait, ok := o.spacing(id, now).Next(now, slots, gap, rand.Float64())
+	wait, ok := o.spacing(id, now).Next(now, slots, gap, o.limiter.fair.isKeyed(id), rand.Float64())
 	if usedUp {
 		wait = max(wait, min(nextStart, credit.LongestDeferral))
 	} else if !ok {
@@ -187,7 +187,7 @@ func (o *deferrer) deferHeld() {
 		name := held.toDefer()
 		spacing := o.spacing(subqueueID{key: name}, now)
 		spacing.Ended(0) // the limit sets the pace, however long the tasks take
-		wait, ok := spacing.Next(now, 1, p.RateLimits.of(name).gap, rand.Float64())
+		wait, ok := spacing.Next(now, 1, p.RateLimits.of(name).gap, false, rand.Float64())
 		if !ok {
 			return
 		}

@@ -3,6 +3,7 @@ package actors
 import (
 	"container/list"
 	"slices"
+	"time"
 )
 
 // fairQueue holds the waiting runs of a pool with priorities, fair queuing or a throttle. The highest
@@ -21,6 +22,8 @@ type subqueue struct {
 	subqueueID
 	place   *list.Element // its element in fairQueue.rounds
 	keyRuns int           // the runs in all subqueues of its key and priority; set by toDefer
+
+	blocksSince time.Time // when its runs first filled the pool, or zero
 }
 
 type subqueueID struct {
@@ -65,6 +68,9 @@ func (t *fairQueue) idOf(x *run) subqueueID {
 	id.outOfTurn = x.isOutOfTurn()
 	return id
 }
+
+// isKeyed reports whether the runs of a subqueue take turns with those of other keys.
+func (t *fairQueue) isKeyed(id subqueueID) bool { return t.keyed || id.limit.key != "" }
 
 // queueFor returns the wait queue for x, and creates it if necessary.
 func (t *fairQueue) queueFor(x *run) *waitQueue {

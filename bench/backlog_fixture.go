@@ -19,7 +19,8 @@ type backlogConfig struct {
 	throttles, pool string // YAML
 	workers         int    // 2 by default
 	concurrency     int    // of each worker; 1 by default
-	separateBroker  bool   // so that the instance's memory does not include the embedded broker's
+	noRecords       bool
+	separateBroker  bool // so that the instance's memory does not include the embedded broker's
 }
 
 // backlogFixture runs an instance with Python workers. It keeps its first error, and runs no command after that.
@@ -97,11 +98,11 @@ pools:
   work:
     mode: process
     workers: %d
-    store: true
+    store: %t
     retry: {max_attempts: 20, max: 4h, delay: durable}
     process: {command: [python3, %q], env: {PYTHONPATH: %q, PYTHONDONTWRITEBYTECODE: "1", CONCURRENCY: "%d"}}
     %s
-`, f.connections, c.throttles, cmp.Or(c.workers, 2), filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, cmp.Or(c.concurrency, 1), c.pool), 0o600))
+`, f.connections, c.throttles, cmp.Or(c.workers, 2), !c.noRecords, filepath.Join(sdk, "../../bench/apps/app_backlog.py"), sdk, cmp.Or(c.concurrency, 1), c.pool), 0o600))
 }
 
 func (f *backlogFixture) stop() {

@@ -72,7 +72,7 @@ func (f *backlogFixture) behindShortJobs(ctx context.Context) (rows []backlogRow
 	}
 	compare := func(name string, c backlogConfig, slots int) {
 		ahead, rate := measure(c)
-		aheadInOrder, rateInOrder := measure(backlogConfig{concurrency: slots / 2})
+		aheadInOrder, rateInOrder := measure(backlogConfig{concurrency: slots / 2, noRecords: c.noRecords})
 		against := fmt.Sprintf("%d slots, in order", slots)
 		rows = append(rows,
 			backlogRow{Figure: name + ": jobs of 10 ms that start before another key's", Unit: "jobs", Value: ahead, Against: against, Baseline: aheadInOrder},
@@ -81,6 +81,7 @@ func (f *backlogFixture) behindShortJobs(ctx context.Context) (rows []backlogRow
 	const fair = "fair: {by: 'arg:0'}"
 	compare("`fair`, 20 slots", backlogConfig{pool: fair, concurrency: 10}, 20)
 	compare("`fair`, 100 slots", backlogConfig{pool: fair, concurrency: 50}, 100)
+	compare("`fair`, 20 slots, no records", backlogConfig{pool: fair, concurrency: 10, noRecords: true}, 20)
 	perKey := taskLimit("running: 12, per: 'arg:0'")
 	perKey.concurrency = 18
 	compare("12 of 36 slots for each key", perKey, 12)

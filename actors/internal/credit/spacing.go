@@ -6,8 +6,10 @@ import "time"
 const LongestDeferral = 10 * time.Minute
 
 const (
-	// minGap is the interval between starts below which deferring a task costs more than running it.
-	minGap = 2 * time.Millisecond
+	// keyGap is the interval between starts below which deferring a job costs more than running it.
+	keyGap = 400 * time.Microsecond
+	// taskGap replaces it for jobs without a key. They are promised no turns, so deferring must hardly slow them down.
+	taskGap = 2 * time.Millisecond
 	// A task is deferred for no longer than its key has had a backlog, within these bounds. So an
 	// estimate from a few slow tasks leaves workers idle no longer than those tasks took.
 	minAway, maxAway = time.Second, LongestDeferral
@@ -37,14 +39,15 @@ func (s *Spacing) Ended(took time.Duration) {
 
 // Next returns the delay for one more task, or false if the task should not be deferred. slots is how
 // many of the key's tasks can run concurrently, gap is the minimum time between two starts, and
-// random is in [0,1).
-func (s *Spacing) Next(now time.Time, slots int, gap time.Duration, random float64) (time.Duration, bool) {
+// random is in [0,1). keyed is true with fair queuing, or a limit for each key.
+func (s *Spacing) Next(now time.Time, slots int, gap time.Duration, keyed bool, random float64) (time.Duration, bool) {
 	age := now.Sub(s.since)
 	took := s.took
 	if took == 0 {
 		took = age
 	}
-	if gap = max(gap, took/time.Duration(slots)); gap < minGap {
+	gap = max(gap, took/time.Duration(slots))
+	if gap < keyGap || !keyed && gap < taskGap {
 		return 0, false
 	}
 	wait := max(s.last.Sub(now), 0) + gap/2
