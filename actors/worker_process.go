@@ -80,6 +80,7 @@ func (w *worker) submit(ctx context.Context, m *task.Message) error {
 func (x *run) onBegin(now time.Time) {
 	x.beganAt = now
 	x.waits.Store(false)
+	x.noteStartInStore()
 }
 
 // freshWorker creates the state of worker i that outlives restarts of its actor.

@@ -18,8 +18,8 @@ const kindPanic = "panic"
 
 // FailedAttempt is one attempt of a job that has failed.
 type FailedAttempt struct {
-	Attempt int       `json:"attempt"` // counted from 1, and again from 1 after a replay
-	Started time.Time `json:"started"`
+	Attempt int       `json:"attempt"`           // counted from 1, and again from 1 after a replay
+	Started time.Time `json:"started"`           // for instance_lost, the time of the claim: the task may not have started
 	Seconds float64   `json:"seconds,omitempty"` // how long it ran; 0 if that is unknown
 	Node    string    `json:"node,omitempty"`    // the host name of the instance that ran it
 	Kind    string    `json:"kind"`              // the error's kind, or instance_lost
@@ -45,7 +45,7 @@ func (r *row) historyFor(j *Job) *history {
 	case r.State == Running:
 		return &history{changed: true, earlier: appendFailure(r.Failures, FailedAttempt{
 			Attempt: r.Attempt, Started: r.Started, Node: r.Node, Kind: "instance_lost",
-			Message: "the attempt has no outcome, because its instance crashed, was killed or could not reach the job store; its task may not have started",
+			Message: "the task may not have started; it has no outcome because its instance crashed, was killed or lost the job store",
 		})}
 	}
 	return &history{earlier: r.Failures}

@@ -38,7 +38,7 @@
 //   - replies: each caller gets one reply, which agrees with the outcome.
 //   - payload: bodies, headers and the results in a chain arrive complete.
 //   - start: no job starts before it is due, after it has expired, or after it was cancelled.
-//     With claim_ahead, a job counts as cancelled if the store has answered that it is.
+//     With a job store, a job counts as cancelled if the store has answered that it is.
 //   - record: with a job store, each job ends with a final record that agrees with its outcome,
 //     and does not start again once the record says done. An event has no record.
 //   - unique: jobs with one key do not overlap, and are dropped only after a later run.

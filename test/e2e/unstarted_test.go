@@ -52,12 +52,12 @@ type gatedProject struct {
 	gated  int // the jobs of plain and single, without replacements
 }
 
-func startGatedProject(t *testing.T, flags ...string) *gatedProject {
+func startGatedProject(t *testing.T) *gatedProject {
 	testenv.Program(t, "python3")
 	p := &gatedProject{project: newProject(t, sourceProgram{file: "tasks.py", text: gatedProgram})}
 	p.appendTo("started", "")
 	p.appendTo("open", "")
-	p.run(append([]string{"tasks:worker"}, flags...)...)
+	p.run("tasks:worker")
 	url := "amqp://guest:guest@" + p.Listen + "/"
 	p.queues = instance.Dial(t, url)
 	var err error

@@ -25,12 +25,12 @@ type arguments struct{ Job, Fails, Takes int }
 
 // cluster has the instances of one sequence, and what their tasks have done.
 type cluster struct {
-	dialer    amqp.Dialer
-	observer  amqp.Dialer // without latency, for what only the test reads
-	db        *sql.DB
-	stall     *atomic.Int64 // see slowDatabase; nil on servers
-	instances []*magne.Runtime
-	began     time.Time
+	dialer      amqp.Dialer
+	observer    amqp.Dialer // without latency, for what only the test reads
+	db          *sql.DB
+	stall, late *atomic.Int64 // see slowDatabase; nil on servers
+	instances   []*magne.Runtime
+	began       time.Time
 
 	mu      sync.Mutex
 	runs    []*run

@@ -40,12 +40,13 @@
 //
 // # Early claims
 //
-// About a third of the sequences set Options.ClaimAhead, and send some of their jobs behind fillers; see
-// filler_test.go. Short fillers cause the job's early claim. If long ones then take all slots, the claim is undone, and
-// the next step comes before or after that. TestSequencesReachEarlyClaimsAndTheirUndo checks that this happens.
+// About a third of the sequences send some of their jobs behind fillers; see filler_test.go. Short fillers cause the
+// job's early claim. If medium ones then take all slots, the job starts with that claim shortly before it ends. If long
+// ones do, the claim is undone. TestSequencesReachEarlyClaimsAndTheirUndo checks that this happens.
 //
-// The rule late does not apply while fillers run. The model has no other exception for early claims, because their
-// 250 ms are less than its margin. early_test.go checks each guarantee with exact times.
+// In virtual time, the rules cancelled and superseded allow a start only within 30 ms of the answer, so a job that starts
+// with an early claim afterwards violates them. The rule late does not apply while fillers run. early_test.go checks
+// each guarantee with exact times.
 //
 // # Backlogs
 //

@@ -32,8 +32,11 @@ type session struct {
 
 // test carries out a sequence, lets all jobs end, and returns what happened with the violated rules.
 func (c *cluster) test(ctx context.Context, steps []step, margin time.Duration) (h *history) {
-	s := &session{cluster: c, history: history{margin: margin, final: map[string]status{}}}
+	s := &session{cluster: c, history: history{margin: margin, startMargin: margin, final: map[string]status{}}}
 	h = &s.history
+	if inVirtualTime := c.stall != nil; inVirtualTime {
+		h.startMargin = 30 * time.Millisecond // a few statements, and much less than the life of an early claim
+	}
 	c.began = time.Now()
 	err := c.guarded(ctx, func(ctx context.Context) {
 		c.start(ctx)
@@ -159,7 +162,7 @@ func (s *session) do(ctx context.Context, st step) {
 	}
 	e.end = s.now()
 	s.history.events = append(s.history.events, e)
-	if st.behind == longJobs {
+	if st.behind == mediumJobs || st.behind == longJobs {
 		s.awaitLongFillers(e.start)
 	}
 }

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -17,13 +18,15 @@ import (
 
 // The fillers that a job can be sent behind.
 const (
-	shortJobs = "short jobs" // the job is claimed early, and starts
-	longJobs  = "long jobs"  // short jobs and then a long one for each slot, so that the early claim is undone
+	shortJobs  = "short jobs"  // the job is claimed early, and starts
+	mediumJobs = "medium jobs" // short jobs and then a medium one for each slot, so that the early claim is used late
+	longJobs   = "long jobs"   // short jobs and then a long one for each slot, so that the early claim is undone
 )
 
 const (
-	shortFiller = 50 * time.Millisecond
-	longFiller  = 1500 * time.Millisecond
+	shortFiller  = 50 * time.Millisecond
+	mediumFiller = 180 * time.Millisecond
+	longFiller   = 1500 * time.Millisecond
 )
 
 type fillerArguments struct{ Duration time.Duration }
@@ -41,13 +44,13 @@ func (c *cluster) runFiller(_ context.Context, a fillerArguments) error {
 func (c *cluster) sendFillers(ctx context.Context, kind string) {
 	allSlots := slots * len(c.instances)
 	all := slices.Repeat([]fillerArguments{{shortFiller}}, 3*allSlots)
-	if kind == longJobs {
-		all = append(all, slices.Repeat([]fillerArguments{{longFiller}}, allSlots)...)
+	if then, ok := map[string]time.Duration{mediumJobs: mediumFiller, longJobs: longFiller}[kind]; ok {
+		all = append(all, slices.Repeat([]fillerArguments{{then}}, allSlots)...)
 	}
 	must(filler.SendMany(ctx, c.instances[0], all))
 }
 
-// awaitLongFillers waits until long fillers have all slots. It gives up after a second, because the pools may be paused.
+// awaitLongFillers waits until medium or long fillers have all slots. It gives up after a second, because the pools may be paused.
 func (c *cluster) awaitLongFillers(sent time.Duration) {
 	for full := false; !full && c.now() < sent+time.Second; elapse(10 * time.Millisecond) {
 		c.mu.Lock()
@@ -73,13 +76,13 @@ func (c *cluster) count(ctx context.Context, from string) (n int) {
 func TestSequencesReachEarlyClaimsAndTheirUndo(t *testing.T) {
 	testenv.Slow(t)
 	const examples = 24
-	var withKey, undone int
+	var withFillers, undone int
 	for seed := range examples {
 		s := rapid.Custom(drawSequence).Example(seed)
 		if !s.hasFillers {
 			continue
 		}
-		withKey++
+		withFillers++
 		inVirtualTime(t, s.brokerMillis, s.storeMillis, 1, func(ctx context.Context, c *cluster) {
 			c.logUndos(ctx)
 			if h := c.test(ctx, s.steps, 500*time.Millisecond); h.violations != nil {
@@ -88,8 +91,40 @@ func TestSequencesReachEarlyClaimsAndTheirUndo(t *testing.T) {
 			undone += min(c.count(ctx, "undone WHERE id IN ('a', 'b', 'c')"), 1)
 		})
 	}
-	t.Logf("of %d sequences, %d claim ahead, and %d undo a claim of the model's ids", examples, withKey, undone)
+	t.Logf("of %d sequences, %d have fillers, and %d undo a claim of the model's ids", examples, withFillers, undone)
 	if undone < 2 {
 		t.Errorf("got %d sequences with an undo, want at least 2", undone)
+	}
+}
+
+func TestSequencesThatStopAJobWithAnEarlyClaim(t *testing.T) {
+	for _, op := range []string{jobCancel, cancelHere, cancelAll, replace} {
+		for _, behind := range []string{mediumJobs, longJobs} {
+			for instances := 1; instances <= 2; instances++ {
+				t.Run(fmt.Sprint(op, " behind ", behind, " on ", instances), func(t *testing.T) {
+					if behind == longJobs {
+						testenv.Slow(t)
+					}
+					s := sequence{storeMillis: 1}
+					for _, id := range []string{"a", "b", "c"} {
+						s.steps = append(s.steps, step{after: 5, op: send, id: id, task: ordinary, behind: behind}, step{op: op, id: id, task: ordinary})
+					}
+					if h := simulate(t, s, instances); h.violations != nil {
+						t.Errorf("%#v\n%v", s, h)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestSequencesWithEarlyClaimsOnTwoInstances(t *testing.T) {
+	testenv.Slow(t)
+	for seed := range 24 {
+		if s := rapid.Custom(drawSequence).Example(seed); s.hasFillers {
+			if h := simulate(t, s, 2); h.violations != nil {
+				t.Errorf("%#v\n%v", s, h)
+			}
+		}
 	}
 }

@@ -52,13 +52,14 @@ type status struct{ state, result string }
 
 // history is what was done and seen during a sequence.
 type history struct {
-	margin     time.Duration // things that are closer together may have happened in either order
-	events     []*event
-	runs       []*run
-	fillers    []*run
-	dead       []message // in the end
-	final      map[string]status
-	violations []string
+	margin      time.Duration // things that are closer together may have happened in either order
+	startMargin time.Duration // the longest time from an ordinary claim to the start of its task
+	events      []*event
+	runs        []*run
+	fillers     []*run
+	dead        []message // in the end
+	final       map[string]status
+	violations  []string
 }
 
 func (h *history) violate(rule, format string, args ...any) {

@@ -34,18 +34,17 @@ type slowDatabase struct {
 	latency time.Duration
 	shared  bool          // by several instances
 	stall   *atomic.Int64 // a further delay in nanoseconds, which a test can change
+	late    *atomic.Int64 // by how many nanoseconds the answer to the next batch of first claims is late
 }
 
 func (d slowDatabase) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := d.Connector.Connect(ctx)
-	return &slowSession{c, d.latency, d.shared, d.stall}, err
+	return &slowSession{Conn: c, slowDatabase: d}, err
 }
 
 type slowSession struct {
 	driver.Conn
-	latency time.Duration
-	shared  bool
-	stall   *atomic.Int64
+	slowDatabase
 }
 
 // BeginTx has the latency of the whole transaction if the database is shared. Another instance waits for SQLite's
@@ -83,15 +82,31 @@ func (s *slowSession) Prepare(query string) (driver.Stmt, error) {
 	if strings.Contains(query, "magne_meta") { // the schema is checked under a mutex, which would stop virtual time
 		return st, err
 	}
-	return slowStatement{st, s}, err
+	return slowStatement{st, s, strings.Contains(query, "j.claim < -1 AND j.version = 1")}, err
 }
 
 type slowStatement struct {
 	driver.Stmt
 	session *slowSession
+	claims  bool // it writes first claims
 }
 
 func (s slowStatement) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
 	elapse(s.session.latency + time.Duration(s.session.stall.Load()))
-	return s.Stmt.(driver.StmtQueryContext).QueryContext(context.WithoutCancel(ctx), args)
+	rows, err := s.Stmt.(driver.StmtQueryContext).QueryContext(context.WithoutCancel(ctx), args)
+	if err != nil || !s.claims {
+		return rows, err
+	}
+	return lateRows{rows, time.Duration(s.session.late.Swap(0))}, nil
+}
+
+// lateRows delays the answer to a statement that has been committed.
+type lateRows struct {
+	driver.Rows
+	by time.Duration
+}
+
+func (r lateRows) Close() error {
+	defer elapse(r.by)
+	return r.Rows.Close()
 }

@@ -48,11 +48,11 @@ func inVirtualTime(t *testing.T, brokerMillis, storeMillis, instances int, test 
 		b := must(embedded.Open(embedded.Options{}))
 		defer b.Close()
 		file := must(sqlite.NewConnector("file:" + filepath.Join(t.TempDir(), "jobs.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=5000"))
-		stall := new(atomic.Int64)
-		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond, instances > 1, stall})
+		stall, late := new(atomic.Int64), new(atomic.Int64)
+		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond, instances > 1, stall, late})
 		defer db.Close()
 		db.SetMaxIdleConns(16)
-		c := &cluster{db: db, stall: stall, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
+		c := &cluster{db: db, stall: stall, late: late, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
 			conn, err := b.Dial(ctx)
 			return slowConn{conn, time.Duration(brokerMillis) * time.Millisecond}, err
 		})}

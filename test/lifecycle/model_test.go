@@ -122,7 +122,7 @@ func (h *history) checkCancellations(job *event) {
 		for _, r := range h.runsOf(job) {
 			undone := h.during(h.after(c, replayOne), 0, r.start)
 			sentAfterReplacement := len(h.after(c, replace)) > 0 && h.during(h.repeatsOf(job), c.end, r.start)
-			if c.changed && r.start > c.end+h.margin && !undone && !sentAfterReplacement {
+			if c.changed && r.start > c.end+h.startMargin && !undone && !sentAfterReplacement {
 				h.violate("cancelled", "job %d started at %v", job.job, r.start)
 			}
 		}
@@ -136,7 +136,7 @@ func (h *history) checkReplaced(job *event) {
 	}
 	for _, by := range h.after(job, replace) {
 		requested := h.during(append(h.repeatsOf(job), h.on(job.id, replayOne)...), by.end, runs[0].start)
-		if runs[0].start > by.end+h.margin && !requested {
+		if runs[0].start > by.end+h.startMargin && !requested {
 			h.violate("superseded", "job %d started after job %d had replaced it", job.job, by.job)
 		}
 	}

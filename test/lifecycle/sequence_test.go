@@ -162,7 +162,7 @@ func drawStepBehindFillers(t *rapid.T, tasks []string) step {
 	s := drawStep(t, []string{send}, []string{ordinary, tasks[0]})
 	s.delay = 0
 	s.expires = 0
-	s.behind = oneOf(t, "behind", longJobs, shortJobs, longJobs)
+	s.behind = oneOf(t, "behind", longJobs, shortJobs, mediumJobs, longJobs)
 	return s
 }
 

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -38,6 +40,7 @@ var scenarios = []scenario{
 	{name: "cancel-replace", run: cancelAndReplace, cutOff: true, until: 3},
 	{name: "cancel-replay", run: cancelAndReplay, cutOff: true, until: 3},
 	{name: "replace-queued", run: replaceQueued},
+	{name: "early-claims", run: earlyClaims, cutOff: true, only: `(INTO|UPDATE|FROM) magne_job`},
 	{name: "gather", run: gather, cutOff: true},
 	{name: "quota", run: quota},
 	{name: "purge", run: purge},
@@ -106,6 +109,35 @@ func replaceQueued(c *trial) {
 	c.checkpoint(c.is("", store.Waiting))
 	resume()
 	c.finish(c.returned("", "v3"))
+}
+
+// earlyClaims cancels one job, replaces another and leaves a third alone, while they wait for a slot with early claims.
+// A fault can change the order of the queue, so the answers decide which jobs must not run.
+func earlyClaims(c *trial) {
+	slots := concurrency * len(c.instances)
+	resume := c.pause(workQueue)
+	c.sendFillers(10*slots, shortFiller)
+	c.sendFillers(slots, longFiller)
+	for _, name := range []string{"a", "b", "c"} {
+		c.send(plain, name, name, 0)
+	}
+	before := c.longFillers.Load()
+	resume()
+	c.await(func() string {
+		if started := c.longFillers.Load() - before; started < int64(concurrency) {
+			return fmt.Sprintf("%d long fillers have started", started)
+		}
+		return ""
+	})
+	if r := must(magne.Cancel(c.ctx, c, c.id+"a")); r.State == store.Cancelled && c.count("ran a") == 0 {
+		c.forbid("ran a")
+	}
+	c.send(plain, "b", "b2", 0, magne.Replace())
+	if r := must(c.records.Get(c.ctx, c.id+"b")); !r.ReplacementWaits && c.count("ran b") == 0 {
+		c.forbid("ran b")
+	}
+	hasEnded := func(r store.Record) bool { return r.State == store.Cancelled || r.State == store.Done }
+	c.finish(c.record("a", "cancelled or done", hasEnded), c.returned("b", "b2"), c.returned("c", "c"))
 }
 
 func gather(c *trial) {
@@ -193,6 +225,10 @@ func (c *trial) send(d definition, suffix, name string, rounds int, opts ...magn
 	})
 }
 
+func (c *trial) sendFillers(n int, takes time.Duration) {
+	must(filler.SendMany(c.ctx, c.client, slices.Repeat([]time.Duration{takes}, n)))
+}
+
 func (c *trial) cancel(suffix string) { must(magne.Cancel(c.ctx, c, c.id+suffix)) }
 
 func signalOf(name string, round int) string { return fmt.Sprintf("%s.%d;", name, round) }
@@ -247,9 +283,14 @@ func (c *trial) replay() {
 }
 
 func (c *trial) pause(pool string) (resume func()) {
-	system := c.instances[0].System()
-	c.repeat(func(ctx context.Context) error { return system.Pause(ctx, pool) })
-	return func() { c.repeat(func(ctx context.Context) error { return system.Resume(ctx, pool) }) }
+	for _, n := range c.instances {
+		c.repeat(func(ctx context.Context) error { return n.System().Pause(ctx, pool) })
+	}
+	return func() {
+		for _, n := range c.instances {
+			c.repeat(func(ctx context.Context) error { return n.System().Resume(ctx, pool) })
+		}
+	}
 }
 
 // waits returns the conditions that a billing job waits for the signal of a round.

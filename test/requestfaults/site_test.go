@@ -28,7 +28,8 @@ import (
 )
 
 const (
-	lease = 4 * time.Second
+	lease       = 4 * time.Second
+	concurrency = 4
 	// longestDelay is how far the delay queues are declared in advance.
 	longestDelay = 15 * time.Second
 )
@@ -49,6 +50,8 @@ type site struct {
 	t      *testing.T           // outlasts the cases
 	plan   atomic.Pointer[plan] // of the current case
 	trials sync.Map             // by id, without those that have failed
+
+	longFillers atomic.Int64 // how many have started
 }
 
 // node is an instance behind its proxies.
@@ -147,7 +150,7 @@ func (s *site) startInstance(t *testing.T, server *testenv.Database, schema stri
 			}
 		}
 	}
-	o := magne.Options{URL: address.String(), Store: records, Concurrency: 4, Logger: log, Configure: configure}
+	o := magne.Options{URL: address.String(), Store: records, Concurrency: concurrency, Logger: log, Configure: configure}
 	s.instances = append(s.instances, &node{start(t, o, s.handlers()...), toDatabase})
 }
 

@@ -16,6 +16,9 @@ import (
 const (
 	workQueue   = "work"
 	pausedQueue = "paused" // scenarios pause its pool to keep jobs queued
+
+	shortFiller = 20 * time.Millisecond  // causes early claims
+	longFiller  = 600 * time.Millisecond // outlasts them
 )
 
 type arguments struct {
@@ -38,6 +41,9 @@ var (
 	billing   = definition{Name: "billing", Queue: workQueue, Durable: true}
 	gathering = definition{Name: "gathering", Queue: workQueue, Durable: true}
 	celeryJob = definition{Name: "celery_job", Queue: "celery"}
+
+	// filler keeps a slot busy. Its jobs belong to no case, so their own requests never fail.
+	filler = magne.Job[time.Duration]{Name: "filler", Queue: workQueue}
 )
 
 func (s *site) handlers() []magne.Role {
@@ -52,7 +58,16 @@ func (s *site) handlers() []magne.Role {
 	return []magne.Role{
 		role(plain, (*trial).plain), role(queued, (*trial).plain), role(limited, (*trial).plain), role(flaky, (*trial).flaky),
 		role(billing, (*trial).billing), role(gathering, (*trial).gathering), role(celeryJob, (*trial).celery),
+		filler.Do(s.fill),
 	}
+}
+
+func (s *site) fill(_ context.Context, takes time.Duration) error {
+	if takes == longFiller {
+		s.longFillers.Add(1)
+	}
+	<-time.After(takes)
+	return nil
 }
 
 // plain succeeds. It may run again only after a lost lease.

@@ -22,8 +22,12 @@ func failuresText(r *store.Record) string {
 		if f.Seconds > 0 {
 			took = time.Duration(f.Seconds * float64(time.Second)).Round(time.Millisecond).String()
 		}
+		started := timeText(f.Started)
+		if f.Kind == "instance_lost" { // the record shows only the claim
+			started = "unknown, claimed " + started
+		}
 		message := clip.Text(strings.Join(strings.Fields(f.Message), " "), 120)
-		t.Row(strconv.Itoa(f.Attempt), timeText(f.Started), took, display.Harmless(f.Node), display.Harmless(f.Kind), display.Harmless(message))
+		t.Row(strconv.Itoa(f.Attempt), started, took, display.Harmless(f.Node), display.Harmless(f.Kind), display.Harmless(message))
 	}
 	if traceback := r.Failures[len(r.Failures)-1].Traceback; traceback != "" {
 		return "\n" + t.String() + "\n" + display.Lines(strings.TrimSpace(traceback)) + "\n"
