@@ -24,6 +24,7 @@ type scenario struct {
 	run    func(*trial)
 	spool  bool // the instance has a spool
 	cutOff bool // there are also cases with two instances, one of which is cut off
+	varies bool // its statements depend on timing, so more of its cases do not make their request
 
 	// These leave out the requests that resemble those of other cases.
 	only  string // a pattern for the names of the requests to fail
@@ -40,7 +41,7 @@ var scenarios = []scenario{
 	{name: "cancel-replace", run: cancelAndReplace, cutOff: true, until: 3},
 	{name: "cancel-replay", run: cancelAndReplay, cutOff: true, until: 3},
 	{name: "replace-queued", run: replaceQueued},
-	{name: "early-claims", run: earlyClaims, cutOff: true, only: `(INTO|UPDATE|FROM) magne_job`},
+	{name: "early-claims", run: earlyClaims, cutOff: true, varies: true, only: `(INTO|UPDATE|FROM) magne_job`},
 	{name: "gather", run: gather, cutOff: true},
 	{name: "quota", run: quota},
 	{name: "purge", run: purge},

@@ -151,7 +151,11 @@ func TestEachRequest(t *testing.T) {
 		injected.Add(hits.Load())
 		missed.Add(misses.Load())
 		isWhole := !strings.Contains(flag.Lookup("test.run").Value.String(), "/")
-		if isWhole && hits.Load() <= 4*misses.Load() {
+		hitsPerMiss := int64(4)
+		if s.varies {
+			hitsPerMiss = 1
+		}
+		if isWhole && hits.Load() <= hitsPerMiss*misses.Load() {
 			t.Errorf("got %d cases with their fault and %d without: the proxies may no longer recognize the requests", hits.Load(), misses.Load())
 		}
 	}
