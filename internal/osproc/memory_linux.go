@@ -34,29 +34,36 @@ type memory struct {
 	proportional int64 // each page divided by the number of processes that have it
 }
 
-// treeMemory returns the larger of two sums, neither of which counts a page twice. The first misses the pages
-// that only descendants share. The second misses part of those that are shared with other workers.
+// treeMemory returns the largest of three sizes, none of which counts a page twice. The first misses the pages
+// that only descendants share. The second misses part of those that are shared with other workers. The third is
+// that of the largest process, for when the details are unknown.
 func treeMemory(root memory, others []memory) int64 {
 	withPrivate := root.all
 	proportional := root.proportional
+	largest := root.all
 	for _, m := range others {
+		largest = max(largest, m.all)
 		withPrivate += m.private
 		proportional += m.proportional
 	}
-	return max(withPrivate, proportional)
+	return max(withPrivate, proportional, largest)
 }
 
-// readMemory counts all of rss as private if the details cannot be read, as for another user's process.
 func readMemory(pid int, rss int64) memory {
-	data, _ := os.ReadFile(procFile(pid, "smaps_rollup"))
+	data, _ := os.ReadFile(procFile(pid, "smaps_rollup")) // for another user's process, this needs CAP_SYS_PTRACE
+	return parseMemory(string(data), rss)
+}
+
+// parseMemory parses the text of smaps_rollup. Without it, any page may be shared, so none is added to a sum.
+func parseMemory(details string, rss int64) memory {
 	field := func(name string) (bytes int64, found bool) {
-		_, rest, _ := strings.Cut(string(data), "\n"+name+":")
+		_, rest, _ := strings.Cut(details, "\n"+name+":")
 		_, err := fmt.Sscan(rest, &bytes)
 		return bytes << 10, err == nil
 	}
 	proportional, found := field("Pss")
 	if !found {
-		return memory{rss, rss, rss}
+		return memory{all: rss}
 	}
 	clean, _ := field("Private_Clean")
 	dirty, _ := field("Private_Dirty")

@@ -146,15 +146,15 @@ func (p *Proc) Stat() (Stat, error) {
 	return snapshot.all[p.pid].stat, nil
 }
 
-// TreeRSS returns the resident memory of the process and its descendants in bytes. Shared pages are
-// counted once for each process. It may wait for ps.
+// TreeRSS returns the resident memory of the largest among the process and its descendants in bytes. ps does not
+// say which pages they share, so a sum could be far too high. It may wait for ps.
 func (p *Proc) TreeRSS() (int64, error) {
 	all := p.host.processTable(time.Now().Add(-sampleInterval))
-	sum := int64(0)
+	largest := int64(0)
 	for pid := range all.scopeMembers(p.pid, nil) {
-		sum += all[pid].stat.RSS
+		largest = max(largest, all[pid].stat.RSS)
 	}
-	return sum, nil
+	return largest, nil
 }
 
 // Wchan returns "", because only Linux reports it.
