@@ -291,7 +291,10 @@ func (s *System) Restart(ctx context.Context, id string) error {
 	if s.stop.draining.Load() { // it would cut off the jobs that the shutdown waits for
 		return errShuttingDown
 	}
-	return s.system.Restart(ctx, id)
+	if err := s.system.Restart(ctx, id); err != nil {
+		return err
+	}
+	return s.startErrorOf(id)
 }
 
 func (s *System) tellBroker(message any) {

@@ -22,6 +22,7 @@ type poolProcesses struct {
 	companion atomic.Pointer[process.Slot]    // the sidecar process, or nil
 	shared    *sharedProcesses                // nil unless some of its workers use shared processes; set before the pool starts
 	turns     process.Turns                   // of its own workers
+	culprits  process.Culprits                // of its own workers
 	since     time.Time                       // when the pool was created
 
 	// What the processes have announced.
@@ -76,6 +77,12 @@ func (w *worker) submit(ctx context.Context, m *task.Message) error {
 	return errSubmitted
 }
 
+// Discards implements process.ErrorClassifier.
+func (t *taskContext) Discards(err *process.TaskError) bool {
+	onlyDiscards := Retry{DiscardOn: t.run.generation.pool.policyFor(t.run).DiscardOn}
+	return !onlyDiscards.retries(kindOf(err), classesOf(err)...)
+}
+
 // onBegin notes that the worker process has started the task of x.
 func (x *run) onBegin(now time.Time) {
 	x.beganAt = now
@@ -93,6 +100,8 @@ func (p *pool) freshWorker(i int) *workerRow {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.processes.options.Load())
 		s.slot.TakeTurns(&p.processes.turns)
+		s.slot.ReplaceFailing(&p.processes.culprits)
+		s.slot.RetryStarts(func() bool { return !s.optional.Load() && p.WorkerRestart != supervisor.Temporary })
 		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
 		s.slot.WatchCrashes(func(c process.Crash) {
 			if !s.optional.Load() { // otherwise Scale or the warning program_not_starting reports it

@@ -53,6 +53,22 @@ func (p *pool) startError() error {
 	return errorIfAllFailed(starts)
 }
 
+// startErrorOf returns why the worker id has no process, or nil. A worker that retries a failed start by itself
+// counts as up for its supervisor.
+func (s *System) startErrorOf(id string) error {
+	for _, p := range s.pools.all() {
+		for i, w := range p.workers.all() {
+			if w.slot == nil || p.workerID(i) != id {
+				continue
+			}
+			if err := w.slot.StartError(); err != nil {
+				return fmt.Errorf("actors: worker %s did not start: %w", id, err)
+			}
+		}
+	}
+	return nil
+}
+
 // slotStart says how the start of a slot's process has gone. Neither field is set while a process loads or restarts.
 type slotStart struct {
 	takesJobs bool
@@ -92,14 +108,16 @@ func inspectReplacements(name string, slots []*process.Slot, n *supervisor.Node)
 
 func replacementWarning(name string, err error, oldOneRuns bool) supervisor.Warning {
 	effect := "a worker of %s has no process, and takes no jobs"
-	cure := "Correct the program, or point its link back to the previous release."
+	cure := "Correct the program or what it needs to start, or point its link back to the previous release."
 	if oldOneRuns {
-		effect = "%s cannot recycle a worker. Its old process keeps working beyond its limit"
+		effect = "%s cannot replace a process that has reached a limit or in which a task keeps failing. That process keeps working"
 		cure += " If the program cannot run twice, as when it fills a GPU, set reload: {surge: 0} in the pool."
+	} else {
+		cure += " If only some of the workers fit in memory, lower their number."
 	}
 	return supervisor.Warning{
 		Kind: warning.ProgramNotStarting, Name: name,
 		Cause:  fmt.Sprintf("The worker program no longer starts, so "+effect+". The error was: %s.", name, errorText(err)),
-		Remedy: cure + " The start is tried again every 30 s. `magne-actors logs` shows the program's output.",
+		Remedy: cure + " The start is tried again at least every 30 s. `magne-actors logs` shows the program's output.",
 	}
 }

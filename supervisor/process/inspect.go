@@ -30,6 +30,9 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		each.addUsage(n)
 	}
 	if c == nil {
+		if n.State == treenode.Up && !n.StopsFirst && s.StartError() != nil {
+			n.State = treenode.Backoff
+		}
 		showStarting(n)
 		return
 	}
@@ -54,6 +57,9 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		n.Step = *step
 	}
 	s.inspectState(n, phase)
+	if reason := c.failing.Load(); reason != nil {
+		n.Detail += ", being replaced: " + *reason
+	}
 }
 
 // addUsage adds the process, its resources and its overdue tasks to the totals of its slot.
@@ -168,6 +174,9 @@ func (c *child) crashReport(a Autopsy) Autopsy {
 	if where := c.wchan.Load(); where != nil {
 		a.Wchan = *where
 	}
+	if reason := c.failing.Load(); reason != nil {
+		a.Reason = *reason
+	}
 	if a.Exit.Ended.IsZero() { // the process never started
 		a.Exit.Ended = time.Now()
 		a.Exit.Started = a.Exit.Ended
@@ -187,6 +196,9 @@ func (a Autopsy) line() string {
 	}
 	if a.Task != "" {
 		text += fmt.Sprintf(", task %s for %v", a.Task, a.For.Round(time.Millisecond))
+	}
+	if a.Reason != "" {
+		text += ", replaced because " + a.Reason
 	}
 	if a.Step != "" {
 		text += fmt.Sprintf(" at step %q", clip.Text(a.Step, 80))

@@ -80,12 +80,18 @@ func newSlotWorld(t *rapid.T) *slotWorld {
 		w.proc(key).packets = rapid.Bool().Draw(t, "pulls")
 		return w.proc(key).packets
 	}
-	w.m.takeTurn = func() error {
-		return rapid.SampledFrom([]error{nil, nil, errNotItsTurn, errors.New("another does not start")}).Draw(t, "turn")
-	}
+	w.m.pool = w
+	w.m.failing.culprits = new(Culprits)
 	w.feed(evStart{})
 	return w
 }
+
+func (w *slotWorld) takeTurn() error {
+	return rapid.SampledFrom([]error{nil, nil, errNotItsTurn, errors.New("another does not start")}).Draw(w.t, "turn")
+}
+func (w *slotWorld) pause() bool        { return rapid.Bool().Draw(w.t, "pause") }
+func (w *slotWorld) hasOthers() bool    { return rapid.Bool().Draw(w.t, "others") }
+func (w *slotWorld) retriesStart() bool { return rapid.Bool().Draw(w.t, "retry") }
 
 func (w *slotWorld) feed(ev event) {
 	w.heads = w.heads[:0]
@@ -208,7 +214,7 @@ func (w *slotWorld) do(e effect) {
 			w.t.Fatalf("told twice: %v", e.capacity)
 		}
 		w.capacity = e.capacity
-	case effBegin, effReady, effCommit, effLateFrame, effOutdate, effNotStarting:
+	case effBegin, effReady, effCommit, effLateFrame, effOutdate, effNotStarting, effFailing:
 	case effQuit:
 		if len(w.procs) > 0 {
 			w.t.Fatal("quit with living processes")
@@ -326,7 +332,7 @@ func (w *slotWorld) step() {
 
 func (w *slotWorld) run() {
 	kind := rapid.IntRange(0, 9).Draw(w.t, "kind")
-	c := &modelCall{call: &call{name: fmt.Sprint(len(w.calls)), offered: kind < 8, large: kind == 7}}
+	c := &modelCall{call: &call{name: fmt.Sprint(len(w.calls) % 2), taskRef: taskRef{id: fmt.Sprint(len(w.calls) % 7)}, retry: kind == 5, offered: kind < 8, large: kind == 7}}
 	if kind == 6 {
 		c.expires = w.now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(w.t, "expires")) * time.Millisecond)
 	}
@@ -417,7 +423,7 @@ func (w *slotWorld) worker(p *modelProc) {
 		p.taking = p.taking[1:]
 		w.feed(evTakenBack{p.key, ids})
 	case n < 20 && len(p.open) > 0:
-		kind := rapid.SampledFrom([]mwp.Type{mwp.OK, mwp.OK, mwp.Error, mwp.Retry}).Draw(w.t, "reply")
+		kind := rapid.SampledFrom([]mwp.Type{mwp.OK, mwp.OK, mwp.Error, mwp.Error, mwp.Error, mwp.Retry}).Draw(w.t, "reply")
 		frame(mwp.Frame{Type: kind, ID: p.open[0].frameID})
 	default:
 		frame(mwp.Frame{Type: rapid.SampledFrom([]mwp.Type{mwp.Beat, mwp.Pong, mwp.Progress}).Draw(w.t, "note")})

@@ -52,8 +52,16 @@ type golden struct {
 	waits time.Duration // how long every worker has waited for a CPU
 	turn  error         // the answer when the slot asks for its turn
 
+	alone   bool // the pool has no other slot
+	retries bool // see Slot.RetryStarts
+
 	capacity Capacity // as last reported
 }
+
+func (g *golden) takeTurn() error    { return g.turn }
+func (g *golden) pause() bool        { return !g.alone && g.turn == nil }
+func (g *golden) hasOthers() bool    { return !g.alone }
+func (g *golden) retriesStart() bool { return g.retries && g.pause() }
 
 // newGolden reads arguments like soft=25s hard=30s pipeline=2 dump.
 func newGolden(t *testing.T, d *datadriven.TestData) *golden {
@@ -70,7 +78,7 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 			o.Pipeline = parseInt(t, a.Vals[0])
 		case "ahead":
 			o.Ahead = parseInt(t, a.Vals[0])
-		case "no-packets": // see below
+		case "no-packets", "replace-failing", "retry-starts": // see below
 		case "concurrency":
 			o.Concurrency = parseInt(t, a.Vals[0])
 		case "watchdog":
@@ -96,7 +104,11 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 	g := &golden{now: time.Unix(0, 0), calls: map[string]*call{}, reqs: map[string]*request{}, opts: withDefaults(o)}
 	g.m = newMachine(g.opts, func() float64 { return 0.5 })
 	g.m.waited = func(int) time.Duration { return g.waits }
-	g.m.takeTurn = func() error { return g.turn }
+	g.m.pool = g
+	if d.HasArg("replace-failing") {
+		g.m.failing.culprits = new(Culprits)
+	}
+	g.retries = d.HasArg("retry-starts")
 	packets := !d.HasArg("no-packets")
 	g.m.enablePackets = func(int) bool { return packets }
 	return g
@@ -126,7 +138,8 @@ func parseInt(t *testing.T, s string) int {
 // their names: "run a", "suspect a", "revoke a", "late a" (its deadline is over), "recycle r",
 // "replace r", "cancel r", and "offer a", perhaps with "large" or the time until it expires.
 // "celery a" runs a framework's task, "interrupt a" is a shutdown, and "pass 3s" fires no timer.
-// "others" is followed by the state of the pool's other slots: up, starting or failing.
+// "others" is followed by the state of the pool's other slots: up, starting, failing or none.
+// A call named "a/1" is the job 1 of the task a, and "again a/1" offers its retry.
 func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string {
 	verb, arg, _ := strings.Cut(line, " ")
 	switch verb {
@@ -137,6 +150,7 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 		return "-"
 	case "others":
 		g.turn = map[string]error{"up": nil, "starting": errNotItsTurn, "failing": errors.New("another does not start")}[arg]
+		g.alone = arg == "none"
 		return "-"
 	case "start":
 		return g.on(evStart{})
@@ -146,8 +160,9 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 		return g.on(evDrain{})
 	case "kill":
 		return g.on(evKill{})
-	case "run", "suspect", "celery":
-		g.calls[arg] = &call{name: arg, taskRef: taskRef{id: arg}, suspect: verb == "suspect", raw: verb == "celery"}
+	case "run", "suspect", "celery", "again":
+		name, _, _ := strings.Cut(arg, "/")
+		g.calls[arg] = &call{name: name, retry: verb == "again", offered: verb == "again", taskRef: taskRef{id: arg}, suspect: verb == "suspect", raw: verb == "celery"}
 		return g.on(evRun{g.calls[arg]})
 	case "offer":
 		return g.offer(t, arg)
@@ -174,7 +189,8 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 
 func (g *golden) offer(t *testing.T, arg string) string {
 	name, how, _ := strings.Cut(arg, " ")
-	c := &call{name: name, taskRef: taskRef{id: name}, offered: true, large: how == "large"}
+	taskName, _, _ := strings.Cut(name, "/")
+	c := &call{name: taskName, taskRef: taskRef{id: name}, offered: true, large: how == "large"}
 	if how != "" && !c.large {
 		c.expires = g.now.Add(parseDuration(t, how))
 	}
@@ -341,6 +357,8 @@ func (g *golden) format(e effect) string {
 		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(task.StepRequest{Op: task.StepOp(e.frame.Kind), Complete: e.complete}))
 	case effOverdue:
 		return fmt.Sprintf("%s is overdue beside %d", e.call.name, e.others)
+	case effFailing:
+		return fmt.Sprintf("failing %d %q", e.key, e.reason)
 	case effPing:
 		return fmt.Sprintf("ping %d %d", e.key, e.n)
 	case effDrain:
@@ -438,6 +456,9 @@ func formatAnswer(err error) string {
 			text += fmt.Sprintf(" beside %d", lost.Company)
 		}
 		return text
+	}
+	if postponed, ok := errors.AsType[*PostponedError](err); ok {
+		return fmt.Sprintf("postponed by %v", postponed.After)
 	}
 	if errors.Is(err, ErrTakenBack) {
 		return "taken back"

@@ -24,6 +24,18 @@ func (takenBackError) Error() string {
 }
 func (takenBackError) Unwrap() error { return ErrNotStarted }
 
+// PostponedError wraps ErrNotStarted. It is returned for a task that keeps failing in a process whose successor is
+// not ready yet; see Slot.ReplaceFailing. The caller should not offer the job again before After has passed.
+type PostponedError struct{ After time.Duration }
+
+// Error returns a single line.
+func (*PostponedError) Error() string {
+	return "the job was not started, because its task keeps failing in a worker process that is being replaced"
+}
+
+// Unwrap returns ErrNotStarted.
+func (*PostponedError) Unwrap() error { return ErrNotStarted }
+
 // ErrCannotStart means that no process could be started for the task, for a reason unrelated to the
 // task. The program, its interpreter, its directory or its user is missing, or the system is out of
 // processes, descriptors or memory. It wraps ErrNotStarted. The caller should treat it as its own
@@ -118,11 +130,12 @@ func (e *TaskError) Error() string {
 
 // Autopsy is a crash report: what is known about the exit of a worker.
 type Autopsy struct {
-	Exit  osproc.Exit
-	Why   string // cause, as in LostError; empty if the exit was requested
-	Error string
-	Task  string        // id of the task that the worker was running, if any
-	For   time.Duration // how long that task had been running
-	Step  string        // the last startup step that the worker reported, if it died before its hello frame
-	Wchan string        // the kernel function in which the worker hung, if it did
+	Exit   osproc.Exit
+	Why    string // cause, as in LostError; empty if the exit was requested
+	Error  string
+	Task   string        // id of the task that the worker was running, if any
+	For    time.Duration // how long that task had been running
+	Step   string        // the last startup step that the worker reported, if it died before its hello frame
+	Reason string        // why it was replaced, if a task kept failing in it
+	Wchan  string        // the kernel function in which the worker hung, if it did
 }

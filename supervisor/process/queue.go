@@ -87,6 +87,10 @@ func (m *machine) dispatch() {
 			m.do(effResult{0, c, ErrTakenBack})
 			continue
 		}
+		if wait := w.postponement(c); wait > 0 {
+			m.do(effResult{0, c, &PostponedError{wait}})
+			continue
+		}
 		if w.tasks.busy() && !w.tasks.fitsPipe(c) {
 			break
 		}
@@ -134,6 +138,8 @@ func (p *pipeline) fitsPipe(c *call) bool {
 	case !p.packets || !p.fast || p.requests || c.pinned:
 		return false
 	case c.large || p.large > 0 || len(p.open) >= pipeTasks:
+		return false
+	case slices.ContainsFunc(p.open, func(earlier *call) bool { return earlier.retry }): // it may break the process again
 		return false
 	}
 	return c.expires.IsZero() || c.expires.Sub(p.now) > expiryMargin

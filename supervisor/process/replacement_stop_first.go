@@ -3,18 +3,24 @@ package process
 import (
 	"errors"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
 // This file replaces a worker under Options.StopFirst. If the new process does not start, the slot stays without
 // one and tries again later. It does not fail, because its supervisor might then stop the pool's other workers,
-// which may be the last ones that run.
+// which may be the last ones that run. Slot.RetryStarts treats any failed start in that way.
+
+// startBackoff is the time between the failed starts of a slot without Options.StopFirst. It begins low, because
+// a single failure is often harmless, as when two workers migrate a database at once.
+var startBackoff = restart.Backoff{Initial: time.Second, Factor: 2, Max: recycleRetryDelay}
 
 // claimTurn returns nil if the slot may stop its worker now; see Turns.take.
 func (m *machine) claimTurn() error {
-	if m.takeTurn == nil || m.current == nil || !m.current.takesTasks() { // stopping such a worker costs the pool nothing
+	if m.current == nil || !m.current.takesTasks() { // stopping such a worker costs the pool nothing
 		return nil
 	}
-	return m.takeTurn()
+	return m.pool.takeTurn()
 }
 
 // stopFirst drains the current worker. The next one is started when all have exited.

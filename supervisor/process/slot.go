@@ -21,7 +21,7 @@ import (
 
 // Slot manages one worker process and replaces it when necessary. The slot's actor keeps a process
 // running for as long as the actor lives, and Run sends a task to that process. All methods except
-// Available, WatchCapacity, WatchCrashes and TakeTurns are safe for concurrent use, whatever the state
+// those that must be called before the actor is started are safe for concurrent use, whatever the state
 // of the actor.
 type Slot struct {
 	id         string
@@ -30,6 +30,8 @@ type Slot struct {
 	crashed    func(Crash)    // callback, set before the first actor starts; may be nil
 	neverFatal bool           // see NeverFatal
 	turns      *Turns         // see TakeTurns; may be nil
+	mayRetry   func() bool    // see RetryStarts; may be nil
+	culprits   *Culprits      // see ReplaceFailing; may be nil
 
 	opts        atomic.Pointer[Options]     // options for the next process, with the defaults filled in
 	incarnation atomic.Pointer[incarnation] // the running actor, or nil
@@ -100,6 +102,16 @@ func (s *Slot) NeverFatal() { s.neverFatal = true }
 // Turns take tasks. Call TakeTurns before the actor is started.
 func (s *Slot) TakeTurns(t *Turns) { s.turns = t }
 
+// RetryStarts makes the slot retry a failed start by itself, if another slot with the same Turns takes tasks and
+// allowed returns true. Its supervisor then does not count the failure, and StartError reports it. allowed must not
+// block. Call RetryStarts before the actor is started.
+func (s *Slot) RetryStarts(allowed func() bool) { s.mayRetry = allowed }
+
+// ReplaceFailing makes the slot replace a process in which a task keeps failing. Until the new process is ready, the
+// slot takes no tasks or, if too few slots with the same Turns do, returns a *PostponedError for that task. All slots
+// of a pool share one Culprits. Call ReplaceFailing before the actor is started.
+func (s *Slot) ReplaceFailing(c *Culprits) { s.culprits = c }
+
 // StartError returns why the slot cannot replace its process, or nil. It is set when recycling has failed
 // twice in a row, or when a failed start has left the slot without a process. It lasts until a process is ready.
 func (s *Slot) StartError() error {
@@ -146,7 +158,7 @@ func (s *Slot) Capacity() Capacity { return *s.capacity.Load() }
 func (s *Slot) setCapacity(c Capacity) {
 	old := *s.capacity.Swap(&c)
 	if able := c.Running > 0; able != (old.Running > 0) {
-		s.turns.setUnavailable(s, !able)
+		s.turns.set(s, able)
 		if s.available != nil {
 			s.available(able)
 		}
@@ -241,7 +253,7 @@ func newCall(ctx context.Context, m *task.Message, maxLost int) *call {
 	}
 	c := &call{
 		ctx: ctx, name: m.Name, taskRef: taskRef{m.ID, m.TraceID()}, deadline: deadline, suspect: isSuspect(m),
-		raw: m.Published != nil,
+		raw: m.Published != nil, retry: m.Attempt > 1,
 	}
 	c.frame, c.large = newTaskFrame(m, maxLost, c.taskRef)
 	return c
