@@ -49,6 +49,10 @@ def query(*_):
         raise ConnectionError("the service is down")
     done("query")
 
+@worker.task(retry=RetryPolicy(discard_on=[ValueError]))
+def parse(*_):
+    b"\xff".decode()
+
 @worker.task(retry=1)
 def healthy(*_):
     done("healthy")
@@ -175,6 +179,16 @@ func TestALongJobOutlastsTheReplacementOfItsProcess(t *testing.T) {
 	m.hasDone("long", 1)
 	m.Says("replaced because task embed has failed")
 	m.hasDone("began", 1)
+	m.Stop()
+}
+
+func TestBadInputReplacesNoProcess(t *testing.T) {
+	t.Parallel()
+	m := startBreakable(t, instance.Setup{}, "workers: 1", 1)
+	m.PublishTo("p", 10, "parse")
+	m.PublishTo("p", 10, "unknown")
+	m.hasDeadLetters(20)
+	m.UntilNode("p/1", "it has its first process", func(n *supervisor.Node) bool { return n.Generation == 1 })
 	m.Stop()
 }
 

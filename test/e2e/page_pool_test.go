@@ -43,6 +43,7 @@ func TestPageRestartsWorkersLikeTheCommand(t *testing.T) {
 
 	m.write("model.py", "VERSION = (")
 	m.Look(0, "worker", "kill", "p/1")
+	m.Look(0, "worker", "kill", "p/2")
 	m.UntilNode("pool:p", "the pool is parked", func(n *supervisor.Node) bool { return n.State == "failed" })
 	v.request(http.MethodPost, "order", "verb=pause&on=p", "until you resume it or the instance restarts")
 	v.eventuallyShows("pool?name=p", []string{"It is also paused.", "Resume the pool"})
