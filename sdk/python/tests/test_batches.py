@@ -252,7 +252,7 @@ class InAWorker(unittest.TestCase):
         with Supervisor("""
             import time
             worker = Worker()
-            echo = batch(1, list)
+            echo = batched(1)(list)
             @worker.task
             def sleeps():
                 current().progress(echo.blocking(5))
