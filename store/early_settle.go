@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
@@ -32,7 +31,7 @@ func (s *Store) settle(ctx context.Context, wait *settlement, records []*row) (s
 	if wait.began.IsZero() {
 		wait.began = time.Now()
 	}
-	undone := make(chan struct{}, 1)
+	undone := make(chan struct{}, len(records))
 	settled = true
 	for _, r := range records {
 		if r.State != Running || r.claim < firstEarlyClaim {
@@ -42,7 +41,7 @@ func (s *Store) settle(ctx context.Context, wait *settlement, records []*row) (s
 		case c == nil: // both times are from the database's clock, so those of the instances do not matter
 			settled = settled && time.UnixMilli(r.now).Sub(r.Started) >= settledAfter
 		case c.phase.CompareAndSwap(phaseInPool, phaseTakenBack):
-			runtime{s}.Undo(c, func() { chans.Notify(undone) })
+			runtime{s}.Undo(c, func() { undone <- struct{}{} })
 			settled = false
 		case c.phase.Load() != phaseStarted:
 			settled = false

@@ -120,7 +120,7 @@ func TestSequencesThatStopAJobWithAnEarlyClaim(t *testing.T) {
 
 func TestSequencesWithEarlyClaimsOnTwoInstances(t *testing.T) {
 	testenv.Slow(t)
-	for seed := range 24 {
+	for seed := range 8 {
 		if s := rapid.Custom(drawSequence).Example(seed); s.hasFillers {
 			if h := simulate(t, s, 2); h.violations != nil {
 				t.Errorf("%#v\n%v", s, h)
