@@ -168,7 +168,7 @@ def kind_or_value(outcome: Any) -> Any:
     return type(outcome) if isinstance(outcome, BaseException) else outcome
 
 
-# A call with the item "hold" lasts until the task release runs. Each task and each call announces itself.
+# A call with the item "hold" lasts until the task release runs. Each call logs its items.
 WORKER = """
     import asyncio, logging, threading
     worker = Worker(concurrency=%d)
@@ -183,13 +183,16 @@ WORKER = """
 
     @worker.task
     async def awaits(item):
-        asyncio.get_running_loop().call_soon(current().progress, 1)
         return await echo(item)
 
     @worker.task
     def blocks(item):
-        current().progress(1)
         return echo.blocking(item)
+
+    @worker.task
+    async def until_waiting(count):
+        while sum(len(queue.waiting) for queue in echo._function.queues.values()) < count:
+            await asyncio.sleep(0.01)
 
     worker.add(released.set, "release")
     worker.run()
@@ -217,9 +220,9 @@ class InAWorker(unittest.TestCase):
                 held = s.task(task, "hold")
                 s.wait("log")
                 waiting = s.task(task, "cancelled")
-                s.wait("progress")
                 other = s.task("awaits", "other")
-                s.wait("progress")
+                s.task("until_waiting", 2)
+                s.wait("ok")
                 for id in held, waiting:
                     s.send({"t": "cancel", "id": id, "reason": "revoked"})
                 self.assertEqual(replies(s, 1)[0], {waiting: "Cancelled"})
@@ -228,10 +231,9 @@ class InAWorker(unittest.TestCase):
                 self.assertEqual(replies(s, 3), (want, ["call ['other']"]))
 
     def test_a_call_that_hangs_ends_its_process_although_no_job_has_a_timeout(self) -> None:
-        with Supervisor(WORKER % (8, 0.2)) as s:
+        with Supervisor(WORKER.replace("batched(4", "batched(1") % (8, 0.2)) as s:
             s.hello()
             held = s.task("awaits", "hold")
-            s.wait("progress")
             waiting = [s.task(task, "waits") for task in ("awaits", "blocks")]
             found, messages = replies(s, 3)
             self.assertEqual(found, {held: "TimeoutError", **dict.fromkeys(waiting, "retry")})
