@@ -117,6 +117,28 @@ func TestAnOutageOfFiveMinutesStopsNoOtherTask(t *testing.T) {
 	}
 }
 
+func TestAGoodJobAfterBadInputDoesNotWaitForTheNewProcess(t *testing.T) {
+	s := newLoneSlot(Options{})
+	old := s.m.current
+	s.run("a", true)
+	s.run("a", true)
+	s.pass(trialInterval)
+	retry := &call{name: "a", retry: true}
+	if s.handle(evRun{retry}); retry.frameID != 0 {
+		t.Error("a retry was started in a process that may be broken")
+	}
+	if !s.run("a", true) || s.run("a", true) {
+		t.Error("want exactly one first attempt in each interval")
+	}
+	s.pass(trialInterval)
+	if !s.run("a", false) || !s.run("a", false) {
+		t.Error("a good job was postponed")
+	}
+	if s.pass(time.Minute); s.m.current != old {
+		t.Error("the process was replaced, although its task has succeeded")
+	}
+}
+
 func TestRandomFailuresReplaceAtMostOneProcess(t *testing.T) {
 	for _, rate := range []float64{0.001, 0.01, 0.1, 0.5} {
 		s := newLoneSlot(Options{})

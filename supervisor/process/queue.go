@@ -94,6 +94,7 @@ func (m *machine) dispatch() {
 		if w.tasks.busy() && !w.tasks.fitsPipe(c) {
 			break
 		}
+		w.noteTrial(c)
 		w.run(c)
 	}
 	m.waiting = slices.Delete(m.waiting, 0, n)
