@@ -101,7 +101,9 @@ func (p *pool) freshWorker(i int) *workerRow {
 		s.slot = process.NewSlot(p.workerID(i), *p.processes.options.Load())
 		s.slot.TakeTurns(&p.processes.turns)
 		s.slot.ReplaceFailing(&p.processes.culprits)
-		s.slot.RetryStarts(func() bool { return !s.optional.Load() && p.WorkerRestart != supervisor.Temporary })
+		s.slot.RetryStarts(func(othersStart bool) bool {
+			return (othersStart || p.processes.shared.takesJobs()) && !s.optional.Load() && p.WorkerRestart != supervisor.Temporary
+		})
 		noteCrash := p.processCrashes(&s.restarts, p.workerID(i), "slot")
 		s.slot.WatchCrashes(func(c process.Crash) {
 			if !s.optional.Load() { // otherwise Scale or the warning program_not_starting reports it

@@ -30,8 +30,10 @@ type Slot struct {
 	crashed    func(Crash)    // callback, set before the first actor starts; may be nil
 	neverFatal bool           // see NeverFatal
 	turns      *Turns         // see TakeTurns; may be nil
-	mayRetry   func() bool    // see RetryStarts; may be nil
 	culprits   *Culprits      // see ReplaceFailing; may be nil
+
+	mayRetry   func(othersStart bool) bool // see RetryStarts; may be nil
+	wasLoading []*child                    // the processes of other slots that were loading at its last failed start; only its actor uses it
 
 	opts        atomic.Pointer[Options]     // options for the next process, with the defaults filled in
 	incarnation atomic.Pointer[incarnation] // the running actor, or nil
@@ -102,10 +104,11 @@ func (s *Slot) NeverFatal() { s.neverFatal = true }
 // Turns take tasks. Call TakeTurns before the actor is started.
 func (s *Slot) TakeTurns(t *Turns) { s.turns = t }
 
-// RetryStarts makes the slot retry a failed start by itself, if another slot with the same Turns takes tasks and
-// allowed returns true. Its supervisor then does not count the failure, and StartError reports it. allowed must not
-// block. Call RetryStarts before the actor is started.
-func (s *Slot) RetryStarts(allowed func() bool) { s.mayRetry = allowed }
+// RetryStarts makes the slot retry a failed start by itself if allowed returns true. Its supervisor then does not
+// count the failure, and StartError reports it. othersStart is true if another slot with the same Turns takes tasks,
+// or has been loading one process since this slot's previous failed start. allowed must not block. Call RetryStarts
+// before the actor is started.
+func (s *Slot) RetryStarts(allowed func(othersStart bool) bool) { s.mayRetry = allowed }
 
 // ReplaceFailing makes the slot replace a process in which a task keeps failing. Until the new process is ready, the
 // slot takes no tasks or, if too few slots with the same Turns do, returns a *PostponedError for that task. All slots

@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -67,6 +68,19 @@ func (t *Turns) count(except *Slot) (running, available int) {
 	return running, available
 }
 
+// loading returns the processes that slots other than s are starting. It leaves out the slots that retry a failed
+// start by themselves, so that the supervisor still counts the failures of at least one slot.
+func (t *Turns) loading(s *Slot) (all []*child) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for other := range t.available {
+		if c := other.current.Load(); other != s && c != nil && c.phase.Load() == childBooting && other.StartError() == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
 // set records that s is running, and whether it takes tasks. t may be nil.
 func (t *Turns) set(s *Slot, available bool) {
 	if t == nil {
@@ -119,9 +133,14 @@ func (p poolOf) hasOthers() bool {
 }
 
 func (p poolOf) retriesStart() bool {
-	if p.turns == nil || p.mayRetry == nil || !p.mayRetry() {
+	if p.turns == nil || p.mayRetry == nil {
 		return false
 	}
+	// If the program is broken, all its processes fail after about the same time. One that outlasts two of this
+	// slot's starts has probably got further, and parking the pool would stop it.
+	earlier := p.wasLoading
+	p.wasLoading = p.turns.loading(p.Slot)
+	stillLoading := slices.ContainsFunc(p.wasLoading, func(c *child) bool { return slices.Contains(earlier, c) })
 	_, available := p.turns.others(p.Slot)
-	return available > 0
+	return p.mayRetry(available > 0 || stillLoading)
 }

@@ -23,12 +23,12 @@ worker = Worker(concurrency=int(os.environ["CONCURRENCY"]))
 
 @worker.lifespan
 def lifespan():
+    if os.path.exists(os.environ["MAGNE_SLOT"].replace("/", "-")):
+        raise MemoryError("the device is full")
     while os.path.exists("slow"):
         time.sleep(0.02)
     if os.path.exists("down") and os.path.exists("needed"):
         raise ConnectionError("cannot connect at the start")
-    if os.path.exists(os.environ["MAGNE_SLOT"].replace("/", "-")):
-        raise MemoryError("the device is full")
     yield
 
 def done(name):
@@ -52,6 +52,13 @@ def query(*_):
 @worker.task(retry=RetryPolicy(discard_on=[ValueError]))
 def parse(*_):
     b"\xff".decode()
+
+@worker.task(retry=1, max_running=1)
+def ordered(text):
+    if text == "bad":
+        raise ValueError(text)
+    with open("ordered.done", "a") as f:
+        f.write(text)
 
 @worker.task(retry=1)
 def healthy(*_):
@@ -205,5 +212,49 @@ func TestAWorkerThatCannotStartLeavesTheOthersRunning(t *testing.T) {
 
 	m.remove("p-2")
 	m.UntilNode("pool:p", "both workers are up", func(n *supervisor.Node) bool { return n.Workers != nil && n.Workers.Up == 2 })
+	m.Stop()
+}
+
+func TestAWorkerThatCannotStartLeavesALoadingOneRunning(t *testing.T) {
+	t.Parallel()
+	m := startBreakable(t, instance.Setup{}, "workers: 2, intensity: 2, on_exhausted: park", 1)
+	m.write("slow", "")
+	m.write("p-2", "")
+	m.spawn("restart", "pool:p")
+	m.UntilNode("p/2", "it has retried two starts by itself", func(n *supervisor.Node) bool { return n.LocalRestarts >= 2 })
+	m.remove("slow")
+	m.PublishTo("p", 20, "healthy")
+	m.hasDone("healthy", 20)
+	m.Stop()
+}
+
+func TestAWorkerThatCannotStartLeavesTheSharedProcessesWorking(t *testing.T) {
+	t.Parallel()
+	m := startBreakable(t, instance.Setup{}, "workers: 2, shared: true, intensity: 1, on_exhausted: park", 1)
+	m.UntilNode("shared:1/1", "it is up", func(n *supervisor.Node) bool { return n.State == "up" })
+	m.write("p-1", "")
+	instance.Contains(t, m.fails("restart", "p/1"), "the device is full")
+	m.UntilNode("p/1", "three starts have failed", func(n *supervisor.Node) bool { return n.LocalRestarts >= 3 })
+	m.PublishTo("p", 20, "healthy")
+	m.hasDone("healthy", 20)
+	m.Stop()
+}
+
+func TestPostponedJobsOfAKeyStayInOrder(t *testing.T) {
+	t.Parallel()
+	m := startBreakable(t, instance.Setup{Top: "store: {url: 'sqlite:jobs.db'}"}, "workers: 1, store: true", 1)
+	m.write("slow", "")
+	m.Look(0, "pause", "p")
+	m.PublishTo("p", 2, "ordered", "bad")
+	const letters = "abcdefgh"
+	for _, letter := range letters {
+		m.PublishTo("p", 1, "ordered", string(letter))
+	}
+	m.Look(0, "resume", "p")
+	m.hasDone("ordered", len(letters)) // while the new process is loading
+	if got, err := os.ReadFile(filepath.Join(m.code, "ordered.done")); string(got) != letters {
+		t.Errorf("the jobs ran in the order %q (%v)", got, err)
+	}
+	m.Says("task ordered has failed 2 times")
 	m.Stop()
 }
