@@ -124,7 +124,8 @@ func TestAGoodJobAfterBadInputDoesNotWaitForTheNewProcess(t *testing.T) {
 	s.run("a", true)
 	s.pass(trialInterval)
 	retry := &call{name: "a", retry: true}
-	if s.handle(evRun{retry}); retry.frameID != 0 {
+	s.handle(evRun{retry})
+	if retry.frameID != 0 {
 		t.Error("a retry was started in a process that may be broken")
 	}
 	if !s.run("a", true) || s.run("a", true) {
@@ -134,7 +135,8 @@ func TestAGoodJobAfterBadInputDoesNotWaitForTheNewProcess(t *testing.T) {
 	if !s.run("a", false) || !s.run("a", false) {
 		t.Error("a good job was postponed")
 	}
-	if s.pass(time.Minute); s.m.current != old {
+	s.pass(time.Minute)
+	if s.m.current != old {
 		t.Error("the process was replaced, although its task has succeeded")
 	}
 }
