@@ -1,16 +1,22 @@
-"""Which connections a blocking sender keeps, and what pika logs about them."""
+"""Which connections a blocking sender keeps, how it writes to them, and what pika logs about them."""
 
 import logging
+import socket
+import time
 import unittest
-from typing import Any, List
+from typing import Any, Callable, List
 from unittest import mock
 
 try:
+    from pika.adapters.utils.selector_ioloop_adapter import SelectorIOServicesAdapter
+
     from magne_actors._amqp import connection, connection_pool
 except ImportError:
     raise unittest.SkipTest("needs pika") from None
 
 from magne_actors import _url
+
+from .test_magne_worker import PATIENCE
 
 
 class FakeConnection:
@@ -57,6 +63,55 @@ class IdleConnections(unittest.TestCase):
             self.assertCountEqual(self.send_at_once(64), second)
         self.now += 30
         self.assertEqual(sum(each.is_open for each in second + self.send_at_once(64)), 32)
+
+
+class Writes(unittest.TestCase):
+    def setUp(self) -> None:
+        self.loop = connection._Loop()
+        self.loop.activate_poller()
+        ours, self.broker = socket.socketpair()
+        for close in self.loop.close, ours.close, self.broker.close:
+            self.addCleanup(close)
+        ours.setblocking(False)
+        self.broker.settimeout(PATIENCE)
+        self.protocol = mock.Mock()
+        done = mock.Mock()
+        SelectorIOServicesAdapter(self.loop).create_streaming_connection(lambda: self.protocol, ours, done)
+        self.poll_until(lambda: done.called)
+        self.transport = done.call_args.args[0][0]
+
+    def poll_until(self, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + PATIENCE
+        while not condition():
+            self.assertLess(time.monotonic(), deadline)
+            self.loop.wake_by(time.monotonic())
+            self.loop.poll()
+            self.loop.process_timeouts()
+
+    def test_data_is_written_without_a_poll(self) -> None:
+        self.loop.write(self.transport.write, b"job")
+        self.assertEqual(self.broker.recv(10), b"job")
+
+    def test_what_does_not_fit_into_the_socket_is_written_later_in_order(self) -> None:
+        parts = [bytes([n]) * (1 << 20) for n in range(4)]
+        for part in parts:
+            self.loop.write(self.transport.write, part)
+        received = bytearray()
+
+        def has_received_all() -> bool:
+            received.extend(self.broker.recv(1 << 20))
+            return len(received) == 4 << 20
+
+        self.poll_until(has_received_all)
+        self.assertTrue(received == b"".join(parts))
+
+    def test_a_lost_connection_is_reported_by_the_next_poll(self) -> None:
+        self.broker.close()
+        with self.assertLogs("pika", logging.ERROR):
+            for _ in range(2):
+                self.loop.write(self.transport.write, b"job")
+        self.poll_until(lambda: self.protocol.connection_lost.called)
+        self.assertIsInstance(self.protocol.connection_lost.call_args.args[0], BrokenPipeError)
 
 
 class PikaLog(unittest.TestCase):
