@@ -269,6 +269,30 @@ class InAWorker(unittest.TestCase):
             s.process.send_signal(signal.SIGUSR1)
             self.assertEqual(replies(s, 1)[0], {id: "Cancelled"})
 
+    def test_the_function_sees_the_context_variables_of_the_lifespan_and_not_of_a_job(self) -> None:
+        for concurrency, prefix in (1, ""), (2, ""), (2, "async "):
+            source = f"""
+                import contextvars
+                worker = Worker(concurrency={concurrency})
+                app = contextvars.ContextVar("app", default="none")
+                @worker.lifespan
+                {prefix}def start():
+                    app.set("lifespan")
+                    yield
+                @batched(1)
+                {prefix}def read(items):
+                    return [app.get()]
+                @worker.task
+                def plain():
+                    app.set("job")
+                    return read.blocking(1)
+                worker.run()
+            """
+            with self.subTest(concurrency=concurrency, prefix=prefix), Supervisor(source) as s:
+                s.hello()
+                s.task("plain")
+                self.assertEqual(replies(s, 1)[0], {1: "lifespan"})
+
     def test_a_plain_task_calls_an_async_function_on_the_loop_of_the_lifespan(self) -> None:
         with Supervisor("""
             import asyncio
