@@ -20,7 +20,7 @@ func TestJobShowsItsFailedAttemptsAndHidesTheirErrorsWithBodies(t *testing.T) {
 		lacks(t, ask(read(p), "GET job?id=a").Body.String(), markup)
 		return text(p, "job?id=a")
 	}
-	instance.Contains(t, shown(false), "Failed attempts", "Attempt 1 on web-1 Failed after 2.5 s", "OSError:", "no route", "Attempt 2 on web-2 Failed")
+	instance.Contains(t, shown(false), "Failed attempts", "Attempt 1 on web-1 Failed after 2.5 s", "OSError:", "no route", "Attempt 2 on web-2 No outcome")
 	hidden := shown(true)
 	instance.Contains(t, hidden, "Attempt 1 on web-1")
 	lacks(t, hidden, "OSError", "no route")
