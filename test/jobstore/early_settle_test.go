@@ -99,19 +99,36 @@ func TestHowLongARequestWaitsForTheClaimOfAnotherInstance(t *testing.T) {
 func TestARequestPausesEarlyClaimsAndOnlyACancellationPausesPipelining(t *testing.T) {
 	for name, request := range stopRequests {
 		t.Run(name, func(t *testing.T) {
-			withTwoStores(t, func(holder, other claimStore) {
+			withTwoStores(t, func(holder, _ claimStore) {
 				runtime := holder.Runtime(private.Access{})
 				holder.succeed(holder.claimPipelined("undisturbed"))
 				want(t, "pipelining pauses without a request", runtime.PausesPipelining(), false)
 				c := holder.claimPipelined("a")
 				runtime.NoteStarted(c)
-				request(other)
+				request(holder)
 				holder.succeed(c)
 				want(t, "a job is claimed early", runtime.ClaimEarly(scanJob("during")) != nil, false)
 				want(t, "pipelining pauses", runtime.PausesPipelining(), name != "replace")
 				<-time.After(2 * time.Second)
 				want(t, "a job is claimed early after 2 s", runtime.ClaimEarly(scanJob("after")) != nil, true)
 				want(t, "pipelining pauses after 2 s", runtime.PausesPipelining(), false)
+			})
+		})
+	}
+}
+
+func TestARequestForALongJobPausesNothing(t *testing.T) {
+	for name, request := range stopRequests {
+		t.Run(name, func(t *testing.T) {
+			withTwoStores(t, func(holder, other claimStore) {
+				runtime := holder.Runtime(private.Access{})
+				c := holder.claimPipelined("a")
+				runtime.NoteStarted(c)
+				<-time.After(2 * time.Second)
+				want(t, "the time until the answer", other.timeOf(request), 0)
+				holder.succeed(c)
+				want(t, "a job is claimed early", runtime.ClaimEarly(scanJob("next")) != nil, true)
+				want(t, "pipelining pauses", runtime.PausesPipelining(), false)
 			})
 		})
 	}
