@@ -22,9 +22,17 @@ func (r *rig) expiringTask(id, name, args string) {
 	r.broker.Put("work", broker.Publication{Body: fmt.Appendf(nil, `{"task":%q,"id":%q,"args":[%s]}`, name, id, args), Properties: broker.Properties{Headers: headers}})
 }
 
+// speedUp sends n short jobs, because a pool pipelines only while it finishes many. They have no id, so a slow store
+// does not delay them.
+func (r *rig) speedUp(n int) {
+	for range n {
+		r.task("", "ignore", "")
+	}
+}
+
 // A cancellation or a replacement waits only for an early claim.
 func TestPipelinedJobsHaveEarlyClaims(t *testing.T) {
-	const jobs = 500
+	const jobs, between = 20, 100
 	for name, pipeline := range map[string]int{"with pipelining": 8, "without": 1} {
 		t.Run(name, func(t *testing.T) {
 			db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
@@ -36,9 +44,10 @@ func TestPipelinedJobsHaveEarlyClaims(t *testing.T) {
 			}, func(o *Options) { o.Store = records })
 			r.soon("both are up", func() bool { return r.stats().Workers == 2 })
 			for i := range jobs {
+				r.speedUp(between)
 				r.expiringTask(strconv.Itoa(i), "ignore", "")
 			}
-			r.ranOnce(jobs)
+			r.ranOnce(jobs * (between + 1))
 			early := storetest.CountRows(t, db, "magne_job WHERE claim >> 48 = 32767")
 			if hasEarly := early > 0; hasEarly != (pipeline > 1) {
 				t.Errorf("got %d early claims with the pipeline %d", early, pipeline)
@@ -72,11 +81,9 @@ func (r *rig) cancelBehindALongTask(records *store.Store, id string) bool {
 	t := r.t
 	fifo := filepath.Join(t.TempDir(), "gate")
 	r.expect(syscall.Mkfifo(fifo, 0o600))
-	const short = 200 // the pool pipelines only while it finishes many jobs
+	const short = 300
 	lastShort := r.stats().Acked + short
-	for i := range short {
-		r.expiringTask(fmt.Sprint(id, "-", i), "ignore", "")
-	}
+	r.speedUp(short)
 	r.expiringTask(id+"-long", "gate", strconv.Quote(fifo))
 	r.expiringTask(id, "ignore", "")
 
