@@ -132,8 +132,10 @@ func TestAGoodJobAfterBadInputDoesNotWaitForTheNewProcess(t *testing.T) {
 		t.Error("want exactly one first attempt in each interval")
 	}
 	s.pass(trialInterval)
-	if !s.run("a", false) || !s.run("a", false) {
-		t.Error("a good job was postponed")
+	for range 2 {
+		if !s.run("a", false) {
+			t.Error("a good job was postponed")
+		}
 	}
 	s.pass(time.Minute)
 	if s.m.current != old {
