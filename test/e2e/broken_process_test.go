@@ -139,6 +139,9 @@ func TestAJobThatBreaksItsProcessIsTheOnlyDeadLetter(t *testing.T) {
 			m.Look(0, "resume", "p")
 			m.hasDone("embed", 200+c.after)
 			m.hasDeadLetters(1)
+			m.PublishTo("p", 300, "embed") // a few jobs may all have gone to the healthy process
+			m.hasDone("embed", 500+c.after)
+			m.hasDeadLetters(1)
 			m.Says("replacing a worker process that may be broken")
 			m.Stop()
 		})
