@@ -105,6 +105,9 @@ func (r *Report) target(name string) Target {
 func (s series) question() string {
 	switch s.work {
 	case IO:
+		if s.metric.name == TotalCPU().name {
+			return "jobs of 5 to 50 ms, " + s.metric.name
+		}
 		return "jobs of 5 to 50 ms per second"
 	case Distant:
 		return "jobs of 5 to 50 ms per second, servers 5 ms away"
