@@ -87,7 +87,7 @@ func TestPageRetries(t *testing.T) {
 	for _, id := range ids {
 		v.sendAndAwait(id, store.Waiting, "reserve", strconv.Quote(id), strconv.Quote(stock))
 	}
-	a.Settled("shop", 4)
+	a.Empty("shop")
 	instance.Contains(t, instance.Command(t, nil, "job", "status", "tea", "--socket", a.Socket).Stdout, "in reserve")
 	ui := v.openUI()
 	v.openView("job?id=tea")
