@@ -39,7 +39,7 @@ def poison():
     note(b"begin", -1)
     print("about to touch what is not there")
     sys.stdout.flush()
-    os.kill(os.getpid(), signal.SIGSEGV)
+    signal.raise_signal(signal.SIGSEGV)  # in this thread, so that it cannot answer first
 
 
 @worker.task(timeout=LONG_TIMEOUT)
