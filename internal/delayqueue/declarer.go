@@ -27,6 +27,9 @@ var ErrQueue = errors.New("no such queue")
 // destination queues, once per session. The zero value is ready for use, and it is safe for concurrent
 // use.
 type Declarer struct {
+	// OnStep, if not nil, is called whenever the broker has completed a step of a declaration.
+	OnStep func()
+
 	mu      sync.Mutex
 	session broker.Session
 	known   knowledge
@@ -89,13 +92,17 @@ func (d *Declarer) prepare(ctx context.Context, session broker.Session, queue st
 }
 
 // apply runs one step of a declaration.
-func apply(ctx context.Context, session broker.Session, t broker.Topology) error {
+func (d *Declarer) apply(ctx context.Context, session broker.Session, t broker.Topology) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
 	}
-	return session.Apply(ctx, t)
+	err := session.Apply(ctx, t)
+	if err == nil && d.OnStep != nil {
+		d.OnStep()
+	}
+	return err
 }
 
 // findOrDeclare declares the levels unless the exchange of the highest one exists. Declaring takes up
@@ -106,7 +113,7 @@ func (d *Declarer) findOrDeclare(ctx context.Context, session broker.Session, le
 	}
 	if !known.incomplete {
 		// A session cannot look at an exchange, but repeating one of its bindings fails if it is missing.
-		err := apply(ctx, session, broker.Topology{Bindings: []broker.Binding{dueBinding(levels - 1)}})
+		err := d.apply(ctx, session, broker.Topology{Bindings: []broker.Binding{dueBinding(levels - 1)}})
 		if !errors.Is(err, broker.ErrTopology) {
 			return ignoreForbidden(err)
 		}
@@ -117,7 +124,7 @@ func (d *Declarer) findOrDeclare(ctx context.Context, session broker.Session, le
 // declare declares the levels, whether or not they exist.
 func (d *Declarer) declare(ctx context.Context, session broker.Session, levels int) (err error) {
 	for _, t := range declarations(levels) {
-		if err = apply(ctx, session, t); err != nil {
+		if err = d.apply(ctx, session, t); err != nil {
 			break
 		}
 	}
@@ -135,12 +142,12 @@ func (d *Declarer) declare(ctx context.Context, session broker.Session, levels i
 // bind binds queue to DeliverExchange. The broker's reply is the same whether the queue or the exchange
 // is missing, so the first failure of a session is followed by a declaration.
 func (d *Declarer) bind(ctx context.Context, session broker.Session, queue string, levels int) error {
-	err := apply(ctx, session, Exit(queue))
+	err := d.apply(ctx, session, Exit(queue))
 	if known, _ := d.lookUp(session, queue); errors.Is(err, broker.ErrTopology) && !known.declared {
 		if err := d.declare(ctx, session, levels); err != nil {
 			return err
 		}
-		err = apply(ctx, session, Exit(queue))
+		err = d.apply(ctx, session, Exit(queue))
 	}
 	if errors.Is(err, broker.ErrTopology) {
 		return fmt.Errorf("%w: %w", ErrQueue, err)

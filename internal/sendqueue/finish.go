@@ -40,7 +40,7 @@ func (t *tracker) fail(e *entry, cause error) {
 	switch why := t.waitReason(e); {
 	case e.place == inFlight || e.maybeArrived || e.stored == storing:
 		t.finish(e, fmt.Errorf("%w: %w", broker.ErrUnknown, cause))
-	case why != nil && !errors.Is(cause, t.errBlocked):
+	case why != nil && !errors.Is(cause, t.errBlocked) && !errors.Is(cause, why):
 		t.finish(e, fmt.Errorf("not published: %w: %w", cause, why))
 	default:
 		t.finish(e, fmt.Errorf("not published: %w", cause))

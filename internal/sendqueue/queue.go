@@ -94,6 +94,8 @@ func New(o Options) *Queue {
 		backoff: o.Backoff, once: o.Once, failBlocked: o.FailBlocked, spool: o.Spool != nil, spoolAfter: o.SpoolAfter, stallTimeout: o.StallTimeout, burst: maxBurst, random: rand.Float64,
 		errBlocked: o.ErrBlocked, errClosed: o.ErrClosed,
 	}, time.Now())
+	// Declaring the delay queues takes hundreds of requests, which can outlast StallTimeout on a busy or distant broker.
+	q.delays.OnStep = func() { q.box.post(func() { q.tracker.lastProgress = time.Now() }) }
 	if o.Window > 0 {
 		q.slots = make(chan struct{}, o.Window)
 	}

@@ -3,6 +3,7 @@ package sendqueue_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
@@ -92,6 +94,56 @@ func TestTogether(t *testing.T) {
 					t.Errorf("afterwards the spool is %+v, and there are %d more answers", st, len(answers))
 				}
 			})
+		})
+	}
+}
+
+// slowTopology takes a fixed time for each step of a declaration, and has no delay queues at first.
+type slowTopology struct {
+	broker.Session
+	step  time.Duration
+	asked bool
+}
+
+func (s *slowTopology) Apply(ctx context.Context, t broker.Topology) error {
+	select {
+	case <-time.After(s.step):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !s.asked {
+		s.asked = true
+		return broker.ErrTopology
+	}
+	return nil
+}
+
+func (*slowTopology) Publish(_ context.Context, _ *broker.Publication, done func(error)) error {
+	done(nil)
+	return nil
+}
+
+func TestASlowDeclarationOfDelayQueuesIsNoStall(t *testing.T) {
+	for step, want := range map[time.Duration]string{3 * time.Second: "<nil>", 20 * time.Second: "not published: the broker is not responding"} {
+		synctest.Test(t, func(t *testing.T) {
+			session, err := fakebroker.New().Dial(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer session.Close(t.Context())
+			out := sendqueue.New(sendqueue.Options{Once: true, StallTimeout: 10 * time.Second})
+			defer out.Close(t.Context())
+			out.Use(&slowTopology{Session: session, step: step})
+			p := message("a")
+			p.Headers = map[string]any{}
+			delayqueue.Postpone(p, "a", time.Now().Add(time.Hour), time.Now())
+			answers := make(chan sendqueue.Result, 1)
+			if err := out.Put(t.Context(), sendqueue.Batch{Publications: []*broker.Publication{p}, Done: func(a sendqueue.Result) { answers <- a }}); err != nil {
+				t.Fatal(err)
+			}
+			if got := fmt.Sprint((<-answers).Err); got != want {
+				t.Errorf("steps of %v: got %s, want %s", step, got, want)
+			}
 		})
 	}
 }

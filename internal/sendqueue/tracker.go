@@ -70,7 +70,7 @@ type tracker struct {
 	settling     bool      // an entry was lost; wait for the others in flight, so that resending keeps the order
 	alone        bool      // an entry that must be sent on its own is in flight
 	poll         time.Time // when checkBlocked runs next
-	lastProgress time.Time // when the session last accepted or confirmed an entry
+	lastProgress time.Time // when the session last accepted or confirmed an entry, or declared delay queues
 	closing      bool
 	final        bool // the context of Close has ended
 }
