@@ -97,7 +97,7 @@ func (p *Publisher) Begin(ctx context.Context, m *broker.Publication) (*Call, er
 	if err := replies.await(ctx, p.out.Done()); err != nil {
 		return nil, &Error{MessageID: with.MessageID, Err: fmt.Errorf("not published, because the reply queue is not available: %w", err)}
 	}
-	if m.Type == job.TaskList { // the instance needs to know who asks
+	if job.NamesItsSender(m.Type) {
 		with.User, _ = p.dialer.user.Load().(string)
 	}
 	with.ReplyTo = replies.queue
