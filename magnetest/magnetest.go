@@ -36,6 +36,8 @@ type Recorder struct {
 	records []store.Record           // the most recently changed is last
 	waited  map[string]chan struct{} // the jobs that a magne.Wait is running; it closes the channel
 
+	schedules map[string]*schedule
+
 	steps   []string
 	signals sync.Map        // the first one of each name, for tasks that are not durable
 	unread  []durable.Taken // the signals for durable tasks

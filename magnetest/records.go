@@ -68,6 +68,7 @@ func (r *Recorder) answers(queue, name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known := []string{job.TaskRevision, job.TaskReplace, job.TaskList, job.TaskCounts, store.TaskStatus, store.TaskCancel, store.TaskWait}
+	known = append(known, job.TaskSchedule, job.TaskSchedules)
 	return slices.Contains(known, name) && r.stubs[stubKey{queue, name}] == nil
 }
 
@@ -93,6 +94,10 @@ func (r *Recorder) answer(ctx context.Context, m *task.Message) (json.RawMessage
 		value, err = r.list(m.Kwargs)
 	case job.TaskCounts:
 		value, err = r.counts(m.Args)
+	case job.TaskSchedule:
+		value, err = r.setSchedule(m.Kwargs)
+	case job.TaskSchedules:
+		value, err = r.listSchedules(m.Kwargs)
 	case store.TaskCancel:
 		r.cancel(id)
 		fallthrough

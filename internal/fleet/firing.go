@@ -221,16 +221,24 @@ func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, t
 		return
 	}
 	l.out.send(p, func(err error) {
-		switch {
-		case err == nil:
+		if err == nil {
 			l.locked(func() { l.counts.Fires[key]++ })
 			l.log.Debug("schedule fired", "schedule", key, "task", s.Task, "task_id", id)
-		case errors.Is(err, broker.ErrUnroutable):
-			err = fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", s.Queue)
 		}
-		then(err)
+		then(SendError(s.Queue, err))
 	})
 }
+
+// SendError explains the result of publishing a schedule's job.
+func SendError(queue string, err error) error {
+	if errors.Is(err, broker.ErrUnroutable) {
+		return fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", queue)
+	}
+	return err
+}
+
+// triggeredID keeps the id of a triggered job apart from that of a regular run in the same second.
+func triggeredID(id string) string { return id + "/" + newID()[:8] }
 
 // trigger sends the task of a schedule now, in addition to its regular runs.
 func (f *firing) trigger(name string, answer func(result any, err error)) {
@@ -244,7 +252,7 @@ func (f *firing) trigger(name string, answer func(result any, err error)) {
 		return
 	}
 	now := f.leader.wall()
-	id := TaskID(a.times.ID(now)+"/"+newID()[:8], a.codec)
+	id := TaskID(triggeredID(a.times.ID(now)), a.codec)
 	f.send(name, a.schedule, id, now, now, func(err error) {
 		if _, exists := f.state.Progress[name]; err == nil && exists {
 			f.change(name, func(p *progress) {

@@ -96,6 +96,20 @@ func (c *Calendar) Decide(done, now time.Time) (Action, time.Time) {
 	return action, at
 }
 
+// DecideSince is like Decide for a sender that has been working through due runs from since until now. A run that
+// was not missed at since has only waited for its turn, so SkipMissed does not drop it.
+func (c *Calendar) DecideSince(done, since, now time.Time) (Action, time.Time) {
+	if !c.skipMissed {
+		return c.Decide(done, now)
+	}
+	if action, at := c.Decide(done, since); action == Skip {
+		return action, at
+	}
+	sendsLate := *c
+	sendsLate.skipMissed = false
+	return sendsLate.Decide(done, now)
+}
+
 func (c *Calendar) decide(done, now time.Time) (Action, time.Time) {
 	if done.Sub(now) > MaxAhead {
 		return Rewind, now

@@ -23,6 +23,9 @@ const (
 
 var possibleName = regexp.MustCompile(NamePattern)
 
+// IsName reports whether a schedule can have this name.
+func IsName(name string) bool { return possibleName.MatchString(name) }
+
 // KeyError is what is wrong with one key of a schedule.
 type KeyError struct {
 	Key string // the key's name in magne.yaml
@@ -41,7 +44,7 @@ func Parse(s task.Schedule) (*Calendar, []*KeyError) {
 		}
 	}
 	c := &Calendar{name: s.Name, every: s.Every, jitter: s.Jitter, expires: s.Expires, skipMissed: s.SkipMissed}
-	check(possibleName.MatchString(s.Name), "name", "%.60q is not possible: use %s", s.Name, NameRule)
+	check(IsName(s.Name), "name", "%.60q is not possible: use %s", s.Name, NameRule)
 	check(s.Cron != "" || s.Every != 0, "cron", `missing: say when, with cron ("30 2 * * *") or with every`)
 	check(s.Cron == "" || s.Every == 0, "every", "cron is set too: remove one of them")
 	check(s.Every >= 0 && s.Every%time.Second == 0, "every", "%v is not a number of whole seconds from 1", s.Every)

@@ -129,14 +129,34 @@ func (all ByQueue) addSuspended(ctx context.Context, file string) error {
 	return err
 }
 
-// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend.
+// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend, or schedules.
 func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
 	if s.Store == "" {
 		return false, nil
 	}
 	const open = "SELECT 1 FROM magne_job WHERE state IN ('waiting', 'running') OR (state = 'cancelled' AND until > $1) LIMIT 1"
 	t, err := queryOnce(ctx, "sqlite:"+s.Store, open, time.Now().UnixMilli())
-	return len(t.rows) > 0, err
+	if err != nil || len(t.rows) > 0 {
+		return len(t.rows) > 0, err
+	}
+	n, err := s.CountSchedules(ctx)
+	return n > 0, err
+}
+
+// CountSchedules returns how many schedules applications have defined in the store.
+func (s Source) CountSchedules(ctx context.Context) (int, error) {
+	if s.Store == "" {
+		return 0, nil
+	}
+	t, err := queryOnce(ctx, "sqlite:"+s.Store, "SELECT 1 FROM sqlite_master WHERE name = 'magne_schedule'")
+	if len(t.rows) == 0 { // an earlier release has written the store
+		return 0, err
+	}
+	if t, err = queryOnce(ctx, "sqlite:"+s.Store, "SELECT COUNT(*) FROM magne_schedule WHERE definition <> ''"); err != nil {
+		return 0, err
+	}
+	n, _ := t.rows[0][0].(int64)
+	return int(n), nil
 }
 
 // IsNewStore reports whether no job has run with the job store at url.
