@@ -159,6 +159,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 		s.records.connect(p)
 	}
 	p.limits.configured = s.fleet.taskThrottles
+	p.limits.hidesKeys = s.opts.HideBodies
 	p.limits.throttle.open(s.fleet)
 	s.fleet.openPolicies(p)
 	return p, nil

@@ -26,6 +26,7 @@ import (
 //
 // It also answers [magne.Status], [magne.List], [magne.Counts] and [magne.Cancel]. A job stays queued until
 // [magne.Wait] runs its [Stub]. A send with [magne.UnlessPending] that shares a job is not recorded.
+// [magne.Holds] returns what [magne.Job.Hold] has set, but a hold delays no job.
 type Recorder struct {
 	Err error // if not nil, every Send returns it; set it before the first Send
 
@@ -37,6 +38,8 @@ type Recorder struct {
 	waited  map[string]chan struct{} // the jobs that a magne.Wait is running; it closes the channel
 
 	schedules map[string]*schedule
+
+	holds []job.Hold
 
 	steps   []string
 	signals sync.Map        // the first one of each name, for tasks that are not durable

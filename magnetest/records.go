@@ -68,7 +68,7 @@ func (r *Recorder) answers(queue, name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known := []string{job.TaskRevision, job.TaskReplace, job.TaskList, job.TaskCounts, store.TaskStatus, store.TaskCancel, store.TaskWait}
-	known = append(known, job.TaskSchedule, job.TaskSchedules)
+	known = append(known, job.TaskSchedule, job.TaskSchedules, job.TaskHold, job.TaskHolds)
 	return slices.Contains(known, name) && r.stubs[stubKey{queue, name}] == nil
 }
 
@@ -98,6 +98,10 @@ func (r *Recorder) answer(ctx context.Context, m *task.Message) (json.RawMessage
 		value, err = r.setSchedule(m.Kwargs)
 	case job.TaskSchedules:
 		value, err = r.listSchedules(m.Kwargs)
+	case job.TaskHold:
+		value, err = r.changeHold(m.Kwargs)
+	case job.TaskHolds:
+		value, err = r.listHolds(m.Kwargs)
 	case store.TaskCancel:
 		r.cancel(id)
 		fallthrough

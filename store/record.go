@@ -65,7 +65,7 @@ type Record struct {
 
 	Steps []Step `json:"steps,omitempty"` // the job's durable steps, oldest first; only Store.Get and Store.Signal set it
 
-	// WaitsFor says what a Waiting job waits for. The kinds are sleep, signal, gather, limit, and retry for a step
+	// WaitsFor says what a Waiting job waits for. The kinds are sleep, signal, gather, limit, hold, and retry for a step
 	// that is tried again. Lists and Store.Wait leave it out.
 	WaitsFor []StepKey `json:"waits_for,omitempty"`
 }

@@ -73,6 +73,8 @@ type Node struct {
 
 	// Backlog is set for a router. It counts the jobs of all instances that wait in the job store, by limit.
 	Backlog map[string]int64 `json:"backlog,omitempty"`
+	// Holds is set for a router whose throttles have held keys.
+	Holds []Holds `json:"holds,omitempty"`
 
 	// These fields describe the worker process of a slot and its predecessors. RSS and CPU are the
 	// totals of its Processes. On the root node, they are those of the program itself.
@@ -173,6 +175,17 @@ type Throttle struct {
 	// NextStart is the earliest time at which the rate limit lets a waiting task start. It is zero
 	// if no task waits for the rate limit, or if the time is not known.
 	NextStart time.Time `json:"next_start,omitzero"`
+}
+
+// Holds describes the keys of a throttle for which no job starts.
+type Holds struct {
+	Throttle string `json:"throttle"`
+	// RateLimited is true if an API has refused their jobs. Otherwise an application or an operator holds them.
+	RateLimited bool      `json:"rate_limited,omitempty"`
+	Count       int       `json:"count"`
+	FirstEnd    time.Time `json:"first_end"`
+	// Keys has the first few. It is empty if bodies are hidden, and lacks those that only another pool has seen refused.
+	Keys []string `json:"keys,omitempty"`
 }
 
 // Setting is one effective setting of a task's policy.

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"container/heap"
+	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
@@ -13,6 +14,7 @@ type Index struct {
 	partitions map[jobrecord.Partition]*partition
 	groups     map[groupID]*group
 	paused     byDue
+	onHold     int // the paused partitions whose key is held
 }
 
 type groupID struct{ priority, limit string }
@@ -30,6 +32,9 @@ func NewIndex() *Index {
 
 // Empty reports whether no partition has jobs, leased or not.
 func (x *Index) Empty() bool { return len(x.partitions) == 0 }
+
+// AllOnHold reports whether no partition has jobs, except those that are paused because their key is held.
+func (x *Index) AllOnHold() bool { return len(x.partitions) == x.onHold }
 
 // HasJobs reports whether a new job of the partition would overtake jobs in the store.
 func (x *Index) HasJobs(name jobrecord.Partition) bool {
@@ -208,7 +213,11 @@ func (x *Index) Pause(name jobrecord.Partition, w Wait, now time.Time) {
 	p.outdated = true
 	p.alone = w.Unique
 	p.batch = 1
-	p.quota = w.Until.Sub(now) > time.Minute
+	p.quota = w.Hold == "" && w.Until.Sub(now) > time.Minute
+	p.keyHold = w.Hold
+	if w.Hold != "" {
+		x.onHold++
+	}
 	if w.Until.IsZero() {
 		p.pause = min(max(2*p.pause, shortestPause), longestPause)
 		p.due = now.Add(p.pause)
@@ -248,6 +257,15 @@ func (x *Index) ResumeAll() {
 	}
 }
 
+// ResumeReleased ends the pauses of the partitions whose key is no longer held.
+func (x *Index) ResumeReleased(isHeld func(jobrecord.HoldScope) bool) {
+	for _, p := range slices.Clone(x.paused) {
+		if p.keyHold != "" && !isHeld(p.keyHold) {
+			x.resume(p)
+		}
+	}
+}
+
 func (x *Index) resume(p *partition) {
 	x.endPause(p)
 	x.update(p)
@@ -257,6 +275,10 @@ func (x *Index) endPause(p *partition) {
 	if !p.due.IsZero() {
 		heap.Remove(&x.paused, p.place)
 		p.due = time.Time{}
+	}
+	if p.keyHold != "" {
+		p.keyHold = ""
+		x.onHold--
 	}
 }
 

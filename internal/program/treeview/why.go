@@ -112,7 +112,7 @@ func (w *why) node(n *supervisor.Node) {
 	w.explained[n] = true
 	w.state(n)
 	w.ended(n)
-	for _, line := range append(throttled(n), stored(n)...) {
+	for _, line := range slices.Concat(throttled(n), stored(n), held(n)) {
 		w.addf("%s", line)
 	}
 	w.consumer(n)

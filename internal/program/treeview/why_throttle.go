@@ -2,7 +2,9 @@ package treeview
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
@@ -49,4 +51,36 @@ func throttled(n *supervisor.Node) (lines []string) {
 		lines = append(lines, "The limit is temporarily lower: "+t.Problem+".")
 	}
 	return lines
+}
+
+// held returns the sentences about a router's held keys.
+func held(n *supervisor.Node) (lines []string) {
+	for _, h := range n.Holds {
+		switch {
+		case !h.RateLimited:
+			lines = append(lines, fmt.Sprintf("An application or operator holds %s. `magne-actors throttle holds` lists the holds, and `throttle release` ends one.", heldKeys(h)))
+		case len(h.Keys) > 0 || n.Throttle == nil || n.Throttle.Name != h.Throttle: // otherwise throttled has said it all
+			lines = append(lines, fmt.Sprintf("RateLimited holds %s.", heldKeys(h)))
+		}
+	}
+	return lines
+}
+
+func heldKeys(h supervisor.Holds) string {
+	var keys []string
+	for _, key := range h.Keys {
+		keys = append(keys, strconv.Quote(key))
+	}
+	end := h.FirstEnd.UTC().Format(time.RFC3339)
+	switch {
+	case h.Count == 1 && len(keys) == 1:
+		return fmt.Sprintf("the key %s of the throttle %s until %s", keys[0], h.Throttle, end)
+	case h.Count == 1:
+		return fmt.Sprintf("1 key of the throttle %s until %s", h.Throttle, end)
+	case len(keys) == 0:
+		return fmt.Sprintf("%s of the throttle %s, the first until %s", display.Quantity(h.Count, "key"), h.Throttle, end)
+	case len(keys) < h.Count:
+		keys = append(keys, fmt.Sprint("and ", display.Number(h.Count-len(keys)), " more"))
+	}
+	return fmt.Sprintf("%s of the throttle %s (%s), the first until %s", display.Quantity(h.Count, "key"), h.Throttle, strings.Join(keys, ", "), end)
 }

@@ -180,8 +180,12 @@ func waitsText(r *store.Record) string {
 	var waits []string
 	for _, w := range r.WaitsFor {
 		text := string(w.Kind) + " " + display.Printable(w.Name)
-		if w.Kind == jobrecord.KindLimit {
+		switch w.Kind {
+		case jobrecord.KindLimit:
 			text = display.Printable(control.LimitText(w.Name))
+		case jobrecord.KindHold:
+			text = "the end of the hold on its key (see `magne-actors throttle holds " + display.ShellWord(w.Name) + "`)"
+		default:
 		}
 		waits = append(waits, text)
 	}

@@ -18,14 +18,14 @@ import (
 func NewThrottleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "throttle",
-		Short: "Reset the used quota of a rate limit",
+		Short: "Hold a key of a limit, or reset a used quota",
 		Long: "A throttle is a limit that all instances share. It is defined in magne.yaml or in a task's code.\n" +
 			"A task's own limit has the name task:NAME. `why POOL` shows the throttles of a pool.",
-		Example: "  magne-actors throttle reset api",
+		Example: "  magne-actors throttle hold task:export acme --for 1d\n  magne-actors throttle reset api",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newThrottleResetCmd(e))
+	cmd.AddCommand(newThrottleHoldCmd(e), newThrottleReleaseCmd(e), newThrottleHoldsCmd(e), newThrottleResetCmd(e))
 	return cmd
 }
 
@@ -35,6 +35,7 @@ func newThrottleResetCmd(e *term.Env) *cobra.Command {
 		Short: "Forget the starts that a throttle has counted",
 		Long: "reset makes all instances forget the starts that count against a throttle, for all its keys, so that a\n" +
 			"whole burst can start again. Use it only when the protected service allows that. Running jobs still count.\n" +
+			"It ends the holds after RateLimited, but not those of `throttle hold`.\n" +
 			"The command goes through the broker, and needs a user in fleet.operators.\n\n" +
 			"Exit status: 0 ok, 1 refused or an instance is silent, 2 no such throttle, 3 no broker or no instance answers,\n" +
 			"75 the leader does not answer.",

@@ -129,7 +129,8 @@ func (all ByQueue) addSuspended(ctx context.Context, file string) error {
 	return err
 }
 
-// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend, or schedules.
+// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend, schedules
+// or holds.
 func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
 	if s.Store == "" {
 		return false, nil
@@ -140,19 +141,35 @@ func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
 		return len(t.rows) > 0, err
 	}
 	n, err := s.CountSchedules(ctx)
+	if err == nil && n == 0 {
+		n, err = s.CountHolds(ctx)
+	}
 	return n > 0, err
+}
+
+// fromActiveHolds selects the holds that end after the time $1.
+const fromActiveHolds = " FROM magne_hold WHERE updated > $1 AND key <> ''"
+
+// CountHolds returns how many keys are held in the store.
+func (s Source) CountHolds(ctx context.Context) (int, error) {
+	return s.countIn(ctx, "magne_hold", "SELECT COUNT(*)"+fromActiveHolds, time.Now().UnixMilli())
 }
 
 // CountSchedules returns how many schedules applications have defined in the store.
 func (s Source) CountSchedules(ctx context.Context) (int, error) {
+	return s.countIn(ctx, "magne_schedule", "SELECT COUNT(*) FROM magne_schedule WHERE definition <> ''")
+}
+
+// countIn returns the result of a query that counts rows of a table, or 0 if the store lacks that table.
+func (s Source) countIn(ctx context.Context, table, count string, args ...any) (int, error) {
 	if s.Store == "" {
 		return 0, nil
 	}
-	t, err := queryOnce(ctx, "sqlite:"+s.Store, "SELECT 1 FROM sqlite_master WHERE name = 'magne_schedule'")
+	t, err := queryOnce(ctx, "sqlite:"+s.Store, "SELECT 1 FROM sqlite_master WHERE name = $1", table)
 	if len(t.rows) == 0 { // an earlier release has written the store
 		return 0, err
 	}
-	if t, err = queryOnce(ctx, "sqlite:"+s.Store, "SELECT COUNT(*) FROM magne_schedule WHERE definition <> ''"); err != nil {
+	if t, err = queryOnce(ctx, "sqlite:"+s.Store, count, args...); err != nil {
 		return 0, err
 	}
 	n, _ := t.rows[0][0].(int64)
