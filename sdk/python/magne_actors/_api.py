@@ -78,6 +78,9 @@ class FakeJobs(BaseFake, Jobs):
     A durable task runs again after each wait. `call`, `wait` and `drain` skip all waiting time, so wait_for
     times out unless `signal` was called first. `advance` lets only some time pass, after which the test can
     send signals. `steps` lists the steps that have ended, such as "step charge" or "failure ship".
+
+    A schedule sends a job only when the test calls `trigger`. The jobs of a held key wait until `release`, or until
+    the hold's time has passed, as with `advance`.
     """
 
     _replaced: Optional[Jobs] = None

@@ -113,7 +113,7 @@ function reportLateSchedule(inWorker) {
   if (!inWorker && isLoadingModule()) return // the module has continued after an await
   const advice =
     'call it where the worker is defined, while its module loads. ' +
-    'To run a job later from a request or a task, send it with the option at or delay'
+    'In a request or a task, create a schedule with jobs.schedule, or send a job with the option at or delay'
   if (inWorker || hasGotRequest) throw new Error(`worker.schedule cannot be used here: ${advice}`)
   // This may be the start of a web process, whose code the worker's process runs too.
   process.emitWarning(`worker.schedule has no effect in this process: ${advice}`)

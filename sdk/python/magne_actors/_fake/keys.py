@@ -1,4 +1,4 @@
-"""Finds the unique key of a job for the fake."""
+"""Finds the values of message keys in a job, for the fake."""
 
 from __future__ import annotations
 
@@ -13,13 +13,25 @@ CLOCK_MARGIN = 2
 
 def unique_key(task: _Task, sent: Any) -> str:
     """Return an empty string if the job is not unique."""
-    key = task.policy.get("unique", "")
+    value = _value(task, task.policy.get("unique", ""), sent)
+    return "" if value is None else json.dumps([sent.task, value], sort_keys=True)
+
+
+def limit_key(task: _Task, sent: Any) -> str:
+    """Return the value of the task's per as an instance reads it, or an empty string if there is none."""
+    value = _value(task, task.policy.get("per", ""), sent)
+    if value is None:
+        return ""
+    return value if isinstance(value, str) else json.dumps(value)
+
+
+def _value(task: _Task, key: str, sent: Any) -> Any:
     where, _, name = key.partition(":")
     positional = {str(i): value for i, value in enumerate(sent.args)}
     if where == "kwarg":
         value = _field(sent.kwargs, name)
     else:
-        value = {"task": {"": ""}, "header": sent.headers, "arg": positional}.get(where, {}).get(name)
+        value = {"task": {"": sent.task}, "header": sent.headers, "arg": positional}.get(where, {}).get(name)
     parameter = task.key_parameters.get(key)
     if value is None and parameter is not None:
         value = sent.kwargs.get(parameter["name"], positional.get(str(parameter["position"]), parameter.get("default")))
@@ -28,7 +40,7 @@ def unique_key(task: _Task, sent: Any) -> str:
             value = _field(argument, name)
             if value is None:
                 value = _field(argument, name.removeprefix(parameter["name"] + "."))
-    return "" if value is None else json.dumps([sent.task, value], sort_keys=True)
+    return value
 
 
 def _field(value: Any, name: str) -> Any:
