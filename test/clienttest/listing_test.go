@@ -113,17 +113,22 @@ func TestListingInEachLanguageOnRabbitMQ(t *testing.T) {
 	vhost, address := node.VirtualHost(t)
 	fillAndList(t, magnetest.StartWith(t, magne.Options{URL: address, Store: listingStore(t)}, listedMail.Do(deliverMail), idleMail))
 
-	user := testenv.Name(t) // it may publish, but not consume
+	dir := testenv.File(t, "test/clienttest/testdata/listing")
+	env := append(sdks(t), "NODE_PATH="+amqplib(t), "BROKER="+address, "SENDER="+senderURL(t, node, vhost, address))
+	succeed(t, dir, env, testenv.Conda(t, "python-old", "python3"), "-B", "cases.py")
+	succeed(t, dir, env, "node", "cases.js")
+}
+
+// senderURL adds a user who may publish, but not consume, and returns the address with its login.
+func senderURL(t *testing.T, node *testenv.Node, vhost, address string) string {
+	user := testenv.Name(t)
 	if _, err := node.Eval(t.Context(), fmt.Sprintf(`U = <<%q>>, rabbit_auth_backend_internal:add_user(U, <<"secret">>, U),
 		rabbit_auth_backend_internal:set_permissions(U, <<%q>>, <<"^$">>, <<".*">>, <<"^amq">>, U).`, user, vhost)); err != nil {
 		t.Fatal(err)
 	}
 	sender, _ := url.Parse(address)
 	sender.User = url.UserPassword(user, "secret")
-	dir := testenv.File(t, "test/clienttest/testdata/listing")
-	env := append(sdks(t), "NODE_PATH="+amqplib(t), "BROKER="+address, "SENDER="+sender.String())
-	succeed(t, dir, env, testenv.Conda(t, "python-old", "python3"), "-B", "cases.py")
-	succeed(t, dir, env, "node", "cases.js")
+	return sender.String()
 }
 
 func TestListingCountsPrefetchedRunningAndWaitingJobs(t *testing.T) {

@@ -105,6 +105,13 @@ current().send(mail, 1, 'text')
 current().options({ delay: 1 }).send(mail)
 // @ts-expect-error: a schedule without the task's arguments
 worker.schedule(mail, { every: '1h' })
+jobs.schedule('acme/mail', mail, { every: '1h', args: ['a', 'b'] }).then(({ next }) => next?.getTime())
+// @ts-expect-error: a stored schedule without the task's arguments
+jobs.schedule('acme/mail', mail, { every: '1h' })
+// @ts-expect-error: the name is the first argument
+jobs.schedule('acme/mail', 'mail', { every: '1h', name: 'other' })
+// @ts-expect-error: a hold needs a duration
+jobs.hold(mail, 'acme')
 // @ts-expect-error: a wrong result
 worker.task(exportCsv, () => ({ url: 1 }))
 // @ts-expect-error: without a schema, a Date arrives as a string
