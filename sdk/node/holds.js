@@ -18,6 +18,7 @@ function holdRequest(task, key, seconds) {
     throw new TypeError("key: want the value of the task's per as a string or an integer")
   }
   if (key === '') throw new RangeError("the key is empty: want the value of the task's per")
+  internal.checkText('key', String(key))
   return { task: internal.definitionOf(task).name, key: String(key), seconds }
 }
 

@@ -8,7 +8,7 @@ import enum
 import uuid
 from typing import Any, Dict, List, Optional, Union
 
-from magne_worker import Seconds, _check_name, _find, _period
+from magne_worker import Seconds, _check_name, _find, _period, _short
 
 from ._status import Ask, time_of
 
@@ -45,7 +45,7 @@ def request(task: Any, key: Key, seconds: float) -> Dict[str, Any]:
         raise TypeError(f"key: want the value of the task's per as a string or an integer, got {type(key).__name__}")
     if value == "":
         raise ValueError("the key is empty: want the value of the task's per")
-    return {"task": _task_name(task), "key": str(value), "seconds": seconds}
+    return {"task": _task_name(task), "key": _short("key", str(value)), "seconds": seconds}
 
 
 async def find(ask: Ask, task: Any, blocking: bool) -> List[Hold]:

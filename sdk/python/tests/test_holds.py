@@ -55,7 +55,8 @@ class Requests(unittest.TestCase):
             self.assertEqual(self.jobs.holds(), [Hold("a", None, "k", until), Hold(None, "b", "k", until)])
 
     def test_mistakes_are_not_sent(self):
-        for key, duration in (None, 1), (True, 1), (1.5, 1), ("", 1), ("k", 0), ("k", -1), ("k", "367d"), ("k", None):
+        keys = [(key, 1) for key in (None, True, 1.5, "", "k" * 256)]
+        for key, duration in [*keys, ("k", 0), ("k", -1), ("k", "367d"), ("k", None)]:
             with self.subTest(key=key, duration=duration), replying():
                 self.assertRaises((TypeError, ValueError), self.jobs.hold, deliver, key, duration)
 
