@@ -595,6 +595,7 @@ components:
         quarantine: {$ref: "#/components/schemas/Quarantine"}
         throttle: {$ref: "#/components/schemas/Throttle"}
         backlog: {type: object, additionalProperties: {type: integer}, description: "Jobs of all instances that wait in the job store, by the name of their limit."}
+        holds: {type: array, items: {$ref: "#/components/schemas/Holds"}, description: "For a router, the held keys of its throttles."}
         policies: {type: array, items: {$ref: "#/components/schemas/Setting"}, description: "For a router, the effective policies of its tasks. Only of the one node that is asked for."}
         spool: {$ref: "#/components/schemas/Spool"}
         outbox: {$ref: "#/components/schemas/Outbox"}
@@ -672,6 +673,16 @@ components:
         code: {type: integer, description: AMQP's reply code.}
         next_try: {type: string, format: date-time}
         tries: {type: integer, description: That failed since it was consuming.}
+    Holds:
+      type: object
+      description: The keys of a throttle for which no job starts.
+      required: [throttle, count, first_end]
+      properties:
+        throttle: {type: string}
+        rate_limited: {type: boolean, description: A task has ended with RateLimited. Otherwise an application or an operator holds the keys.}
+        count: {type: integer}
+        first_end: {type: string, format: date-time, description: When the first of these holds ends.}
+        keys: {type: array, items: {type: string}, description: "Up to three of the keys. Absent with control.web.bodies: false."}
     Throttle:
       type: object
       description: Of a router. A limit over all instances, as its pool sees it.

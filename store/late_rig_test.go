@@ -36,7 +36,7 @@ type recorder struct {
 	refuse func(text string) error // may be nil
 }
 
-var changesRows = regexp.MustCompile(`(INSERT INTO|UPDATE|DELETE FROM) magne_(job|step|suspended|start|key|backlog)`)
+var changesRows = regexp.MustCompile(`(INSERT INTO|UPDATE|DELETE FROM) magne_(job|step|suspended|start|key|hold|backlog)`)
 
 func (r *recorder) Driver() driver.Driver { return r.driver }
 
@@ -125,7 +125,7 @@ func newLateRig(t *testing.T, driverName, source string) *lateRig {
 
 // rows returns the rows of the jobs, one on each line.
 func (l *lateRig) rows() (lines []string) {
-	for _, table := range []string{"magne_job", "magne_step", "magne_suspended", "magne_start"} {
+	for _, table := range []string{"magne_job", "magne_step", "magne_suspended", "magne_hold", "magne_start"} {
 		lines = append(lines, l.rowsOf(table)...)
 	}
 	slices.Sort(lines)

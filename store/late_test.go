@@ -29,6 +29,9 @@ var lateCases = map[string]func(*lateRig){
 	"a new due time":                   lateDueTime,
 	"the time of a step's retry":       lateStepRetry,
 	"the release of a lease":           lateRelease,
+	"holds":                            lateHolds,
+	"a hold on a frozen instance":      holdOnAFrozenInstance,
+	"the limit and the sweep of holds": limitAndSweepOfHolds,
 	"a refund":                         lateRefund,
 	"a cancellation at an earlier one": cancellationAfterReplay,
 }

@@ -23,7 +23,7 @@ var withoutChanges = []string{
 	"init", "man", "backup", "broker fsck", "spool drop", // these change only files
 	"check", "doctor", "diff", "schema", "version", "completion", "worker check", "broker hash-password", "broker status",
 	"status", "why", "tree", "ps", "tasks", "logs", "events", "inspect",
-	"topology", "topology plan", "topology show", "topology permissions", "topology policy", "worker", "throttle",
+	"topology", "topology plan", "topology show", "topology permissions", "topology policy", "worker", "throttle", "throttle holds",
 	"job", "job status", "job wait", "job list", "job schema", "schedule", "schedule list", "schedule preview",
 	"delayed", "delayed list", "delayed show", "dlq", "dlq list", "dlq show", "dlq groups",
 	"queue", "queue list", "queue show", "queue peek", "spool", "spool status", "outbox", "outbox list", "outbox schema",
@@ -56,6 +56,8 @@ var changes = []change{
 	{"job cancel j0", runningJob, hasState("cancelled")},
 	{"job signal j0 approved", queuedJobs, prints("job status j0", "approved")},
 	{"throttle reset api", usedQuota, ran(2)},
+	{"throttle hold task:hook acme --for 1h", limitWithKeys, prints("throttle holds", "acme")},
+	{"throttle release task:hook acme", heldKey, prints("throttle holds", "no key is held")},
 	{"schedule trigger tick", after(), ran(1)},
 	{"schedule pause tick", after(), prints("schedule list -o json", `"state": "paused"`)},
 	{"schedule resume tick", after("schedule pause tick"), prints("schedule list -o json", `"state": "active"`)},
@@ -144,6 +146,16 @@ func usedQuota(s *scene) {
 	s.app.Healthy()
 	s.do("publish limited 1", "publish limited 2")
 	s.endpoint.HasDone(s, 1)
+}
+
+func limitWithKeys(s *scene) {
+	s.app.Rewrite("throttles: {", "throttles: {'task:hook': {running: 1, per: 'arg:0'}, ")
+	s.do("reload")
+}
+
+func heldKey(s *scene) {
+	limitWithKeys(s)
+	s.do("throttle hold task:hook acme --for 1h")
 }
 
 func spooledJob(s *scene) {
