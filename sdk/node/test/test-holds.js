@@ -71,8 +71,9 @@ test('a cancelled job does not run after the release', async () => {
 
 test('mistakes are refused', async () => {
   const jobs = fake()
-  for (const key of /** @type {any[]} */ ([undefined, true, 1.5, '', 'k'.repeat(256), {}]))
+  for (const key of /** @type {any[]} */ ([undefined, true, 1.5, '', 'k'.repeat(256), {}])) {
     await assert.rejects(jobs.hold('deliver', key, 60), /key/)
+  }
   for (const time of [undefined, 0, -1, '367d']) await assert.rejects(jobs.hold('deliver', 'a', time), /duration/)
   await assert.rejects(jobs.hold('unlimited', 'a', 60), /give it per/)
   await assert.rejects(jobs.hold('delivre', 'a', 60), /no task/)

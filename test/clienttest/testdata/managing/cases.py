@@ -56,7 +56,7 @@ def check_holds(jobs: Jobs) -> None:
     (hold,) = jobs.holds()
     t.assertEqual((hold.task, hold.throttle, hold.key), ("report", None, "7"))
     t.assertAlmostEqual(hold.until, datetime.now(timezone.utc) + timedelta(days=1), delta=timedelta(hours=1))
-    t.assertEqual([len(asyncio.run(jobs.aholds(task))) for task in (report, unlimited)], [1, 0])
+    t.assertEqual([len(asyncio.run(jobs.aholds(task))) for task in ("report", "unlimited")], [1, 0])
     held = jobs.send(report, 7)
     t.assertEqual(jobs.call(report, 8), "8 2030")
     t.assertRaises(JobTimeout, jobs.wait, held, timeout=0.5)
