@@ -255,6 +255,19 @@ paths:
       responses:
         "200": {description: The fleet., content: {application/json: {schema: {$ref: "#/components/schemas/Fleet"}}}}
         "404": {$ref: "#/components/responses/Problem"}
+  /v1/schedules:
+    get:
+      summary: A page of the schedules that applications have defined in the job store, sorted by name.
+      parameters:
+        - {name: prefix, in: query, description: "Only names that begin with this text.", schema: {type: string}}
+        - {name: failing, in: query, description: "Only schedules that cannot send their jobs.", schema: {type: boolean}}
+        - {name: limit, in: query, description: "The size of the page; 50 by default.", schema: {type: integer, minimum: 1, maximum: 1000}}
+        - {name: after, in: query, description: "The field next of the previous page.", schema: {type: string}}
+      responses:
+        "200": {description: The page., content: {application/json: {schema: {$ref: "#/components/schemas/SchedulePage"}}}}
+        "400": {$ref: "#/components/responses/Problem"}
+        "501": {$ref: "#/components/responses/Problem"}
+        "503": {$ref: "#/components/responses/Problem"}
   /v1/broker:
     get:
       summary: The status of the embedded broker.
@@ -863,6 +876,13 @@ components:
         leads: {type: boolean}
         joined: {type: string, format: date-time}
         silent: {type: string, format: date-time, description: "Since when the leader has not heard of it, if that is over 10 s."}
+        has_store: {type: boolean, description: It has a job store.}
+    SchedulePage:
+      type: object
+      required: [schedules]
+      properties:
+        schedules: {type: array, items: {$ref: "#/components/schemas/Schedule"}}
+        next: {type: string, description: The parameter after for the next page; absent on the last one.}
     Schedule:
       type: object
       required: [name, state, task, queue, when, versions]
@@ -885,6 +905,7 @@ components:
         defined_by: {type: string, description: "While the instances differ about it: those whose definition is in force."}
         overruled: {type: string, description: "While the instances differ about it: those that have another definition."}
         codec: {type: string, description: The format of its messages.}
+        stored: {type: boolean, description: "An application has defined it at run time, in the job store."}
         missed: {type: string, format: date-time, description: The first run that was dropped since the last one was sent.}
         unknown_task: {type: string, description: Which pool lacks its task.}
     Pause:

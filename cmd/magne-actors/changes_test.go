@@ -61,6 +61,8 @@ var changes = []change{
 	{"schedule trigger tick", after(), ran(1)},
 	{"schedule pause tick", after(), prints("schedule list -o json", `"state": "paused"`)},
 	{"schedule resume tick", after("schedule pause tick"), prints("schedule list -o json", `"state": "active"`)},
+	{"schedule pause acme", storedSchedule, prints("schedule list acme -o json", `"state": "paused"`)},
+	{"schedule delete acme", storedSchedule, prints("schedule list acme -o json", "[]")},
 	{"publish hook 1", after(), ran(1)},
 	{"publish hook 1 --wait=5s", after(), ran(1)},
 	{"spool flush --spool-dir spool", spooledJob, ran(1)},
@@ -90,6 +92,14 @@ func queuedJobs(s *scene) {
 }
 
 func delayedJob(s *scene) { s.sendRecorded(0, magne.In(time.Hour)) }
+
+func storedSchedule(s *scene) {
+	p, err := publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: s.queues.URL}})
+	s.check(err)
+	defer p.Close(s.Context())
+	_, err = magne.Job[string]{Name: "hook", Queue: "work"}.SetSchedule(s.Context(), p, magne.Schedule{Name: "acme", Cron: "@yearly"}, "")
+	s.check(err)
+}
 
 func (s *scene) sendRecorded(i int, options ...magne.Option) {
 	p, err := publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: s.queues.URL}})

@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
 )
 
 // This file sends the commands about the schedules in the job store.
@@ -18,8 +21,9 @@ const (
 
 // ScheduleQuery selects the stored schedules whose names begin with Prefix and follow After.
 type ScheduleQuery struct {
-	Prefix string `json:"prefix,omitempty"`
-	After  string `json:"after,omitempty"`
+	Prefix  string `json:"prefix,omitempty"`
+	After   string `json:"after,omitempty"`
+	Failing bool   `json:"failing,omitempty"` // only those that cannot send their jobs
 }
 
 // SchedulePage is a part of the list of stored schedules.
@@ -32,8 +36,11 @@ type SchedulePage struct {
 // id is empty if no instance has a job store.
 func (c *Client) StoredSchedules(ctx context.Context, instances []InstanceStatus, q ScheduleQuery) (page SchedulePage, member string, err error) {
 	cmd := Command{Op: OpStoredSchedules, Schedules: q}
+	if leader := slices.IndexFunc(instances, func(i InstanceStatus) bool { return i.Leads }); leader > 0 { // it is known to answer
+		instances = slices.Concat(instances[leader:], instances[:leader])
+	}
 	for _, i := range instances {
-		if !i.HasStore || !i.Silent.IsZero() {
+		if !i.HasStore {
 			continue
 		}
 		a, failed := c.One(ctx, i.ID, cmd)
@@ -46,4 +53,16 @@ func (c *Client) StoredSchedules(ctx context.Context, instances []InstanceStatus
 		err = fmt.Errorf("%s cannot list the schedules in the job store: %w", i.Name, failed)
 	}
 	return page, "", err
+}
+
+// StoredSchedule is like StoredSchedules for one name. It returns nil if there is no such schedule.
+func (c *Client) StoredSchedule(ctx context.Context, instances []InstanceStatus, name string) (s *ScheduleStatus, member string, err error) {
+	if !calendar.IsName(name) {
+		return nil, "", nil
+	}
+	page, member, err := c.StoredSchedules(ctx, instances, ScheduleQuery{Prefix: name})
+	if err != nil || len(page.Schedules) == 0 || page.Schedules[0].Name != name {
+		return nil, "", err
+	}
+	return &page.Schedules[0], member, nil
 }

@@ -14,7 +14,7 @@ import (
 type Store interface {
 	UntilPoll(interval time.Duration) time.Duration
 	Schedule(ctx context.Context, name string) (jobrecord.Schedule, error)
-	Schedules(ctx context.Context, prefix, after string, limit int) ([]jobrecord.Schedule, error)
+	Schedules(ctx context.Context, prefix, after string, onlyFailing bool, limit int) ([]jobrecord.Schedule, error)
 	FailingSchedules(context.Context) (jobrecord.FailingSchedules, error)
 	WriteSchedule(context.Context, jobrecord.Schedule) (bool, error)
 	RenewSchedule(context.Context, jobrecord.Schedule) (bool, error)

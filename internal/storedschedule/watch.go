@@ -46,6 +46,9 @@ func (s *Service) Failing() int {
 	return 0
 }
 
+// WarningName is the name in the warning about failing schedules. No schedule can have it.
+const WarningName = "in the job store"
+
 // Warnings returns one warning for all failing schedules, if there are any. It does not block.
 func (s *Service) Warnings() []supervisor.Warning {
 	f := s.failing.Load()
@@ -53,10 +56,10 @@ func (s *Service) Warnings() []supervisor.Warning {
 		return nil
 	}
 	return []supervisor.Warning{{
-		Kind: warning.ScheduleFailing,
-		Cause: fmt.Sprintf("%s that the application has defined cannot send jobs. The first is %s: %s.",
-			display.Count(f.Count, "schedule"), f.Name, display.Printable(f.Error)),
+		Kind: warning.ScheduleFailing, Name: WarningName,
+		Cause: fmt.Sprintf("%s that the application has defined cannot be sent, such as %s: %s.",
+			display.Count(f.Count, "schedule"), f.Name, display.Harmless(f.Error)),
 		Remedy: "Make sure that the queue exists and accepts messages, or correct or delete the schedule. " +
-			"`magne-actors schedule list` shows each error. The instances try again after 5 s to 5 minutes.",
+			"`magne-actors schedule list --failing` shows each error. The instances try again after 5 s to 5 minutes.",
 	}}
 }

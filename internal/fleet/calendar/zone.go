@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/agext/levenshtein"
@@ -18,12 +19,19 @@ import (
 //go:embed zones.txt
 var zoneNames string
 
+// loadedZones saves reading a file for each run of a stored schedule.
+var loadedZones sync.Map //nolint:gochecknoglobals // a cache of files
+
 func loadZone(name string) (*time.Location, error) {
 	if name == "Local" {
 		return nil, errors.New(`"Local" would be that of whichever instance leads: write a name such as Europe/Berlin`)
 	}
+	if zone, found := loadedZones.Load(name); found {
+		return zone.(*time.Location), nil
+	}
 	zone, err := time.LoadLocation(name)
 	if err == nil {
+		loadedZones.Store(name, zone)
 		return zone, nil
 	}
 	switch near := nearestZone(name); near {

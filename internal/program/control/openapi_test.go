@@ -98,7 +98,7 @@ func TestOpenAPIHasEveryRoute(t *testing.T) {
 func TestOpenAPIHasEveryField(t *testing.T) {
 	doc, _ := openAPI(t)
 	for name, v := range map[string]any{
-		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{},
+		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{}, "SchedulePage": fleet.SchedulePage{},
 		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Queue": supervisor.Queue{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
 		"Work": Work{}, "PoolWork": PoolWork{}, "Minute": Minute{},
 		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": probeOK{}, "Configuration": Configuration{}, "Storage": Storage{},
@@ -146,6 +146,9 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 		return Work{Pools: []PoolWork{{Condition: Stuck, StopsAt: AtTasks, Nodes: []string{"mail"}, Hour: []Minute{{Start: now}}}}}
 	}})
 	unfit := newHandler(t.Context(), unfitSource())
+	stored := newHandler(t.Context(), Source{Tree: sampleTree, Jobs: clientJobs{}, Schedules: func(context.Context, fleet.ScheduleQuery, int) (fleet.SchedulePage, error) {
+		return fleet.SchedulePage{Schedules: []fleet.ScheduleStatus{{Name: "a", State: fleet.ScheduleFailing, Stored: true}}, Next: "a"}, nil
+	}})
 	for _, tt := range []struct {
 		handler            http.Handler
 		method, path, name string // name is the path in the file
@@ -170,6 +173,9 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 		{poor, "get", "/v1/tasks", "/v1/tasks", "200"},
 		{rich, "get", "/v1/fleet", "/v1/fleet", "200"},
 		{poor, "get", "/v1/fleet", "/v1/fleet", "404"},
+		{stored, "get", "/v1/schedules?prefix=a&failing=true", "/v1/schedules", "200"},
+		{stored, "get", "/v1/schedules?limit=0", "/v1/schedules", "400"},
+		{poor, "get", "/v1/schedules", "/v1/schedules", "501"},
 		{rich, "get", "/v1/broker", "/v1/broker", "200"},
 		{poor, "get", "/v1/broker", "/v1/broker", "404"},
 		{rich, "get", "/v1/broker/amqp", "/v1/broker/amqp", "426"},

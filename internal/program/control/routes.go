@@ -29,6 +29,7 @@ func routes(closing <-chan struct{}, src Source) []route {
 		{"GET", "/v1/logs", h.logs},
 		{"GET", "/v1/tasks", h.tasks},
 		{"GET", "/v1/fleet", h.fleet},
+		{"GET", "/v1/schedules", h.schedules},
 		{"GET", "/v1/broker", h.broker},
 		{"GET", "/v1/broker/amqp", h.amqp},
 		{"GET", "/v1/configuration", h.configuration},

@@ -68,6 +68,12 @@ func NewSender(o *actors.Options, queues []broker.Queue) *Sender {
 	}
 	if o.Store != nil {
 		source.Jobs = checkedJobs{o.Store, s.checkStore}
+		source.Schedules = func(ctx context.Context, q fleet.ScheduleQuery, limit int) (fleet.SchedulePage, error) {
+			if err := s.checkStore(); err != nil {
+				return fleet.SchedulePage{}, err
+			}
+			return control.SchedulesIn(o.Store)(ctx, q, limit)
+		}
 	}
 	s.page = monitor.NewPage(source, monitor.PageOptions{
 		Dialer: dialer, Queues: queues, Store: o.Store, Logger: o.Logger, Instance: o.Fleet.Name, HideBodies: o.HideBodies, OnlySends: true,

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/align"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -40,9 +41,19 @@ type leftBehind struct {
 
 // countedJobs is the result of reading a source.
 type countedJobs struct {
-	jobs    localdata.ByQueue
-	version string    // the source is read again when this changes
-	next    time.Time // and not before this, which limits the cost for large ones
+	jobs      localdata.ByQueue
+	schedules int
+	version   string    // the source is read again when this changes
+	next      time.Time // and not before this, which limits the cost for large ones
+}
+
+// String returns a list such as "2 queued jobs, 1 schedule", or "" if there is nothing.
+func (c *countedJobs) String() string {
+	jobs := c.jobs.Total().String()
+	if c.schedules == 0 {
+		return jobs
+	}
+	return strings.TrimPrefix(jobs+", "+display.Count(c.schedules, "schedule"), ", ")
 }
 
 // watchLeftBehind starts the checks, which end with ctx.
@@ -69,15 +80,16 @@ func (in *instance) watchLeftBehind(ctx context.Context) (warnings func() []supe
 	return func() []supervisor.Warning { return *l.shown.Load() }
 }
 
-func (l *leftBehind) count(ctx context.Context, s localdata.Source, version string) localdata.ByQueue {
+func (l *leftBehind) count(ctx context.Context, s localdata.Source, version string) *countedJobs {
 	const pauseFactor = 100
 	began := time.Now()
 	if c := l.counted[s]; c != nil && (c.version == version || began.Before(c.next)) {
-		return c.jobs
+		return c
 	}
 	jobs, _ := s.Count(ctx) // an old store has no suspended jobs, and unreadable files are no evidence of any
-	l.counted[s] = &countedJobs{jobs, version, began.Add(pauseFactor * time.Since(began))}
-	return jobs
+	schedules, _ := s.CountSchedules(ctx)
+	l.counted[s] = &countedJobs{jobs, schedules, version, began.Add(pauseFactor * time.Since(began))}
+	return l.counted[s]
 }
 
 // versionOf changes when the files of a source are written.
@@ -101,7 +113,7 @@ func versionOf(s localdata.Source) string {
 func (l *leftBehind) inUnusedDirs(ctx context.Context) (all []supervisor.Warning) {
 	for _, dir := range localdata.Candidates(l.config) {
 		s, _ := localdata.Unused(l.config, dir)
-		if jobs := l.count(ctx, s, versionOf(s)).Total().String(); jobs != "" {
+		if jobs := l.count(ctx, s, versionOf(s)).String(); jobs != "" {
 			all = append(all, supervisor.Warning{
 				Kind: warning.JobsLeftBehind, Name: dir,
 				Cause:  fmt.Sprintf("%s holds %s, which no instance reads.", cmp.Or(s.Broker, s.Store), jobs),
@@ -137,7 +149,7 @@ func (l *leftBehind) inUnusedQueues(ctx context.Context) (all []supervisor.Warni
 	if slices.ContainsFunc(*l.shown.Load(), func(w supervisor.Warning) bool { return slices.Contains(names, w.Name) }) {
 		version = time.Now().String() // so that the warning ends with its cause
 	}
-	stored := l.count(ctx, s, version)
+	stored := l.count(ctx, s, version).jobs
 	for _, name := range names {
 		counts := stored[name]
 		counts.Queued = ready[name]

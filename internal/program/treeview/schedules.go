@@ -3,6 +3,7 @@ package treeview
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,11 +30,19 @@ func inZone(t time.Time, s *fleet.ScheduleStatus) string {
 // Schedules returns a line for each schedule, and below them a sentence for each unusual one.
 func Schedules(list []fleet.ScheduleStatus, o Options) string {
 	g := grid{columns: []column{{title: "NAME"}, {title: "STATE"}, {title: "WHEN"}, {title: "LAST"}, {title: "NEXT"}, {title: "QUEUE"}, {title: "TASK"}}}
+	anyStored := slices.ContainsFunc(list, func(s fleet.ScheduleStatus) bool { return s.Stored })
+	if anyStored {
+		g.columns = append(g.columns, column{title: "STORED"})
+	}
 	var table, notes strings.Builder
 	for _, s := range list {
-		g.rows = append(g.rows, row{cells: []string{
-			clean(s.Name), clean(s.State), clean(s.When), inZone(s.LastRun(), &s), inZone(s.Next, &s), clean(s.Queue), clean(s.Task),
-		}})
+		cells := []string{clean(s.Name), clean(s.State), clean(s.When), inZone(s.LastRun(), &s), inZone(s.Next, &s), clean(s.Queue), clean(s.Task)}
+		if s.Stored {
+			cells = append(cells, "yes")
+		} else if anyStored {
+			cells = append(cells, "no")
+		}
+		g.rows = append(g.rows, row{cells: cells})
 		if s.State != fleet.ScheduleActive || s.Versions > 1 || len(s.Warnings()) > 0 {
 			notes.WriteString(WhySchedule(&s) + "\n")
 		}
@@ -42,9 +51,15 @@ func Schedules(list []fleet.ScheduleStatus, o Options) string {
 	return table.String() + notes.String()
 }
 
+// StoredSchedules is what an instance has read from its job store.
+type StoredSchedules struct {
+	First, Failing fleet.SchedulePage // the first page of all schedules, and of the failing ones
+	Err            error
+}
+
 // WhySchedules explains which instance fires the schedules and the state of each schedule. s is nil
 // if the instance is not in a fleet.
-func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health control.Health) {
+func WhySchedules(s *fleet.Status, stored StoredSchedules, now time.Time) (lines []string, health control.Health) {
 	w := &why{now: now}
 	switch {
 	case s == nil:
@@ -52,6 +67,8 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 	case s.Problem != "":
 		health = control.Degraded
 		w.addf("This instance fires no schedules, and its information may be out of date: %s.", s.Problem)
+	case len(s.Schedules) == 0 && (len(stored.First.Schedules) > 0 || stored.Err != nil):
+		w.addf("No instance of the fleet has a schedule in magne.yaml or in its code.")
 	case len(s.Schedules) == 0:
 		w.addf("No instance of the fleet has a schedule.")
 	default:
@@ -68,7 +85,32 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 			health = control.Degraded
 		}
 	}
-	return w.lines, health
+	return w.lines, max(health, w.storedSchedules(stored))
+}
+
+func (w *why) storedSchedules(stored StoredSchedules) control.Health {
+	switch {
+	case stored.Err != nil:
+		w.addf("The schedules in the job store cannot be read: %v.", stored.Err)
+		return control.Degraded
+	case len(stored.Failing.Schedules) > 0:
+		w.addf("Of the schedules in the job store, these are failing:")
+		w.schedulePage(stored.Failing, "list --failing")
+		return control.Degraded
+	case len(stored.First.Schedules) > 0:
+		w.addf("All instances with the job store send the schedules that are stored in it:")
+		w.schedulePage(stored.First, "list")
+	}
+	return control.Healthy
+}
+
+func (w *why) schedulePage(page fleet.SchedulePage, command string) {
+	for _, each := range page.Schedules {
+		w.lines = append(w.lines, WhySchedule(&each))
+	}
+	if page.Next != "" {
+		w.addf("There are more: see `magne-actors schedule %s`.", command)
+	}
 }
 
 // WhySchedule explains the state of a schedule in one line.

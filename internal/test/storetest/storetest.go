@@ -72,6 +72,13 @@ func Cases() []Case {
 		{"a replacement is not deferred until the timeout of a wait that has ended", testReplaceResumed},
 		{"simultaneous replacements get different revisions", testRevisionsDiffer},
 		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
+		{"a change of a schedule sends the due run first", testChangeSendsTheDueRunFirst},
+		{"a slow change of a schedule does not redefine a run that was sent", testSlowChangeOfASchedule},
+		{"a late request for a schedule does not undo a later call", testLateRequestForASchedule},
+		{"the sweep of schedules follows a clock that was set back", testSweepOfSchedules},
+		{"the list of schedules", testListSchedules},
+		{"a reservation of schedules leaves out busy queues", testReserveSchedules},
+		{"two instances send many schedules", testTwoInstancesSendSchedules},
 	}
 }
 

@@ -33,10 +33,10 @@ import (
 func NewMigrateCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "migrate DIR", Short: "Move the jobs of an old data directory to this instance", Args: term.Exactly("a data directory"),
-		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records, the used quotas and the pauses of schedules\n" +
-			"to the broker and the job store that the instance uses now, such as RabbitMQ and PostgreSQL. Stop the old\n" +
-			"instance and start the new one first. A job leaves DIR only when it is safe in its new place, so you can\n" +
-			"repeat the command after a failure. See docs/deploy.md.\n\n" +
+		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records and stored schedules, the used quotas and\n" +
+			"the pauses of schedules to the broker and the job store that the instance uses now, such as RabbitMQ and\n" +
+			"PostgreSQL. Stop the old instance and start the new one first. A job leaves DIR only when it is safe in its new\n" +
+			"place, so you can repeat the command after a failure. See docs/deploy.md.\n\n" +
 			"Exit status: 0 all is moved, 1 a job or a pause is left, 2 DIR has no data that is unused, 3 a server does not answer.",
 		Example: "  magne-actors migrate magne-data\n  magne-actors migrate /srv/shop/releases/17/magne-data",
 	}
@@ -62,6 +62,8 @@ type migration struct {
 	Moved   localdata.Counts `json:"moved"`
 	Records int              `json:"records"`
 	Left    localdata.Counts `json:"left"`
+
+	Schedules int `json:"schedules,omitempty"` // those that applications have defined
 
 	to   *connect.Broker
 	dir  string
@@ -99,6 +101,9 @@ func (m *migration) run(ctx context.Context) error {
 	left, counting := m.from.Count(context.WithoutCancel(ctx))
 	m.Left = left.Total()
 	text := fmt.Sprintf("moved %s and %s\n", cmp.Or(m.Moved.String(), "no jobs"), display.Count(m.Records, "record"))
+	if m.Schedules > 0 {
+		text += fmt.Sprintf("moved %s\n", display.Count(m.Schedules, "schedule"))
+	}
 	if err = cmp.Or(err, counting, m.to.Env.Print(m, text)); err != nil {
 		return exit.Failed(exit.CodeError, err, "nothing is lost: remove the cause, and run the command again")
 	}
@@ -224,6 +229,7 @@ func (m *migration) moveRecords(ctx context.Context) error {
 		progress.Step(n, of, "handled %d of %d records", n, of)
 	})
 	m.Records = moved.Records
+	m.Schedules = moved.Schedules
 	m.Moved = moved.Jobs
 	return err
 }

@@ -146,3 +146,31 @@ func TestProgressOfAMove(t *testing.T) {
 		t.Errorf("progress (-want +got):\n%s", diff)
 	}
 }
+
+func TestSchedulesCountAsOpenRecordsUntilTheyAreMoved(t *testing.T) {
+	const add = "INSERT INTO magne_schedule (queue, revision, version, done, last, pause, error, name, due, definition) VALUES "
+	const row = "('q', 1, 1, 5, 5, '', '', "
+	from := newStore(t, add+row+"'a', 9, 'old'), "+row+"'changed', 9, 'old'), "+row+"'deleted before', NULL, ''), "+row+"'deleted since', 9, 'old')")
+	to := newStore(t, add+row+"'changed', 9, 'new'), "+row+"'deleted since', NULL, '')")
+	files, err := query(t.Context(), from, "SELECT file FROM pragma_database_list")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOpen := func(want bool) {
+		t.Helper()
+		if open, err := (Source{Store: files.keys()[0].(string)}).HasOpenRecords(t.Context()); open != want || err != nil {
+			t.Errorf("got %v and %v, want %v", open, err, want)
+		}
+	}
+	wantOpen(true)
+	if moved := move(t, from, to); moved.Schedules != 3 {
+		t.Errorf("got %+v, want 3 schedules", moved)
+	}
+	wantOpen(false)
+	got, err := query(t.Context(), to, "SELECT name || ': ' || definition || COALESCE(' at ' || due, '') FROM magne_schedule ORDER BY name")
+	if diff := cmp.Diff([]any{"a: old at 9", "changed: new at 9", "deleted before: ", "deleted since: "}, got.keys()); err != nil || diff != "" {
+		t.Errorf("got the error %v, and these schedules (-want +got):\n%s", err, diff)
+	}
+	execute(t, from, "DROP TABLE magne_schedule") // as in a store of an earlier release
+	wantOpen(false)
+}

@@ -23,6 +23,8 @@ type Source struct {
 	Store      *store.Store
 	Fleet      func() *actors.FleetStatus // returns nil while the instance is not in a fleet
 	Work       func() control.Work        // may wait some milliseconds for the broker
+
+	FailingSchedules func() int // of those in Store
 }
 
 // Collector is a prometheus.Collector of one System. Make it with New.
@@ -65,7 +67,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	}
 	c.collectHealth(e)
 	c.collectTree(e)
-	c.fams.store.collect(e, c.src.Store)
+	c.fams.store.collect(e, c.src.Store, c.src.FailingSchedules)
 	if c.src.Fleet != nil {
 		c.fams.fleet.collect(e, c.src.Fleet())
 	}

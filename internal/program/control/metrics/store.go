@@ -7,7 +7,7 @@ import (
 )
 
 // storeFamilies are the metrics that are emitted only if the instance has a job store.
-type storeFamilies struct{ up, writes, suspended, overdue *family }
+type storeFamilies struct{ up, writes, suspended, overdue, failingSchedules *family }
 
 func (f *families) ofStore() {
 	f.store = storeFamilies{
@@ -16,10 +16,12 @@ func (f *families) ofStore() {
 
 		suspended: f.gauge("jobs_suspended", "Jobs with steps that sleep, wait for a signal or gather; the same on every instance.", "queue", "waits_for"),
 		overdue:   f.gauge("jobs_overdue_seconds", "How long the queue's oldest suspended job has been due without returning to it.", "queue"),
+
+		failingSchedules: f.gauge("stored_schedules_failing", "Schedules in the job store that cannot send their jobs; the same on every instance."),
 	}
 }
 
-func (f *storeFamilies) collect(e emitter, s *store.Store) {
+func (f *storeFamilies) collect(e emitter, s *store.Store, failingSchedules func() int) {
 	if s == nil {
 		return
 	}
@@ -29,6 +31,9 @@ func (f *storeFamilies) collect(e emitter, s *store.Store) {
 		e.emit(f.suspended, float64(n.Signal), queue, "signal")
 		e.emit(f.suspended, float64(n.Gather), queue, "gather")
 		e.emit(f.overdue, n.Overdue.Seconds(), queue)
+	}
+	if failingSchedules != nil {
+		e.emit(f.failingSchedules, float64(failingSchedules()))
 	}
 	l := s.Latency()
 	e <- prometheus.MustNewConstHistogram(f.writes.desc, l.Count, l.Sum.Seconds(), l.Buckets)
