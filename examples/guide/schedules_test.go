@@ -7,6 +7,7 @@ import (
 	_ "time/tzdata"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 func Example_schedules() {
@@ -28,4 +29,25 @@ func Example_schedules() {
 	defer stop()
 	fmt.Println(<-ran, "report")
 	// Output: daily report
+}
+
+func Example_storedSchedules() {
+	ctx := context.Background()
+	db, remove := temporaryDatabase()
+	defer remove()
+	records, err := store.Open(ctx, db, store.Options{})
+	check(err)
+	report := magne.Job[string]{Name: "report"}
+	m, stop := start(magne.Options{Store: records}, report.Do(func(context.Context, string) error { return nil }))
+	defer stop()
+
+	weekly := magne.Schedule{Name: "acme/report", Cron: "0 6 * * mon", Timezone: "Asia/Tokyo"}
+	_, err = report.SetSchedule(ctx, m, weekly, "acme")
+	check(err)
+	schedules, err := magne.Schedules(ctx, m, "acme/")
+	check(err)
+	check(magne.Unschedule(ctx, m, "acme/report"))
+
+	fmt.Println(schedules[0].Name, schedules[0].State, schedules[0].Next.Weekday())
+	// Output: acme/report active Monday
 }
