@@ -135,6 +135,9 @@ func (c *Calendar) decide(done, now time.Time) (Action, time.Time) {
 // latest returns the last due time up to limit. first is a known due time. It uses binary search,
 // because a clock that jumped forward by years has passed millions of runs.
 func (c *Calendar) latest(first, limit time.Time) time.Time {
+	if second := c.Next(first); second.IsZero() || second.After(limit) { // the usual case needs no search
+		return first
+	}
 	for limit.Sub(first) >= time.Second {
 		middle := first.Add(limit.Sub(first) / 2)
 		if next := c.Next(middle); next.IsZero() || next.After(limit) {
