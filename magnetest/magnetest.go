@@ -26,7 +26,8 @@ import (
 //
 // It also answers [magne.Status], [magne.List], [magne.Counts] and [magne.Cancel]. A job stays queued until
 // [magne.Wait] runs its [Stub]. A send with [magne.UnlessPending] that shares a job is not recorded.
-// [magne.Holds] returns what [magne.Job.Hold] has set, but a hold delays no job.
+// [magne.Holds] returns what [magne.Job.Hold] has set, but a hold delays no job. [magne.Schedules] returns what
+// [magne.Job.SetSchedule] has defined, and only [Recorder.Trigger] sends their jobs.
 type Recorder struct {
 	Err error // if not nil, every Send returns it; set it before the first Send
 

@@ -55,25 +55,23 @@ func (s oneAtATime) ReserveSchedules(ctx context.Context, except []string) ([]jo
 	return all[:1], s.AdvanceSchedules(ctx, all[1:])
 }
 
-func inBubble(t *testing.T, test func(*rig)) {
+func newRig(t *testing.T) *rig {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		db, err := database.Open("sqlite:"+filepath.Join(t.TempDir(), "jobs.db"), database.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = db.Close() })
-		records, err := store.Open(t.Context(), db, store.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		r := &rig{t: t, queues: map[string]func(context.Context) error{}}
-		r.Service = &Service{
-			Store: records.Runtime(private.Access{}), Publish: r.confirm, Sends: func() bool { return !r.offline.Load() },
-			Go: func(f func(), _ func(error)) { go f() }, Log: slog.New(slog.DiscardHandler),
-		}
-		test(r)
-	})
+	db, err := database.Open("sqlite:"+filepath.Join(t.TempDir(), "jobs.db"), database.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	records, err := store.Open(t.Context(), db, store.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &rig{t: t, queues: map[string]func(context.Context) error{}}
+	r.Service = &Service{
+		Store: records.Runtime(private.Access{}), Publish: r.confirm, Sends: func() bool { return !r.offline.Load() },
+		Go: func(f func(), _ func(error)) { go f() }, Log: slog.New(slog.DiscardHandler),
+	}
+	return r
 }
 
 // start runs the loops until stop is called or the test ends.
@@ -156,7 +154,7 @@ func (r *rig) take() (sent []string) {
 // want lets time pass, and compares the jobs since its last call.
 func (r *rig) want(d time.Duration, want ...string) {
 	r.t.Helper()
-	time.Sleep(d)
+	<-time.After(d)
 	synctest.Wait()
 	if diff := cmp.Diff(want, r.take()); diff != "" {
 		r.t.Errorf("jobs until %s (-want +got):\n%s", time.Now().UTC().Format(time.DateTime), diff)
@@ -164,7 +162,8 @@ func (r *rig) want(d time.Duration, want ...string) {
 }
 
 func TestOnlyOtherTimesMoveTheRuns(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.start()
 		s := task.Schedule{Every: time.Minute, Jitter: 50 * time.Second}
 		r.set("a", s)
@@ -193,7 +192,8 @@ func TestDaylightSavingTime(t *testing.T) {
 		{"2000-03-26", "01:30:00 a/2000-03-26T01:30:00Z"}, // 02:30 is skipped, so it runs at 03:30
 		{"2000-10-29", "00:30:00 a/2000-10-29T00:30:00Z"}, // 02:30 is repeated
 	} {
-		inBubble(t, func(r *rig) {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
 			midnight, _ := time.Parse(time.DateOnly, c.day)
 			time.Sleep(time.Until(midnight.Add(-time.Minute)))
 			r.set("a", task.Schedule{Cron: "30 2 * * *", Timezone: "Europe/Berlin"})
@@ -210,7 +210,8 @@ func TestDaylightSavingTime(t *testing.T) {
 }
 
 func TestMissedRunsAfterAnOutage(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.set("once", task.Schedule{Every: 5 * time.Minute})
 		r.set("skip", task.Schedule{Every: 5 * time.Minute, SkipMissed: true})
 		time.Sleep(12 * time.Minute)
@@ -223,7 +224,8 @@ func TestMissedRunsAfterAnOutage(t *testing.T) {
 }
 
 func TestSkipDropsNoRunThatOnlyWaitsForItsTurn(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.Store = oneAtATime{r.Store}
 		r.setQueue("q", func(context.Context) error { time.Sleep(5 * time.Second); return nil })
 		for i := range 30 {
@@ -239,7 +241,8 @@ func TestSkipDropsNoRunThatOnlyWaitsForItsTurn(t *testing.T) {
 }
 
 func TestSkipDropsARunThatAnErrorHasDelayed(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.setQueue("q", func(context.Context) error { return broker.ErrRefused })
 		r.set("a", task.Schedule{Every: time.Hour, SkipMissed: true})
 		r.set("busy", task.Schedule{Every: 5 * time.Second, Queue: "other"})
@@ -255,21 +258,24 @@ func TestSkipDropsARunThatAnErrorHasDelayed(t *testing.T) {
 }
 
 func TestAQueueThatHangsDoesNotDelayTheOthers(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.setQueue("stuck", hang)
 		r.set("a", task.Schedule{Every: 2 * time.Second, Queue: "stuck"})
 		r.set("b", task.Schedule{Every: 2 * time.Second})
 		stop := r.start()
 		r.want(7*time.Second, "00:00:02 b/00:00:02Z", "00:00:04 b/00:00:04Z", "00:00:06 b/00:00:06Z")
 		began := time.Now()
-		if stop(); time.Since(began) > stopWait {
+		stop()
+		if time.Since(began) > stopWait {
 			t.Errorf("the shutdown took %v, want at most %v", time.Since(began), stopWait)
 		}
 	})
 }
 
 func TestAChangeFailsIfTheDueRunMayHaveArrived(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.set("a", task.Schedule{Every: time.Minute})
 		time.Sleep(time.Minute)
 		r.setQueue("q", hang)
@@ -284,7 +290,8 @@ func TestAChangeFailsIfTheDueRunMayHaveArrived(t *testing.T) {
 }
 
 func TestFailingSchedulesHaveOneWarningUntilTheyRecover(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.setQueue("q", func(context.Context) error { return broker.ErrUnroutable })
 		for _, name := range []string{"a", "b", "paused"} {
 			r.set(name, task.Schedule{Every: time.Hour})
@@ -307,7 +314,8 @@ func TestFailingSchedulesHaveOneWarningUntilTheyRecover(t *testing.T) {
 }
 
 func TestAPauseOutlastsChangesAndDropsItsRuns(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.start()
 		r.set("a", task.Schedule{Every: 20 * time.Second})
 		paused := r.command(fleet.Command{Op: fleet.OpPauseSchedule, On: "a", By: "ada"}).(fleet.ScheduleStatus)
@@ -348,7 +356,8 @@ func (s *forgetful) AdvanceSchedules(ctx context.Context, all []jobrecord.Schedu
 }
 
 func TestARunIsRepeatedWithItsIDIfItsProgressIsLost(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		r.Store = &forgetful{Store: r.Store}
 		r.set("a", task.Schedule{Every: time.Minute})
 		r.start()
@@ -357,7 +366,8 @@ func TestARunIsRepeatedWithItsIDIfItsProgressIsLost(t *testing.T) {
 }
 
 func TestAnUnreadableDefinitionFailsAndCanBeReplaced(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
 		stored := jobrecord.Schedule{Name: "a", Queue: "q", Due: 1, Definition: `{"name":"a","task":"t","queue":"q","cron":"@daily","timezone":"Mars/Base"}`}
 		if _, err := r.Store.WriteSchedule(r.t.Context(), stored); err != nil {
 			t.Fatal(err)

@@ -42,8 +42,9 @@ func newScheduler(t *testing.T, db *sql.DB) scheduler {
 			done(make([]error, len(all)))
 		},
 		Sends: func() bool { return true },
-		Go:    func(f func(), _ func(error)) { go f() },
-		Log:   slog.New(slog.DiscardHandler),
+		// Goroutines: Run waits for them, and a panic ends the test.
+		Go:  func(f func(), _ func(error)) { go f() },
+		Log: slog.New(slog.DiscardHandler),
 	}
 	return s
 }
@@ -149,7 +150,8 @@ func testSlowChangeOfASchedule(t *testing.T, db *sql.DB) {
 	early := Must(s.Store.Schedule(t.Context(), "a"))(t)
 	early.Now = early.Done // no run was due then
 
-	first, second := deletion("a"), yearly("a", "new")
+	first := deletion("a")
+	second := yearly("a", "new")
 	first.Revision = fmt.Sprint(early.Revision)
 	second.Revision = first.Revision
 	_, err := s.using(crashing{s.Store}).Set(t.Context(), first)
