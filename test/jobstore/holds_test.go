@@ -3,6 +3,7 @@ package jobstore
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -108,6 +109,35 @@ func TestAHoldSurvivesAResetKillsAndALostFleetState(t *testing.T) {
 		h.wantAllInOrder("17")
 		instance.Contains(t, a.Look(0, "throttle", "release", "task:hook", "17"), "was not held")
 		want(t, "the holds", strings.TrimSpace(a.Look(0, "throttle", "holds", "-o", "json")), "[]")
+	})
+}
+
+func TestMigrateKeepsAHold(t *testing.T) {
+	testenv.Slow(t)
+	onBoth(t, func(t *testing.T, r *instance.Queues) {
+		h := newHeldApp(t, r)
+		setup := h.setup
+		setup.URL = ""
+		setup.Top = strings.Replace(setup.Top, fmt.Sprintf("url: %q", h.url), "", 1)
+		old := instance.Start(t, setup)
+		old.Look(0, "throttle", "hold", "task:hook", "acme", "--for", "1d")
+		h.put(old, `"acme"`, 3)
+		testenv.Eventually(t, "the jobs are in the store", func() bool { return strings.Contains(old.Look(0, "job", "status", "acme-3"), "hold") })
+		old.Look(0, "pause", "p")
+		h.put(old, `"acme"`, 3)
+		old.Stop()
+
+		a := h.setup.Write(t)
+		want(t, "the move of the old directory", os.Rename(old.Data(), a.Data()), nil)
+		a.Again(t, h.setup)
+		testenv.Eventually(t, "status names the hold that is left behind", func() (bool, any) {
+			out := instance.CommandIn(t, a.Dir, nil, nil, "status", "--socket", a.Socket).Stdout
+			return strings.Contains(out, "1 held key"), out
+		})
+		instance.Contains(t, instance.CommandIn(t, a.Dir, nil, nil, "migrate", "magne-data", "-c", a.Config).Want(t, 0).Stdout, "moved 1 hold")
+		h.wantHeld(a, `"acme"`)
+		a.Look(0, "throttle", "release", "task:hook", "acme")
+		h.wantAllInOrder(`"acme"`)
 	})
 }
 

@@ -43,17 +43,21 @@ type leftBehind struct {
 type countedJobs struct {
 	jobs      localdata.ByQueue
 	schedules int
+	holds     int
 	version   string    // the source is read again when this changes
 	next      time.Time // and not before this, which limits the cost for large ones
 }
 
 // String returns a list such as "2 queued jobs, 1 schedule", or "" if there is nothing.
 func (c *countedJobs) String() string {
-	jobs := c.jobs.Total().String()
-	if c.schedules == 0 {
-		return jobs
+	text := c.jobs.Total().String()
+	if c.schedules > 0 {
+		text += ", " + display.Count(c.schedules, "schedule")
 	}
-	return strings.TrimPrefix(jobs+", "+display.Count(c.schedules, "schedule"), ", ")
+	if c.holds > 0 {
+		text += ", " + display.Count(c.holds, "held key")
+	}
+	return strings.TrimPrefix(text, ", ")
 }
 
 // watchLeftBehind starts the checks, which end with ctx.
@@ -88,7 +92,8 @@ func (l *leftBehind) count(ctx context.Context, s localdata.Source, version stri
 	}
 	jobs, _ := s.Count(ctx) // an old store has no suspended jobs, and unreadable files are no evidence of any
 	schedules, _ := s.CountSchedules(ctx)
-	l.counted[s] = &countedJobs{jobs, schedules, version, began.Add(pauseFactor * time.Since(began))}
+	holds, _ := s.CountHolds(ctx)
+	l.counted[s] = &countedJobs{jobs, schedules, holds, version, began.Add(pauseFactor * time.Since(began))}
 	return l.counted[s]
 }
 

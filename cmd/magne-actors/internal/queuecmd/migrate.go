@@ -33,7 +33,7 @@ import (
 func NewMigrateCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "migrate DIR", Short: "Move the jobs of an old data directory to this instance", Args: term.Exactly("a data directory"),
-		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records and stored schedules, the used quotas and\n" +
+		Long: "migrate moves all unfinished jobs and dead letters in DIR, all records, stored schedules and holds, the used quotas and\n" +
 			"the pauses of schedules to the broker and the job store that the instance uses now, such as RabbitMQ and\n" +
 			"PostgreSQL. Stop the old instance and start the new one first. A job leaves DIR only when it is safe in its new\n" +
 			"place, so you can repeat the command after a failure. See docs/deploy.md.\n\n" +
@@ -64,6 +64,7 @@ type migration struct {
 	Left    localdata.Counts `json:"left"`
 
 	Schedules int `json:"schedules,omitempty"` // those that applications have defined
+	Holds     int `json:"holds,omitempty"`
 
 	to   *connect.Broker
 	dir  string
@@ -103,6 +104,9 @@ func (m *migration) run(ctx context.Context) error {
 	text := fmt.Sprintf("moved %s and %s\n", cmp.Or(m.Moved.String(), "no jobs"), display.Count(m.Records, "record"))
 	if m.Schedules > 0 {
 		text += fmt.Sprintf("moved %s\n", display.Count(m.Schedules, "schedule"))
+	}
+	if m.Holds > 0 {
+		text += fmt.Sprintf("moved %s\n", display.Count(m.Holds, "hold"))
 	}
 	if err = cmp.Or(err, counting, m.to.Env.Print(m, text)); err != nil {
 		return exit.Failed(exit.CodeError, err, "nothing is lost: remove the cause, and run the command again")
@@ -230,6 +234,7 @@ func (m *migration) moveRecords(ctx context.Context) error {
 	})
 	m.Records = moved.Records
 	m.Schedules = moved.Schedules
+	m.Holds = moved.Holds
 	m.Moved = moved.Jobs
 	return err
 }
