@@ -85,10 +85,10 @@ func TestPageRetries(t *testing.T) {
 	stock := filepath.Join(t.TempDir(), "stock")
 	ids := []string{"milk", "sku-1", "sku-2", "tea"}
 	for _, id := range ids {
-		v.sendAndAwait(id, store.Waiting, "reserve", strconv.Quote(id), strconv.Quote(stock))
+		a.Look(0, "publish", "--id", id, "reserve", strconv.Quote(id), strconv.Quote(stock))
+		v.prints("in reserve", "job", "status", id) // a job also waits while it is postponed
 	}
 	a.Empty("shop")
-	instance.Contains(t, instance.Command(t, nil, "job", "status", "tea", "--socket", a.Socket).Stdout, "in reserve")
 	ui := v.openUI()
 	v.openView("job?id=tea")
 	v.Sees("Retrying.", "Traceback (most recent call last)", "in reserve")
