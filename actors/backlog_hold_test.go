@@ -375,6 +375,10 @@ func TestALateOrRepeatedRequestDoesNotUndoALaterCall(t *testing.T) {
 		answered.ID = "first"
 		_, err := r.ask(answered)
 		r.check(err)
+		r.hold("a", 0)
+		_, err = r.ask(answered, sentEarlier) // its timestamp does not show that it is late
+		r.check(err)
+		r.wantHeld()
 		wait(3 * time.Second)
 		r.hold("a", 0)
 		r.hold("b", time.Hour)

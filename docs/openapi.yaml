@@ -543,7 +543,7 @@ components:
             required: [name, kind]
             properties:
               name: {type: string}
-              kind: {enum: [sleep, signal, gather, retry]}
+              kind: {enum: [sleep, signal, gather, retry, limit, hold]}
     Canceled:
       type: object
       required: [cancelled]

@@ -60,10 +60,13 @@ func (h *handlers) changeHold(ctx context.Context, m *task.Message) error {
 	c := jobrecord.HoldChange{
 		Scope: jobrecord.NewHoldScope(name, h.Holds.HashKey(r.Key)), Throttle: name, Key: r.Key, For: r.Duration(), Expires: m.Expires,
 	}
+	notSentBefore := time.Now()
 	if call, isCall := ctx.Value(task.ResultKey{}).(Call); isCall && !call.Timestamp().IsZero() {
 		c.SentBy = call.Timestamp().Add(timestampMargin)
+		notSentBefore = call.Timestamp().Add(-timestampMargin)
 	}
-	err := h.once(ctx, m, func(ctx context.Context) error {
+	// A sender that reconnects can publish a second copy, which may arrive just after its next call.
+	err := h.onceSince(ctx, m, notSentBefore, func(ctx context.Context) error {
 		if err := h.checkThrottle(ctx, c); err != nil {
 			return err
 		}

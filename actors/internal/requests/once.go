@@ -19,11 +19,16 @@ const keyBytes = 16
 
 // once calls change with a context in which the store changes no job after a copy of m has been answered.
 func (h *handlers) once(ctx context.Context, m *task.Message, change func(context.Context) error) error {
+	return h.onceSince(ctx, m, sentBy(ctx, time.Now()), change)
+}
+
+// onceSince is like once. Unless m is redelivered, only an answer after since counts.
+func (h *handlers) onceSince(ctx context.Context, m *task.Message, since time.Time, change func(context.Context) error) error {
 	if m.ID == "" { // nothing tells its copies from other requests
 		return change(ctx)
 	}
 	content := fmt.Sprintf("%q %q %q %q", m.ID, m.Name, m.Args, m.Kwargs)
-	r := jobrecord.Request{Key: durable.Hash(content, keyBytes), Redelivered: m.Redelivered, SentBy: sentBy(ctx, time.Now())}
+	r := jobrecord.Request{Key: durable.Hash(content, keyBytes), Redelivered: m.Redelivered, SentBy: since}
 	if err := change(jobrecord.WithRequest(ctx, r)); err != nil {
 		return err
 	}
