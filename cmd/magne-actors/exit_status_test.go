@@ -57,7 +57,7 @@ var faults = []fault{
 	},
 	{
 		name: "locked store", begin: (*scene).lockStore,
-		inCI: "^(job|migrate|queue (purge|delete)|delayed|dlq replay)",
+		inCI: "^(job|migrate|queue (purge|delete)|delayed|dlq replay|schedule delete)",
 	},
 	{
 		name: "slow broker", begin: (*scene).stallBroker, flags: " --timeout 4s",

@@ -2,6 +2,7 @@ package storedschedule
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -26,7 +27,7 @@ func (s *Service) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		stored, err := s.Store.Schedule(ctx, c.On)
 		switch {
 		case err != nil:
-			return nil, err
+			return nil, fmt.Errorf("the job store cannot be read, so nothing was done: %w; try again", err)
 		case stored.Definition == "":
 			return nil, notFound
 		case c.Op == fleet.OpTrigger:
@@ -38,8 +39,10 @@ func (s *Service) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		}
 		r, written, err := s.change(ctx, stored, func(r *row) { r.obey(c.Op, pause) })
 		switch {
+		case errors.Is(err, errRunIsDue):
+			return nil, fmt.Errorf("%w; try again", err)
 		case err != nil:
-			return nil, err
+			return nil, fmt.Errorf("the job store has failed, and the change may still take effect: %w; try again", err)
 		case written && c.Op == fleet.OpDeleteSchedule:
 			return true, nil
 		case written:
@@ -68,5 +71,9 @@ func (s *Service) trigger(ctx context.Context, r *row) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return p.MessageID, fleet.SendError(r.Queue, s.publish(ctx, []*broker.Publication{p})[0])
+	err = s.publish(ctx, []*broker.Publication{p})[0]
+	if err != nil && !isRefusal(err) {
+		return "", fmt.Errorf("the job %s may have been sent: %w; check that before you trigger it again", p.MessageID, err)
+	}
+	return p.MessageID, fleet.SendError(r.Queue, err)
 }
