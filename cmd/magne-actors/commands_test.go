@@ -28,7 +28,7 @@ const stopAfter = 3 * time.Second
 var placeholders = map[string]string{
 	"POOL": "work", "QUEUE": "work", "NODE": "work", "WORKER": "work/1", "WORKERS": "2", "TASK": "hello", "ARG": "1", "ID": "17",
 	"NAME": "tick", "JSON": "1", "N": "4", "TIME": "1h", "SIGNAL": "USR1", "ROLE": "reader", "OUTBOX": "orders", "FILE": "file", "DIR": "dir",
-	"CMD": "true", "PROGRAM": "missing:worker", "APP": "missing", "MODULE": "missing", "KEY": "acme",
+	"CMD": "true", "PROGRAM": "missing:worker", "APP": "missing", "MODULE": "missing", "KEY": "acme", "DURATION": "1h", "PREFIX": "acme",
 }
 
 var (
