@@ -48,6 +48,8 @@ var scenarios = []scenario{
 	{name: "retry", run: retryAndReplay, cutOff: true},
 	{name: "spool", run: retryAndReplay, spool: true},
 	{name: "celery", run: celery},
+	{name: "hold", run: hold, cutOff: true, only: `INTO magne_hold|ack magne\.hold$`},
+	{name: "schedule", run: schedule, cutOff: true, varies: true, only: `(INTO|UPDATE) magne_schedule|ack magne\.schedule$|publish to work`},
 }
 
 // restart sends one signal to each of three rounds.
@@ -175,6 +177,31 @@ func quota(c *trial) {
 	c.cancel("b")
 	c.cancel("c")
 	c.finish(c.is("c", store.Cancelled))
+}
+
+// hold holds and releases a key twice, so that a late request of each kind could undo a later one.
+func hold(c *trial) {
+	hasHolds := func(n int) condition {
+		return func() string {
+			all := slices.DeleteFunc(must(magne.Holds(c.ctx, c, holdable.Name)), func(h magne.Hold) bool { return h.Key != c.id })
+			if len(all) != n {
+				return fmt.Sprintf("got the holds %v, want %d", all, n)
+			}
+			return ""
+		}
+	}
+	for _, name := range []string{"a", "b"} {
+		check(holdable.Hold(c.ctx, c, c.id, time.Hour))
+		c.checkpoint(hasHolds(1))
+		if len(c.instances) == 1 { // another instance may not have read the hold yet
+			c.send(holdable, name, name, 0)
+			c.checkpoint(c.is(name, store.Waiting), hasHolds(1))
+		}
+		check(holdable.Release(c.ctx, c, c.id))
+		c.send(holdable, name, name, 0)
+		c.checkpoint(c.returned(name, name), hasHolds(0))
+	}
+	c.finish(hasHolds(0))
 }
 
 // purge deletes a queued job, and sends its id again.

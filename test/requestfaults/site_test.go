@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,7 @@ func must[T any](v T, err error) T {
 // check is for the steps that no fault affects.
 func check(err error) {
 	if err != nil {
+		fmt.Printf("%v\n%s", err, debug.Stack()) // the panic cancels the other cases, whose own panics can overtake it
 		panic(err)
 	}
 }
@@ -84,13 +86,22 @@ func newSite(t *testing.T, server *testenv.Database, with setup) *site {
 	schema := fmt.Sprint("site", schemas.Add(1))
 	db := openDatabase(t, server.URL+"&pool_max_conns=2&search_path="+schema)
 	must(db.ExecContext(ctx, "CREATE SCHEMA "+schema))
-	s.records = must(store.Open(ctx, db, store.Options{}))
+	s.records = createStore(ctx, db)
 	s.startInstance(t, server, schema, with)
 	if with.twoInstances {
 		s.startInstance(t, server, schema, with)
 	}
 	s.client = start(t, magne.Options{URL: s.dialer.URL, Logger: slog.New(slog.DiscardHandler)}, plain, queued)
 	return s
+}
+
+var creating sync.Mutex
+
+// createStore creates the tables of one site at a time. On a busy machine, many at once exceed the store's time limit.
+func createStore(ctx context.Context, db *sql.DB) *store.Store {
+	creating.Lock()
+	defer creating.Unlock()
+	return must(store.Open(ctx, db, store.Options{}))
 }
 
 // startBroker returns the URL of a new broker or virtual host.

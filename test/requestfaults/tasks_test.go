@@ -40,6 +40,9 @@ var (
 	flaky     = definition{Name: "flaky", Queue: workQueue, Retry: twoAttempts}
 	billing   = definition{Name: "billing", Queue: workQueue, Durable: true}
 	gathering = definition{Name: "gathering", Queue: workQueue, Durable: true}
+	holdable  = definition{Name: "holdable", Queue: workQueue, MaxRunning: 1, Per: "kwarg:case"}
+	oldReport = definition{Name: "old_report", Queue: workQueue}
+	newReport = definition{Name: "new_report", Queue: workQueue}
 	celeryJob = definition{Name: "celery_job", Queue: "celery"}
 
 	// filler keeps a slot busy. Its jobs belong to no case, so their own requests never fail.
@@ -58,6 +61,7 @@ func (s *site) handlers() []magne.Role {
 	return []magne.Role{
 		role(plain, (*trial).plain), role(queued, (*trial).plain), role(limited, (*trial).plain), role(flaky, (*trial).flaky),
 		role(billing, (*trial).billing), role(gathering, (*trial).gathering), role(celeryJob, (*trial).celery),
+		role(holdable, (*trial).plain), role(oldReport, (*trial).report), role(newReport, (*trial).report),
 		filler.Do(s.fill),
 	}
 }
