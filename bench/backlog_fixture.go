@@ -29,6 +29,7 @@ type backlogFixture struct {
 
 	setup, parent, dir string
 	connections        string // the YAML for the broker and the store
+	url                string // of the broker
 	servers            []*server
 	instance           processGroup
 	notes              []string
@@ -66,12 +67,15 @@ func (f *backlogFixture) startServers(ctx context.Context, c backlogConfig) (yam
 	const urls = "broker: {url: %q}\nstore: {url: %q}"
 	switch {
 	case f.setup == setupServers:
-		return fmt.Sprintf(urls, f.keep(startRabbitServer(ctx, "")), f.keep(startServer(ctx, serverPostgres, serverProgram(serverPostgres))))
+		f.url = f.keep(startRabbitServer(ctx, ""))
+		return fmt.Sprintf(urls, f.url, f.keep(startServer(ctx, serverPostgres, serverProgram(serverPostgres))))
 	case c.separateBroker:
-		return fmt.Sprintf(urls, f.keep(startServer(ctx, serverEmbedded, f.binary)), "sqlite:"+filepath.Join(f.dir, "jobs.db"))
+		f.url = f.keep(startServer(ctx, serverEmbedded, f.binary))
+		return fmt.Sprintf(urls, f.url, "sqlite:"+filepath.Join(f.dir, "jobs.db"))
 	}
 	port, err := testenv.FreePort()
 	f.fail(err)
+	f.url = fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", port)
 	return fmt.Sprintf(`broker: {embedded: {listen: "127.0.0.1:%d", dir: ./data}}`, port)
 }
 

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-const allBacklogRows = "slow,keys,unique,cost,raise,quota,refused,short"
+const allBacklogRows = "slow,keys,unique,cost,raise,quota,refused,short,schedules"
 
 func backlogWorkloads() map[string]func(*backlogFixture, context.Context) []backlogRow {
 	return map[string]func(*backlogFixture, context.Context) []backlogRow{
 		"slow": (*backlogFixture).behindSlowJobs, "keys": (*backlogFixture).behindExhaustedKeys, "unique": (*backlogFixture).behindDuplicates,
 		"cost": (*backlogFixture).costOfWaiting, "raise": (*backlogFixture).raisedLimit, "quota": (*backlogFixture).manyKeys,
-		"refused": (*backlogFixture).behindRefusedKeys, "short": (*backlogFixture).behindShortJobs,
+		"refused": (*backlogFixture).behindRefusedKeys, "short": (*backlogFixture).behindShortJobs, "schedules": (*backlogFixture).manySchedules,
 	}
 }
 

@@ -33,7 +33,8 @@
 // delay measures what a delayed message costs RabbitMQ. fleet measures the CPU time and network
 // traffic per rate-limited task, with one schedule and with many. stop measures the shutdown time of
 // an instance with Python workers. backlog measures what a backlog of limited jobs costs, and how long
-// other tasks wait behind it or behind keys that an API refuses.
+// other tasks wait behind it or behind keys that an API refuses. With -rows schedules, it measures
+// 100,000 schedules in the job store.
 // prefetch compares the fixed prefetch of declare: existing with the adaptive one.
 // backup measures what `magne-actors backup` costs a busy instance.
 // sends -against DIR compares the time of each way of sending with that in another checkout, such as the last release.

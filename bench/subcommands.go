@@ -18,7 +18,7 @@ func subcommands() []subcommand {
 		{brokersArg, "the embedded broker compared with RabbitMQ: publish and consume rates, memory, startup time", runBrokers},
 		{delayArg, "RabbitMQ's CPU time per delayed message: our delay queues compared with Celery's and NServiceBus's", runDelay},
 		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
-		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys", runBacklog},
+		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys, many schedules", runBacklog},
 		{prefetchArg, "the rate of events with the fixed prefetch of declare: existing, compared with the adaptive one", runPrefetch},
 		{backupArg, "a backup of a busy instance: its duration and memory, and how much longer sends wait", runBackup},
 		{sendsArg, "the time of a send and of a batch, with and without ids, compared with other checkouts", runSends},
