@@ -394,6 +394,38 @@ func TestALateOrRepeatedRequestDoesNotUndoALaterCall(t *testing.T) {
 	})
 }
 
+func TestASenderWhoseClockIsWrongCanHoldAndRelease(t *testing.T) {
+	for _, offset := range []time.Duration{-50 * time.Second, time.Hour} {
+		withBacklog(t, orderedByKey, 0, func(r *backlogRig) {
+			r.start()
+			for _, d := range []time.Duration{time.Hour, 0, time.Hour, time.Minute, 0} {
+				if _, err := r.ask(holdRequest("a", d), func(p *broker.Publication) { p.Timestamp = time.Now().Add(offset) }); err != nil {
+					t.Errorf("a hold for %v, with the clock off by %v: %v", d, offset, err)
+				}
+			}
+			r.hold("a", time.Hour) // another sender's clock is right
+			r.wantHeld("a")
+		})
+	}
+}
+
+func TestCallsThatHaveWaitedForAnInstanceApplyInTheOrderOfSending(t *testing.T) {
+	withBacklog(t, orderedByKey, 0, func(r *backlogRig) {
+		r.start()
+		sentAgo := func(d time.Duration) func(*broker.Publication) {
+			return func(p *broker.Publication) { p.Timestamp = time.Now().Add(-d) }
+		}
+		_, err := r.ask(holdRequest("a", time.Hour), sentAgo(30*time.Second))
+		r.check(err)
+		_, err = r.ask(holdRequest("a", 0), sentAgo(10*time.Second))
+		r.check(err)
+		if _, err := r.ask(holdRequest("a", time.Hour), sentAgo(20*time.Second)); err == nil {
+			t.Error("got no error for a hold that was sent before the release")
+		}
+		r.wantHeld()
+	})
+}
+
 func TestKeyedJobsWaitUntilTheHoldsCanBeRead(t *testing.T) {
 	withBacklog(t, orderedByKey, 0, func(r *backlogRig) {
 		exec := func(text string) {

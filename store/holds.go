@@ -19,16 +19,16 @@ import (
 // keepEndedHolds is how long the row of an ended hold stays, so that late requests are recognized.
 const keepEndedHolds = 24 * time.Hour
 
-// putHold has the arguments scope, throttle, key, duration, new version and old version.
+// putHold has the arguments scope, throttle, key, duration, new version, old version and the age of the change.
 const putHold = `INSERT INTO magne_hold (scope, throttle, key, version, changed, updated)
-SELECT CAST($1 AS TEXT), CAST($2 AS TEXT), CAST($3 AS TEXT), CAST($5 AS BIGINT), {now}, {now} + CAST($4 AS BIGINT) WHERE true
+SELECT CAST($1 AS TEXT), CAST($2 AS TEXT), CAST($3 AS TEXT), CAST($5 AS BIGINT), {now} - CAST($7 AS BIGINT), {now} + CAST($4 AS BIGINT) WHERE true
 ON CONFLICT (scope) DO UPDATE SET key = excluded.key, version = excluded.version, changed = excluded.changed, updated = excluded.updated
 WHERE magne_hold.version = $6 RETURNING 1`
 
 // holdRow is what a change needs to know about a key. The zero value stands for a key without a row.
 type holdRow struct {
 	version int64
-	changed time.Time // by this machine's clock
+	changed time.Time // when the last change was sent; see ageOfHold
 	active  bool
 }
 
@@ -65,6 +65,16 @@ func isLateHold(c jobrecord.HoldChange, row holdRow, now time.Time) bool {
 	return !c.SentBy.IsZero() && (row.changed.After(c.SentBy) || now.Sub(c.SentBy) > keepEndedHolds)
 }
 
+// ageOfHold returns how long ago a change was sent. Changes are ordered by that time, and not by that of their writes,
+// so that the next call is not late just because both have waited in the queue, or the sender's clock is behind.
+func ageOfHold(c jobrecord.HoldChange, now time.Time) time.Duration {
+	const slowWrite = time.Second // it moves the stored time forward, and the next call may have the same timestamp
+	if c.SentBy.IsZero() {
+		return 0
+	}
+	return max(now.Sub(c.SentBy)+slowWrite, 0)
+}
+
 func (s *Store) readHold(ctx context.Context, scope jobrecord.HoldScope) (row holdRow, err error) {
 	err = twice(func() error {
 		asked := time.Now()
@@ -98,7 +108,7 @@ func (s *Store) writeHold(ctx context.Context, c jobrecord.HoldChange, oldVersio
 	const versions = 1 << 40 // the sum of all versions must fit into 63 bits
 	err = s.writeSingle(ctx, true, statement{
 		putHold,
-		[]any{string(c.Scope), c.Throttle, c.Key, c.For.Milliseconds(), 1 + rand.Int64N(versions), oldVersion},
+		[]any{string(c.Scope), c.Throttle, c.Key, c.For.Milliseconds(), 1 + rand.Int64N(versions), oldVersion, ageOfHold(c, time.Now()).Milliseconds()},
 		func(*sql.Rows) error { written = true; return nil },
 	})
 	return written, err
