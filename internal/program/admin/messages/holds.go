@@ -19,6 +19,9 @@ import (
 // holdTimeout is longer than an instance waits for a throttle that it does not know.
 const holdTimeout = 10 * time.Second
 
+// clockSkew is how far this machine's clock may be behind before an instance drops a request as expired.
+const clockSkew = time.Minute
+
 // ChangeHold holds or releases a key, and blocks until an instance has stored that.
 func (c *Client) ChangeHold(ctx context.Context, r job.HoldRequest) error {
 	return c.askAboutHolds(ctx, job.TaskHold, r, new(struct{}))
@@ -44,7 +47,7 @@ func (c *Client) askAboutHolds(ctx context.Context, name string, kwargs, result 
 	}
 	err := r.err
 	if err == nil {
-		m := &task.Message{Name: name, Expires: time.Now().Add(holdTimeout)}
+		m := &task.Message{Name: name, Expires: time.Now().Add(holdTimeout + clockSkew)}
 		m.Kwargs, _ = json.Marshal(kwargs) // it has only strings and a finite number
 		err = r.request(ctx, holdTimeout, m, result)
 	}
