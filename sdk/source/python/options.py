@@ -100,7 +100,10 @@ def _period(name: str, value: Union[Seconds, str]) -> float:
     if not re.fullmatch(r"([0-9]+[smhdw])+", value):
         raise ValueError(f'{name} {value!r}: write it like "90s", "15m", "1h30m" or "1d", or give a number of seconds')
     units = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-    return _seconds(name, sum(int(n) * units[unit] for n, unit in re.findall(r"([0-9]+)(.)", value)))
+    seconds = sum(int(n) * units[unit] for n, unit in re.findall(r"([0-9]+)(.)", value))
+    if seconds > _LONGEST:
+        raise ValueError(f"{name} {value!r}: want at most 366 days")
+    return float(seconds)
 
 
 def _short(name: str, value: Any) -> str:

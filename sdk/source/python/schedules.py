@@ -29,6 +29,8 @@ def _schedule_json(
     """Return a schedule in the form that magne-actors reads. job has its task, arguments and queue."""
     if (cron is None) == (every is None):
         raise TypeError(f"a schedule of {job['task']!r} needs either cron or every")
+    if every is not None and _period("every", every) < 1:
+        raise ValueError(f"every {every!r}: want at least 1 second")
     if cron is not None and not isinstance(cron, str):
         raise TypeError(f'cron {cron!r}: want a string such as "30 2 * * *"')
     if not isinstance(priority, int) or not 0 <= priority <= 255:
