@@ -25,7 +25,7 @@ func (f *backlogFixture) manySchedules(ctx context.Context) []backlogRow {
 		f.fail(err)
 		return nil
 	}
-	defer client.Close(ctx)
+	defer func() { f.fail(client.Close(ctx)) }()
 
 	later := time.Now().Add(12 * time.Hour)
 	idleWithNone := f.idleCPU(ctx)
@@ -60,6 +60,7 @@ func (f *backlogFixture) defineSchedules(ctx context.Context, to magne.Caller, n
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(64)
 	for i := range n {
+		// Goroutines: one for each call; Wait waits for them.
 		calls.Go(func() error {
 			s := magne.Schedule{Name: fmt.Sprintf("customer%d/report", i), Cron: cron}
 			_, err := magne.Job[int]{Name: "other", Queue: "work"}.SetSchedule(ctx, to, s, i)

@@ -36,8 +36,8 @@ func (*trial) report(_ context.Context, a arguments) (string, error) { return a.
 func (c *trial) hasSchedule(task string) condition {
 	return func() string {
 		got := ""
-		for _, s := range must(magne.Schedules(c.ctx, c, c.id)) {
-			got += s.Task
+		if all := must(magne.Schedules(c.ctx, c, c.id)); len(all) > 0 {
+			got = all[0].Task
 		}
 		if got != task {
 			return fmt.Sprintf("got a schedule with the task %q, want %q", got, task)

@@ -227,11 +227,11 @@ func testReserveSchedules(t *testing.T, db *sql.DB) {
 		except []string
 		want   string
 	}{{[]string{"q", other.Definition.Queue}, ""}, {[]string{"q"}, "b"}, {nil, "a"}} {
-		got := ""
+		var got strings.Builder
 		for _, r := range Must(s.Store.ReserveSchedules(t.Context(), c.except))(t) {
-			got += r.Name
+			got.WriteString(r.Name)
 		}
-		Want(t, fmt.Sprint("reserved except ", c.except), got, c.want)
+		Want(t, fmt.Sprint("reserved except ", c.except), got.String(), c.want)
 	}
 }
 

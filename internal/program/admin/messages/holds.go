@@ -35,7 +35,7 @@ func (c *Client) Holds(ctx context.Context, of job.HoldTarget) (list job.HoldLis
 
 func (c *Client) askAboutHolds(ctx context.Context, name string, kwargs, result any) error {
 	r := c.openRecords(ctx)
-	defer r.close(ctx)
+	defer func() { _ = r.close(ctx) }() // it would only repeat the error of the request
 	switch {
 	case r.denied:
 		return exit.Failed(exit.CodeError, fmt.Errorf("the broker's user may not use the queue %s", store.Queue), "use another user with --url or MAGNE_BROKER_URL")
