@@ -19,19 +19,30 @@ import (
 //go:embed zones.txt
 var zoneNames string
 
-// loadedZones saves reading a file for each run of a stored schedule.
+// loadedZones saves reading a file for each run of a stored schedule. It maps a name to a loadedZone.
 var loadedZones sync.Map //nolint:gochecknoglobals // a cache of files
+
+type loadedZone struct {
+	zone *time.Location
+	at   time.Time
+}
+
+// zoneKeep is how long it takes until an update of the tz database is noticed.
+const zoneKeep = time.Minute
 
 func loadZone(name string) (*time.Location, error) {
 	if name == "Local" {
 		return nil, errors.New(`"Local" would be that of whichever instance leads: write a name such as Europe/Berlin`)
 	}
-	if zone, found := loadedZones.Load(name); found {
-		return zone.(*time.Location), nil
+	cached, _ := loadedZones.Load(name)
+	if c, found := cached.(loadedZone); found && time.Since(c.at).Abs() < zoneKeep {
+		return c.zone, nil
 	}
 	zone, err := time.LoadLocation(name)
 	if err == nil {
-		loadedZones.Store(name, zone)
+		if name == path.Clean(name) { // a file has any number of other names, such as Europe//Berlin
+			loadedZones.Store(name, loadedZone{zone, time.Now()})
+		}
 		return zone, nil
 	}
 	switch near := nearestZone(name); near {
