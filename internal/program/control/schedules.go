@@ -3,6 +3,8 @@ package control
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -38,9 +40,13 @@ func (h *handlers) schedules(w http.ResponseWriter, r *http.Request) {
 	})(w, r)
 }
 
-// Schedules is the instance's ListSchedules. It fails with ErrNotOffered if the instance has no job store.
+// Schedules is the instance's ListSchedules. It fails with ErrNotOffered if the instance has no job store, or lacks
+// this endpoint.
 func (c Client) Schedules(ctx context.Context, q fleet.ScheduleQuery, limit int) (page fleet.SchedulePage, err error) {
 	query := url.Values{"prefix": {q.Prefix}, "after": {q.After}, "failing": {strconv.FormatBool(q.Failing)}, "limit": {strconv.Itoa(limit)}}
 	err = c.ask(ctx, jobsTimeout, request{method: http.MethodGet, path: "/v1/schedules?" + query.Encode()}, &page)
+	if errors.Is(err, errUnknownPath) {
+		return page, fmt.Errorf("%w: %w", ErrNotOffered, err)
+	}
 	return page, asInvalid(err)
 }
