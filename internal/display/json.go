@@ -12,7 +12,7 @@ import (
 // needsEscape reports whether r is a control character, has no width, or changes the direction of
 // text.
 func needsEscape(r rune) bool {
-	return unicode.IsControl(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
+	return unicode.IsControl(r) || r > unicode.MaxASCII && unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
 }
 
 // Invisible reports whether r is a control or formatting character other than a tab or line break.
