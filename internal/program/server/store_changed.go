@@ -58,7 +58,7 @@ func (c *changedStore) check(ctx context.Context) []supervisor.Warning {
 	}
 	return []supervisor.Warning{{
 		Kind: warning.JobsLeftBehind, Name: "store",
-		Cause:  fmt.Sprintf("The pools are paused, because the job store has changed and %s still has the records of unfinished jobs, schedules or holds.", old.Store),
+		Cause:  fmt.Sprintf("The pools are paused, because the job store has changed and %s still has holds or the records of unfinished jobs.", old.Store),
 		Remedy: fmt.Sprintf("Run `magne-actors migrate %s`, and the pools continue. `magne-actors resume POOL` runs the jobs without their records.", c.dir),
 	}}
 }

@@ -129,8 +129,7 @@ func (all ByQueue) addSuspended(ctx context.Context, file string) error {
 	return err
 }
 
-// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend, schedules
-// or holds.
+// HasOpenRecords reports whether the store has records on which the outcome of a queued job may depend, or holds.
 func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
 	if s.Store == "" {
 		return false, nil
@@ -140,10 +139,7 @@ func (s Source) HasOpenRecords(ctx context.Context) (bool, error) {
 	if err != nil || len(t.rows) > 0 {
 		return len(t.rows) > 0, err
 	}
-	n, err := s.CountSchedules(ctx)
-	if err == nil && n == 0 {
-		n, err = s.CountHolds(ctx)
-	}
+	n, err := s.CountHolds(ctx)
 	return n > 0, err
 }
 

@@ -147,7 +147,7 @@ func TestProgressOfAMove(t *testing.T) {
 	}
 }
 
-func TestSchedulesCountAsOpenRecordsUntilTheyAreMoved(t *testing.T) {
+func TestSchedulesAreCountedUntilTheyAreMoved(t *testing.T) {
 	const add = "INSERT INTO magne_schedule (queue, revision, version, done, last, pause, error, name, due, definition) VALUES "
 	const row = "('q', 1, 1, 5, 5, '', '', "
 	from := newStore(t, add+row+"'a', 9, 'old'), "+row+"'changed', 9, 'old'), "+row+"'deleted before', NULL, ''), "+row+"'deleted since', 9, 'old')")
@@ -156,21 +156,25 @@ func TestSchedulesCountAsOpenRecordsUntilTheyAreMoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantOpen := func(want bool) {
+	old := Source{Store: files.keys()[0].(string)}
+	if open, err := old.HasOpenRecords(t.Context()); open || err != nil {
+		t.Errorf("HasOpenRecords: got %v and %v, want false, because no queued job depends on a schedule", open, err)
+	}
+	wantCount := func(want int) {
 		t.Helper()
-		if open, err := (Source{Store: files.keys()[0].(string)}).HasOpenRecords(t.Context()); open != want || err != nil {
-			t.Errorf("got %v and %v, want %v", open, err, want)
+		if n, err := old.CountSchedules(t.Context()); n != want || err != nil {
+			t.Errorf("got %d schedules and %v, want %d", n, err, want)
 		}
 	}
-	wantOpen(true)
+	wantCount(3)
 	if moved := move(t, from, to); moved.Schedules != 3 {
 		t.Errorf("got %+v, want 3 schedules", moved)
 	}
-	wantOpen(false)
+	wantCount(0)
 	got, err := query(t.Context(), to, "SELECT name || ': ' || definition || COALESCE(' at ' || due, '') FROM magne_schedule ORDER BY name")
 	if diff := cmp.Diff([]any{"a: old at 9", "changed: new at 9", "deleted before: ", "deleted since: "}, got.keys()); err != nil || diff != "" {
 		t.Errorf("got the error %v, and these schedules (-want +got):\n%s", err, diff)
 	}
 	execute(t, from, "DROP TABLE magne_schedule") // as in a store of an earlier release
-	wantOpen(false)
+	wantCount(0)
 }
