@@ -86,6 +86,31 @@ func TestOnlyReadersMayStoreSchedules(t *testing.T) {
 	}
 }
 
+func TestAStoredScheduleNeedsTheJSONCodec(t *testing.T) {
+	t.Parallel()
+	const others = ", tasks: {report: {builtin: echo}}}"
+	a := instance.Start(t, instance.Setup{Pools: reportPool + "\nown: {codec: magne, queue: REPORT" + others + "\nevents: {events: report, store: true" + others})
+	instance.Start(t, instance.Setup{URL: guestURL(a), Top: "fleet: {}", Pools: "foreign: {codec: celery" + others})
+	for _, queue := range []string{"REPORT", "foreign"} {
+		testenv.Eventually(t, "the queue "+queue+" is refused", func() (bool, any) {
+			err := trySchedule(t, guestURL(a), queue, yearlyInTokyo)
+			return err != nil && strings.Contains(err.Error(), "does not have the codec json"), err
+		})
+	}
+	storeSchedule(t, guestURL(a), "events", yearlyInTokyo)
+	id := strings.TrimSpace(withConfig(a, "schedule trigger acme/report").Want(t, 0).Stdout)
+	said(a, 0, "job wait "+id, "acme")
+}
+
+func TestAStoredScheduleWhoseQueueIsFullCanBeDeleted(t *testing.T) {
+	t.Parallel()
+	a := instance.Start(t, instance.Setup{Pools: reportPool})
+	instance.Dial(t, guestURL(a)).Declare("full", map[string]any{"x-max-length": int32(1), "x-overflow": "reject-publish"})
+	storeSchedule(t, guestURL(a), "full", magne.Schedule{Name: "often", Every: time.Second})
+	saysSoon(a, "schedule list --failing", "refused by the broker")
+	saysSoon(a, "schedule delete often", "deleted the schedule")
+}
+
 func TestAFailingStoredScheduleIsReported(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Pools: reportPool, HTTP: true})
