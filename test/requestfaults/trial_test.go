@@ -29,6 +29,8 @@ type trial struct {
 	plan  *plan
 	began time.Time
 
+	keepsSending bool // a schedule exists, so the pools of a busy machine may never be idle
+
 	mu     sync.Mutex
 	trace  []string
 	ledger map[string]int // how often each event has happened
@@ -152,7 +154,7 @@ func (c *trial) reach(last bool, conditions []condition) {
 	c.t.Helper()
 	c.await(conditions...)
 	c.await(func() string {
-		if c.plan.hasCutOff() {
+		if c.plan.hasCutOff() || c.keepsSending {
 			return ""
 		}
 		return c.poolsIdle()
@@ -167,7 +169,9 @@ func (c *trial) reach(last bool, conditions []condition) {
 		_, err := magne.Status(ctx, c.client, "another")
 		return err
 	})
-	c.await(func() string { return c.queuesEmpty(c.ctx) }, c.poolsIdle)
+	if !c.keepsSending {
+		c.await(func() string { return c.queuesEmpty(c.ctx) }, c.poolsIdle)
+	}
 	c.await(conditions...)
 }
 
