@@ -62,7 +62,7 @@ func explanations() []explanation {
 		starved         = `^(starved|replacing a consumer that receives no messages)`
 	)
 	return []explanation{
-		{[]string{cutConnection, restartBroker, killBroker}, needsConnection + `.*(connection (for publishing )?(was )?lost|session closed|unreachable)`},
+		{[]string{cutConnection, restartBroker, killBroker}, needsConnection + `.*(connection (for publishing )?(was )?lost|session closed|unreachable|closed during the handshake)`},
 		// A consumer can see the network error of its channel before the session reports the lost connection.
 		{[]string{cutConnection, restartBroker, killBroker}, needsConnection + `.*channel closed: (.*EOF|(read|write) tcp )`},
 		// RabbitMQ answers with many different errors while its queues stop and recover, and can forget a consumer.
