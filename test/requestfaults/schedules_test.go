@@ -13,7 +13,7 @@ import (
 // so that the list tells them apart.
 func schedule(c *trial) {
 	must(c.admin.Purge(c.ctx, instance.Dead(workQueue)))
-	c.keepsSending = true
+	c.busyQueue = workQueue
 	var runs []condition
 	for _, d := range []definition{oldReport, newReport} {
 		must(d.SetSchedule(c.ctx, c, magne.Schedule{Name: c.id, Every: time.Second}, arguments{Case: c.id, Name: d.Name}))
@@ -24,7 +24,7 @@ func schedule(c *trial) {
 		}
 	}
 	check(magne.Unschedule(c.ctx, c, c.id))
-	c.keepsSending = false
+	c.busyQueue = ""
 	c.checkpoint(c.hasSchedule(""))
 	c.finish(append(runs, c.hasSchedule(""), c.hasNoDeadLetter)...)
 }

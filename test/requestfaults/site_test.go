@@ -175,9 +175,9 @@ func (s *site) Write(line []byte) (int, error) {
 }
 
 // queuesEmpty is the condition that no message is ready in the queues that the instances consume.
-func (s *site) queuesEmpty(ctx context.Context) string {
+func (s *site) queuesEmpty(ctx context.Context, except string) string {
 	for _, name := range []string{store.Queue, workQueue, celeryJob.Queue} {
-		if counts, err := s.admin.Queue(ctx, name); err != nil || counts.Ready > 0 {
+		if counts, err := s.admin.Queue(ctx, name); err != nil || counts.Ready > 0 && name != except {
 			return fmt.Sprintf("the queue %s has %d messages (%v)", name, counts.Ready, err)
 		}
 	}
@@ -186,11 +186,11 @@ func (s *site) queuesEmpty(ctx context.Context) string {
 
 // poolsIdle is the condition that the pools are consuming and have no job. It ignores paused pools and Celery's,
 // whose jobs keep running during checkpoints.
-func (s *site) poolsIdle() string {
+func (s *site) poolsIdle(except string) string {
 	for i, n := range s.instances {
 		for _, p := range n.System().Stats() {
 			jobs := p.InFlight + p.Orphans + p.Running
-			if p.Pool != celeryJob.Queue && !p.Suspended && (!p.Consuming || jobs > 0) {
+			if p.Pool != celeryJob.Queue && p.Pool != except && !p.Suspended && (!p.Consuming || jobs > 0) {
 				return fmt.Sprintf("the pool %s of instance %d is %s with %d jobs", p.Pool, i, p.Liveness.State, jobs)
 			}
 		}

@@ -29,7 +29,7 @@ type trial struct {
 	plan  *plan
 	began time.Time
 
-	keepsSending bool // a schedule exists, so the pools of a busy machine may never be idle
+	busyQueue string // gets the jobs of a schedule, so on a busy machine its pool may never be idle
 
 	mu     sync.Mutex
 	trace  []string
@@ -154,10 +154,10 @@ func (c *trial) reach(last bool, conditions []condition) {
 	c.t.Helper()
 	c.await(conditions...)
 	c.await(func() string {
-		if c.plan.hasCutOff() || c.keepsSending {
+		if c.plan.hasCutOff() {
 			return ""
 		}
-		return c.poolsIdle()
+		return c.poolsIdle(c.busyQueue)
 	})
 	c.logf("CHECKPOINT")
 	released := c.plan.checkpoint(last)
@@ -169,9 +169,7 @@ func (c *trial) reach(last bool, conditions []condition) {
 		_, err := magne.Status(ctx, c.client, "another")
 		return err
 	})
-	if !c.keepsSending {
-		c.await(func() string { return c.queuesEmpty(c.ctx) }, c.poolsIdle)
-	}
+	c.await(func() string { return c.queuesEmpty(c.ctx, c.busyQueue) }, func() string { return c.poolsIdle(c.busyQueue) })
 	c.await(conditions...)
 }
 
