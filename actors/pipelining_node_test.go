@@ -25,7 +25,7 @@ func nodeRig(t *testing.T, gate string) *rig {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux can take tasks back from a pipe")
 	}
-	sdk, err := filepath.Abs("../sdk/node/magne-worker.js")
+	sdk, err := filepath.Abs("../sdk/node")
 	if err != nil {
 		t.Fatal(err)
 	}

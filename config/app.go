@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/sdk"
+	"github.com/magne-actors/magne-actors/internal/sdkfiles"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -150,7 +150,7 @@ func (l *linter) delayed(p *Pool) {
 // appEnv appends the directory of the magne_actors Python package to PYTHONPATH in env.
 func appEnv(env []string, stateDir string) ([]string, error) {
 	const name = "PYTHONPATH="
-	path, err := sdk.InstallPythonIn(stateDir)
+	path, err := sdkfiles.InstallPythonIn(stateDir)
 	if err != nil {
 		return nil, fmt.Errorf("config: %w", err)
 	}

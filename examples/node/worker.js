@@ -3,7 +3,7 @@
 const { createHash } = require('node:crypto')
 const { createReadStream } = require('node:fs')
 const { writeFile } = require('node:fs/promises')
-const { Discard, Worker, current } = require('../../sdk/node/magne-worker') // or copy the SDK file next to this one
+const { Discard, Worker, current } = require('../../sdk/node') // in your project: require('magne-actors')
 
 const worker = new Worker({ concurrency: 10 })
 

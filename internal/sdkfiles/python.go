@@ -1,4 +1,4 @@
-package sdk
+package sdkfiles
 
 import (
 	"crypto/sha256"
@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/magne-actors/magne-actors/internal/statedir"
+	"github.com/magne-actors/magne-actors/sdk"
 )
 
 // InstallPython writes the Python package for Celery and Dramatiq applications to the user's cache,
@@ -20,7 +21,7 @@ func InstallPython() (string, error) { return InstallPythonIn(string(statedir.Fr
 // InstallPythonIn is like [InstallPython], but writes to the given state directory, which is the key
 // state_dir of magne.yaml. If stateDir is empty, it writes to the user's cache.
 func InstallPythonIn(stateDir string) (string, error) {
-	python, err := fs.Sub(Python, "python")
+	python, err := fs.Sub(sdk.Files, "python")
 	if err != nil {
 		return "", err
 	}

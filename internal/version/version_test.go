@@ -15,8 +15,7 @@ func TestSDKsHaveTheVersion(t *testing.T) {
 	for file, pattern := range map[string]string{
 		"sdk/python/magne_worker.py":     `(?m)^__version__ = "(.*)"$`, // pyproject.toml reads it from there
 		"sdk/source/python/constants.py": `(?m)^__version__ = "(.*)"$`,
-		"sdk/node/magne-worker.js":       `(?m)^const VERSION = '(.*)'$`,
-		"sdk/source/node/constants.js":   `(?m)^const VERSION = '(.*)'$`,
+		"sdk/node/worker/constants.js":   `(?m)^const VERSION = '(.*)'$`,
 		"sdk/node/package.json":          `(?m)^  "version": "(.*)",$`,
 		"sdk/sh/magne-worker.sh":         `(?m)^magne_version=(.*)$`,
 	} {

@@ -1,7 +1,7 @@
 'use strict'
 // The held keys of the fake.
 const { valueOf } = require('./fake-keys')
-const { internal } = require('./magne-worker')
+const { stringify } = require('./worker/encoding')
 
 /** @typedef {import('./status').JobRecord} JobRecord */
 /** @typedef {{task: string, key: string, end: number}} Hold its end is by the timeline's clock */
@@ -42,7 +42,7 @@ class Holds {
   holding(per, job, at) {
     const value = this.#holds.size ? valueOf(per, job) : null
     if (value === null) return undefined
-    const hold = this.#holds.get(`${job.task} ${typeof value === 'string' ? value : internal.stringify(value)}`)
+    const hold = this.#holds.get(`${job.task} ${typeof value === 'string' ? value : stringify(value)}`)
     return hold && hold.end > Math.max(at, this.#clock.now) ? hold : undefined
   }
 }

@@ -1,7 +1,8 @@
 'use strict'
 // The job records of the fake, with the lists and counts that an instance would make of them.
 const { isDeepStrictEqual } = require('node:util')
-const { internal } = require('./magne-worker')
+const { stringify } = require('./worker/encoding')
+const { delayOf } = require('./worker/options')
 
 /** @typedef {import('./status').JobRecord} JobRecord */
 /** @typedef {import('./job').Options & {id: string, task: string, args?: unknown[], then?: {task: string}[]}} Sent */
@@ -93,7 +94,7 @@ class Records extends Map {
       const position = prefix ? id : order
       const same = ['state', 'queue', 'task'].every((name) => !filters[name] || filters[name] === record[name])
       const text = [args.get(id), result, record.error]
-        .map((part) => internal.stringify(part))
+        .map((part) => stringify(part))
         .join('')
         .toLowerCase()
       if (same && position > after && id.startsWith(prefix) && updated >= since && text.includes(grep.toLowerCase())) {
@@ -115,7 +116,7 @@ function identityOf({ task, args, then = [] }) {
 
 /** @param {Sent} job */
 function waiting(job) {
-  const delay = internal.delayOf(job)
+  const delay = delayOf(job)
   const due = job.at ?? new Date(Date.now() + 1000 * delay)
   return { state: 'waiting', task: job.task, queue: job.queue, ...(delay > 0 && { due }) }
 }

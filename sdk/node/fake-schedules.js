@@ -1,7 +1,7 @@
 'use strict'
 // The schedules of the fake. Only an instance computes their times, so a test triggers their jobs itself.
 const { randomUUID } = require('node:crypto')
-const { internal } = require('./magne-worker')
+const { decode, stringify } = require('./worker/encoding')
 
 /** @typedef {import('./status').JobRecord} JobRecord */
 
@@ -33,7 +33,7 @@ class Schedules {
   job(name) {
     const definition = this.#definitions.get(name)
     if (!definition) throw new RangeError(`there is no schedule ${JSON.stringify(name)}: create it with schedule`)
-    const { queue, task, args, priority, expires, headers } = internal.decode(internal.stringify(definition))
+    const { queue, task, args, priority, expires, headers } = decode(stringify(definition))
     const id = `${name}/${new Date().toISOString().slice(0, 19)}Z/${randomUUID().slice(0, 8)}`
     return {
       queue,
@@ -72,7 +72,7 @@ function definitionMistake({ cron, every, timezone, jitter, missed, args }) {
   if (every && timezone) return 'timezone: every does not use a time zone: for a time of day use cron'
   if (every && jitter > every) return 'jitter: it is more than the time between two runs'
   if (missed && missed !== 'once' && missed !== 'skip') return 'missed: want once or skip'
-  if (Buffer.byteLength(internal.stringify(args)) > MAX_ARGUMENTS) {
+  if (Buffer.byteLength(stringify(args)) > MAX_ARGUMENTS) {
     return `its arguments may have ${MAX_ARGUMENTS} bytes: pass a reference to the data instead`
   }
   return ''

@@ -1,10 +1,11 @@
 'use strict'
 // Holds, which pause the jobs of one key of a limit (docs/customers.md).
-const { internal } = require('./magne-worker')
+const { checkText, secondsOf } = require('./worker/options')
+const { definitionOf } = require('./worker/tasks')
 
 /** @param {number | string} duration */
 function holdSeconds(duration) {
-  const seconds = internal.secondsOf('duration', duration)
+  const seconds = secondsOf('duration', duration)
   if (!seconds) throw new RangeError(`duration ${duration}: want more than 0 seconds. To end a hold, call release`)
   return seconds
 }
@@ -18,8 +19,8 @@ function holdRequest(task, key, seconds) {
     throw new TypeError("key: want the value of the task's per as a string or an integer")
   }
   if (key === '') throw new RangeError("the key is empty: want the value of the task's per")
-  internal.checkText('key', String(key))
-  return { task: internal.definitionOf(task).name, key: String(key), seconds }
+  checkText('key', String(key))
+  return { task: definitionOf(task).name, key: String(key), seconds }
 }
 
 /** @param {import('./status').JobRecord} record */

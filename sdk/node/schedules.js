@@ -1,7 +1,7 @@
 'use strict'
 // Schedules that an application creates at run time (docs/customers.md).
-const { internal } = require('./magne-worker')
 const { StoreUnavailable } = require('./status')
+const { checkText } = require('./worker/options')
 
 /** @typedef {import('./status').Ask} Ask */
 /** @typedef {import('./status').JobRecord} JobRecord */
@@ -24,7 +24,7 @@ function refuseJobOptions(options) {
  * @param {number} wait seconds
  */
 async function changeSchedule(ask, name, change, wait) {
-  internal.checkText('name', name)
+  checkText('name', name)
   const deadline = performance.now() + 1000 * wait
   for (let revision; ;) {
     const reply = await ask('magne.schedule', { ...change, name, ...(revision && { revision }) })
@@ -40,7 +40,7 @@ async function changeSchedule(ask, name, change, wait) {
 
 /** @param {Ask} ask @param {string} prefix */
 async function findSchedules(ask, prefix) {
-  internal.checkText('prefix', prefix)
+  checkText('prefix', prefix)
   const found = []
   for (let after = ''; ;) {
     const page = await ask('magne.schedules', { prefix, after })

@@ -1,12 +1,13 @@
 'use strict'
 // Creates the OpenTelemetry span for sending a job. It matches the Go package internal/spans.
 const { Unknown } = require('./job')
-const { internal } = require('./magne-worker')
+const { VERSION } = require('./worker/constants')
+const { openTelemetry } = require('./worker/tracing')
 
 /** The span `send QUEUE`. It does nothing unless the application has registered OpenTelemetry. */
 class SendSpan {
   /** @type {Record<string, string>} */ headers = {} // the span's W3C trace context
-  #api = internal.openTelemetry()
+  #api = openTelemetry()
   #span
   #context
 
@@ -24,7 +25,7 @@ class SendSpan {
       'magne.task': task,
     }
     this.#span = api.trace
-      .getTracer('magne-actors', internal.VERSION)
+      .getTracer('magne-actors', VERSION)
       .startSpan(`send ${queue}`, { kind: api.SpanKind.PRODUCER, attributes })
     this.#context = api.trace.setSpan(api.context.active(), this.#span)
     /** @type {Record<string, string>} */

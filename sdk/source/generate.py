@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import ast
 import graphlib
-import re
 import sys
 import textwrap
 from dataclasses import dataclass, field
@@ -140,47 +139,11 @@ def python() -> str:
     return "\n\n\n".join(["\n\n".join(top), *sections]) + "\n"
 
 
-_REQUIRE = re.compile(r"^const (\w+|\{[^}]*\}) = require\('([^']+)'\)\n", re.M)
-_TYPE_IMPORT = re.compile(r"^/\*\* @import .* from '\./.*\n", re.M)
-_EXPORTS = re.compile(r"^module\.exports = \{[\w\s,]*\}\n", re.M)
-_DEFINITION = re.compile(r"^(?:const|let|class|(?:async )?function\*?) (\w+)", re.M)
-
-
-def read_node(path: Path) -> Module:
-    text = _TYPE_IMPORT.sub("", path.read_text("utf-8"))
-    module = Module(path)
-    for match in _REQUIRE.finditer(text):
-        names, source = match.groups()
-        if not source.startswith("./"):
-            module.imports.add(match[0])
-        elif names.startswith("{") and ":" not in names:
-            module.needs.add(source.removeprefix("./"))
-        else:
-            sys.exit(f"{path}: write `const {{ name }} = require('{source}')`, without renaming")
-    module.header, _, body = _REQUIRE.sub("", text).removeprefix("'use strict'\n").partition("\n\n")
-    module.body = (body if path.stem == "index" else _EXPORTS.sub("", body)).strip("\n")
-    if "require('./" in module.body or (path.stem != "index" and "module.exports" in module.body):
-        sys.exit(f"{path}: require other modules at the top of the file, and export only a list of names")
-    module.names = set(_DEFINITION.findall(module.body))
-    return module
-
-
-def node() -> str:
-    *modules, index = ordered([read_node(path) for path in sorted(SOURCE.glob("node/*.js"))], "index")
-    imports = sorted(
-        {statement for module in modules for statement in module.imports},
-        key=lambda statement: (statement.split("'")[1], statement),
-    )
-    top = f"'use strict'\n// {NOTICE.format('node')}\n{index.header}\n{''.join(imports)}".rstrip()
-    sections = [f"// {module.path.name}: {module.header.removeprefix('// ')}\n\n{module.body}" for module in modules]
-    return "\n\n".join([top, *sections, index.body]) + "\n"
-
-
 def main() -> None:
     if sys.argv[1:] not in ([], ["--check"]):
         sys.exit("usage: generate.py [--check]")
     outdated = []
-    for name, text in ("python/magne_worker.py", python()), ("node/magne-worker.js", node()):
+    for name, text in [("python/magne_worker.py", python())]:
         path = SOURCE.parent / name
         if path.exists() and path.read_text("utf-8") == text:
             continue

@@ -20,7 +20,7 @@ const [program, ...args] = process.argv.slice(1)
 process.exit(require('node:child_process').spawnSync(program, args, { stdio: 'inherit' }).status ?? 1)`
 
 const nodeWorker = `
-const { Worker, current } = require(process.env.SDK + '/node/magne-worker')
+const { Worker, current } = require(process.env.SDK + '/node')
 const worker = new Worker()
 worker.step('loading')
 worker.task('pid', () => { throw new Error(String(process.pid)) })

@@ -23,7 +23,7 @@ func TestNestJS(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "npm")
 	root := t.TempDir()
-	for _, dir := range []string{"sdk/node", "examples/nestjs", "examples/nestjs/src"} {
+	for _, dir := range []string{"sdk/node", "sdk/node/worker", "examples/nestjs", "examples/nestjs/src"} {
 		copyFiles(t, testenv.File(t, dir), filepath.Join(root, dir))
 	}
 	dir := filepath.Join(root, "examples/nestjs")

@@ -21,7 +21,7 @@ func TestTypeScript(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "npm")
 	root := t.TempDir()
-	for _, dir := range []string{"sdk/node", "examples/typescript"} {
+	for _, dir := range []string{"sdk/node", "sdk/node/worker", "examples/typescript"} {
 		copyFiles(t, testenv.File(t, dir), filepath.Join(root, dir))
 	}
 	example := filepath.Join(root, "examples/typescript")

@@ -29,7 +29,7 @@ func TestEventsOfNodeAndGoWorkersAreReplayedInTheWebUI(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "results")
 	node := func(file string) string {
-		return fmt.Sprintf("%q, -e, %q, %q, %q", testenv.Program(t, "node"), nodeEventWorker, testenv.File(t, "sdk/node/magne-worker.js"), filepath.Join(dir, file))
+		return fmt.Sprintf("%q, -e, %q, %q, %q", testenv.Program(t, "node"), nodeEventWorker, testenv.File(t, "sdk/node"), filepath.Join(dir, file))
 	}
 	cases := []struct{ pool, events, command, body, want string }{
 		{"decoded", "write", node("decoded"), "9007199254740993", "key.decoded 9007199254740993"},

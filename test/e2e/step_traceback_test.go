@@ -48,7 +48,7 @@ func TestPageShowsTheRetryOfAStep(t *testing.T) {
 			t.Parallel()
 			a := instance.Start(t, instance.Setup{Pools: fmt.Sprintf(
 				"shop: {store: true, mode: process, workers: 1, retry: {initial: 10h, max: 10h}, process: {command: [%q, %s], env: {PYTHONPATH: %q, SDK: %q}}}",
-				testenv.Program(t, program), arguments, testenv.File(t, "sdk/python"), testenv.File(t, "sdk/node/magne-worker.js"))})
+				testenv.Program(t, program), arguments, testenv.File(t, "sdk/python"), testenv.File(t, "sdk/node"))})
 			v := visit{t: t, app: a}
 			v.sendAndAwait("o", store.Waiting, "order")
 			a.Settled("shop", 1)

@@ -45,7 +45,7 @@ def pack_files() -> None:
         files.add(wheel, f"dist/{wheel.name}")
         files.add(WORK / "next.deb", "next.deb")
         files.add(HERE / "shop", "shop")
-        files.add(ROOT / "sdk/node/magne-worker.js", "shop/magne-worker.js")
+        files.add(ROOT / "sdk/node", "shop/node_modules/magne-actors")
 
 
 def run_steps(guest: Guest, fail_fast: bool) -> tuple[int, int]:

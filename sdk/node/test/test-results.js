@@ -3,10 +3,10 @@
 const assert = require('node:assert/strict')
 const test = require('node:test')
 const { Jobs, RESULT, Worker, current, job } = require('..')
-const { internal } = require('../magne-worker')
+const { argument, decode, encode } = require('../worker/encoding')
 
 /** Returns the JSON of a result. @param {unknown} value */
-const encoded = (value) => new TextDecoder().decode(internal.encode(value))
+const encoded = (value) => new TextDecoder().decode(encode(value))
 
 class Point {
   x = 1
@@ -57,7 +57,7 @@ test('a part that JSON would empty is refused in results and in arguments', () =
   ]) {
     assert.throws(() => encoded({ id: 1, part: value }), new RegExp(`the result is no JSON: part is ${what}`))
     assert.throws(() => encoded(value), new RegExp(`the result is no JSON: ${what}`))
-    assert.throws(() => internal.argument({ part: value }, 0), new RegExp(`argument 1 is no JSON: part is ${what}`))
+    assert.throws(() => argument({ part: value }, 0), new RegExp(`argument 1 is no JSON: part is ${what}`))
   }
 })
 
@@ -69,9 +69,9 @@ test('only an integer whose digits a number would change becomes a BigInt', () =
   const text =
     '{"id":1234567890123456789,"max":9007199254740991,"float":100000000000000000000,"text":"1234567890123456789"}'
   const value = { id: 1234567890123456789n, max: 2 ** 53 - 1, float: 1e20, text: '1234567890123456789' }
-  assert.deepEqual(internal.decode(text), value)
+  assert.deepEqual(decode(text), value)
   assert.equal(encoded(value), text)
-  assert.throws(() => internal.decode('[1234567890123456789,]'), SyntaxError)
+  assert.throws(() => decode('[1234567890123456789,]'), SyntaxError)
 })
 
 test('the fake converts results as a worker does', async () => {
@@ -100,7 +100,7 @@ test('arguments, signals and steps refuse binary data', async () => {
     await assert.rejects(jobs.call('step'), refusal)
     await assert.rejects(jobs.signal('id', 'name', { value }), refusal)
   }
-  assert.equal(internal.argument({ toJSON: () => new Float32Array([1]) }, 0), '[1]')
+  assert.equal(argument({ toJSON: () => new Float32Array([1]) }, 0), '[1]')
 })
 
 test('a gather returns a member without its result, and reading that result throws', async () => {

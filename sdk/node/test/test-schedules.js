@@ -4,7 +4,7 @@ const assert = require('node:assert/strict')
 const test = require('node:test')
 const { Jobs, Worker, current, define } = require('..')
 const { Broker } = require('../broker')
-const { internal } = require('../magne-worker')
+const { decode } = require('../worker/encoding')
 
 const SHOWN = { name: 'a', state: 'active', task: 'summary', queue: 'reports' }
 /** @type {import('..').Definition} */
@@ -14,7 +14,7 @@ const summary = define('summary', { queue: 'reports', priority: 1, expires: 29.5
 function replying(t, ...results) {
   const requests = []
   t.mock.method(Broker.prototype, 'publish', async (job) => {
-    requests.push(internal.decode(job.body.toString()))
+    requests.push(decode(job.body.toString()))
     return { reply: Promise.resolve(Buffer.from(JSON.stringify({ state: 'done', result: results.shift() }))) }
   })
   return requests

@@ -1,5 +1,5 @@
 'use strict'
-// Durable steps in the fake. test-magne-worker.js has their frames.
+// Durable steps in the fake. test-worker.js has their frames.
 const assert = require('node:assert/strict')
 const test = require('node:test')
 const { Discard, Jobs, WaitTimeout, Worker, current, job } = require('..')

@@ -25,7 +25,7 @@ const FLUSH = 2000 // milliseconds that a stopping worker waits for its spans to
 
 /**
  * Returns the first value that any copy of this file has registered under the name. A program may
- * load both a copy next to it and the one in the package, and they must share classes and state.
+ * load several copies of the package, through bundles or its dependencies, and they must share classes and state.
  * @template T @param {string} name @param {T} value @returns {T}
  */
 function shared(name, value) {

@@ -3,7 +3,7 @@
 const fs = require('node:fs')
 const path = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { Discard, Retry, Worker, current } = require(path.join(process.env.SDK, 'node', 'magne-worker.js'))
+const { Discard, Retry, Worker, current } = require(path.join(process.env.SDK, 'node'))
 
 const directory = process.env.SCENARIO_DIR
 const journal = fs.openSync(path.join(directory, 'journal'), 'a')

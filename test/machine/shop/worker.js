@@ -1,7 +1,7 @@
 'use strict'
 // The Node.js worker that runs in the guest.
 const { readFileSync } = require('node:fs')
-const { Worker } = require('./magne-worker')
+const { Worker } = require('magne-actors')
 
 const worker = new Worker()
 worker.task('describe', () => {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/sdkfiles"
 	"github.com/magne-actors/magne-actors/internal/statedir"
-	"github.com/magne-actors/magne-actors/sdk"
 )
 
 // becomeUser implements --uid and --gid. HOME and the working directory usually still belong to root
@@ -19,7 +19,7 @@ func becomeUser(user, group string) (cleanUp func(), err error) {
 	if err := osproc.BecomeUser(user, group); err != nil || user == "" || statedir.FromEnv() != "" {
 		return cleanUp, err
 	}
-	_, noCache := sdk.InstallPython()
+	_, noCache := sdkfiles.InstallPython()
 	noSocket := os.Getenv("MAGNE_CONTROL_SOCKET") == "" && !canCreate(control.DefaultSocket(os.Getenv))
 	if noCache == nil && !noSocket {
 		return cleanUp, nil

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
@@ -27,7 +28,6 @@ var apps embed.FS
 // language is a programming language for which `init` can write a starter app.
 type language struct {
 	flag, name string // the command-line flag, which is also the directory name in apps, and the display name
-	sdk        string // the directory in sdk.Files to copy, if any
 
 	// install returns the command that installs the app's dependencies. It is nil if there are none.
 	install func(files map[string][]byte) string
@@ -38,9 +38,9 @@ type language struct {
 func languages() []language {
 	return []language{
 		{flag: "go", name: "Go", adapt: addGoMod},
-		{flag: "node", name: "JavaScript", sdk: "node", adapt: adaptToESModules},
+		{flag: "node", name: "JavaScript", adapt: adaptJavaScript},
 		{flag: "python", name: "Python", adapt: adaptToMissingPackage},
-		{flag: "shell", name: "shell", sdk: "sh"},
+		{flag: "shell", name: "shell", adapt: addShellSDK},
 		{flag: "typescript", name: "TypeScript", install: npmInstall, adapt: addTypeScriptProject},
 	}
 }
@@ -56,18 +56,12 @@ func (l language) writeApp(e *term.Env, dir string) error {
 		err = os.MkdirAll(dir, 0o755)
 	}
 	var wrote []string
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err != nil {
-			break
-		}
-		file := filepath.Join(dir, name)
-		if err = write(file, files[name], os.O_EXCL, modeOf(name)); !errors.Is(err, fs.ErrExist) {
-			wrote = append(wrote, file)
-		}
+	if err == nil {
+		wrote, err = writeFiles(dir, files)
 	}
 	if err != nil {
 		for _, file := range wrote {
-			_ = os.Remove(file) // best effort; the original error is the one to report
+			_ = os.RemoveAll(file) // best effort; the original error is the one to report
 		}
 		if errors.Is(err, fs.ErrExist) {
 			return exit.UsageError(fmt.Errorf("init: nothing was written: %w", err), "name another FOLDER, or move that file away")
@@ -75,6 +69,31 @@ func (l language) writeApp(e *term.Env, dir string) error {
 		return fmt.Errorf("init: nothing was written: %w", err)
 	}
 	return l.printCommands(e, dir, files, wrote)
+}
+
+// writeFiles writes an app's files into dir, and returns the files and folders that it has created directly in
+// dir, even if it fails. It fails if one of them exists, so that it never mixes two copies of a package.
+func writeFiles(dir string, files map[string][]byte) (wrote []string, err error) {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		first, _, isNested := strings.Cut(name, "/")
+		top, file := filepath.Join(dir, first), filepath.Join(dir, name)
+		if isNested && !slices.Contains(wrote, top) {
+			if err := os.Mkdir(top, 0o755); err != nil {
+				return wrote, err
+			}
+			wrote = append(wrote, top)
+		}
+		if err = os.MkdirAll(filepath.Dir(file), 0o755); err == nil {
+			err = write(file, files[name], os.O_EXCL, modeOf(name))
+		}
+		if !isNested && !errors.Is(err, fs.ErrExist) {
+			wrote = append(wrote, file)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return wrote, err
 }
 
 // modeOf returns the permissions of an app's file. Source files must be readable for a worker that runs
@@ -102,25 +121,25 @@ func (l language) printCommands(e *term.Env, dir string, files map[string][]byte
 // files returns the contents of the app's files, by file name.
 func (l language) files(target string) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	err := addFiles(files, apps, "apps/"+l.flag)
-	if err == nil && l.sdk != "" {
-		err = addFiles(files, sdk.Files, l.sdk)
-	}
+	err := addFiles(files, apps, "apps/"+l.flag, ".")
 	if err == nil && l.adapt != nil {
 		err = l.adapt(files, target)
 	}
 	return files, err
 }
 
-// addFiles adds the files of a directory to an app.
-func addFiles(files map[string][]byte, from fs.FS, dir string) error {
-	names, err := fs.Glob(from, dir+"/*")
-	for _, name := range names {
-		text, readErr := fs.ReadFile(from, name)
-		files[filepath.Base(name)] = text
-		err = errors.Join(err, readErr)
-	}
-	return err
+// addFiles adds the files in and below dir to the app's folder to.
+func addFiles(files map[string][]byte, from fs.FS, dir, to string) error {
+	return fs.WalkDir(from, dir, func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			files[path.Join(to, strings.TrimPrefix(name, dir))], err = fs.ReadFile(from, name)
+		}
+		return err
+	})
+}
+
+func addShellSDK(files map[string][]byte, _ string) error {
+	return addFiles(files, sdk.Files, "sh", ".")
 }
 
 func addGoMod(files map[string][]byte, _ string) error {
@@ -136,7 +155,7 @@ var checkout string
 // this program was built from, or a require with its version. If neither is known it returns "", and
 // `go run -mod=mod` fetches the latest version.
 func module() string {
-	const path = "github.com/magne-actors/magne-actors"
+	const name = "github.com/magne-actors/magne-actors"
 	_, file, _, _ := runtime.Caller(0) // the path is relative with -trimpath, and contains "@" after `go install`
 	root, _, _ := strings.Cut(file, "/cmd/magne-actors/")
 	root = cmp.Or(checkout, root)
@@ -146,9 +165,9 @@ func module() string {
 	}
 	switch {
 	case filepath.IsAbs(root) && !strings.Contains(root, "@"):
-		return fmt.Sprintf("\nreplace %s => %q\n", path, root)
+		return fmt.Sprintf("\nreplace %s => %q\n", name, root)
 	case strings.HasPrefix(version, "v") && !strings.Contains(version, "+"):
-		return fmt.Sprintf("\nrequire %s %s\n", path, version)
+		return fmt.Sprintf("\nrequire %s %s\n", name, version)
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/sdkfiles"
 	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/sdk"
 )
@@ -14,6 +15,8 @@ import (
 const (
 	// npmArchive is the npm package that a TypeScript app gets, so that its SDK matches this program.
 	npmArchive = "magne-actors-" + version.Number + ".tgz"
+	// nodeCopy is the folder for a copy of the npm package. The name magne-actors may be taken by this program.
+	nodeCopy = "magne-actors-sdk"
 
 	packageJSON = `{
   "private": true,
@@ -35,8 +38,8 @@ func addTypeScriptProject(files map[string][]byte, dir string) (err error) {
 			files[name] = []byte(text)
 		}
 	}
-	if nearest(dir, "node_modules/magne-actors/package.json") == nil {
-		files[npmArchive], err = sdk.NodePackage()
+	if !hasNodePackage(dir) {
+		files[npmArchive], err = sdkfiles.NodePackage()
 	}
 	return err
 }
@@ -49,17 +52,24 @@ func npmInstall(files map[string][]byte) string {
 	return "npm install ./" + npmArchive + " tsx typescript"
 }
 
-// adaptToESModules rewrites the JavaScript app if Node.js would load its files as ES modules. The
-// worker then uses import, and the SDK gets the extension that marks it as CommonJS.
-func adaptToESModules(files map[string][]byte, dir string) error {
-	if !inESModuleProject(dir) {
-		return nil
+// adaptJavaScript adds a copy of the package to the JavaScript app, unless the project has installed it. If
+// Node.js would load the worker as an ES module, it also makes the worker use import.
+func adaptJavaScript(files map[string][]byte, dir string) (err error) {
+	worker := string(files["worker.js"])
+	if !hasNodePackage(dir) {
+		worker = strings.Replace(worker, "'magne-actors'", "'./"+nodeCopy+"/index.js'", 1)
+		err = addFiles(files, sdk.Files, "node", nodeCopy)
 	}
-	files["magne-worker.cjs"] = files["magne-worker.js"]
-	delete(files, "magne-worker.js")
-	worker := strings.NewReplacer("'use strict'\n", "", "magne-worker.js", "magne-worker.cjs", "./magne-worker'", "./magne-worker.cjs'").Replace(string(files["worker.js"]))
-	files["worker.js"] = regexp.MustCompile(`const (\{.*\}) = require\((.*)\)`).ReplaceAll([]byte(worker), []byte("import $1 from $2"))
-	return nil
+	if inESModuleProject(dir) {
+		worker = strings.Replace(worker, "'use strict'\n", "", 1)
+		worker = regexp.MustCompile(`const (\{.*\}) = require\((.*)\)`).ReplaceAllString(worker, "import $1 from $2")
+	}
+	files["worker.js"] = []byte(worker)
+	return err
+}
+
+func hasNodePackage(dir string) bool {
+	return nearest(dir, "node_modules/magne-actors/package.json") != nil
 }
 
 // inESModuleProject reports whether the nearest package.json in or above dir has "type": "module".

@@ -13,8 +13,10 @@ func adaptToMissingPackage(files map[string][]byte, _ string) error {
 		return nil
 	}
 	clear(files)
-	if err := addFiles(files, apps, "apps/python-file"); err != nil {
+	if err := addFiles(files, apps, "apps/python-file", "."); err != nil {
 		return err
 	}
-	return addFiles(files, sdk.Files, "python")
+	text, err := sdk.Files.ReadFile("python/magne_worker.py")
+	files["magne_worker.py"] = text
+	return err
 }

@@ -1,7 +1,7 @@
 'use strict'
 const { execSync } = require('node:child_process')
 const { setTimeout } = require('node:timers/promises')
-const { Discard, Retry, Worker, current } = require(process.env.MAGNE_SDK + '/node/magne-worker')
+const { Discard, Retry, Worker, current } = require(process.env.MAGNE_SDK + '/node')
 
 const worker = new Worker()
 worker.step('importing')

@@ -1,6 +1,6 @@
 'use strict'
 // Its tasks call the API of TestRateLimited.
-const { RateLimited, Worker, current } = require(`${process.env.SDK}/magne-worker.js`)
+const { RateLimited, Worker, current } = require(process.env.SDK)
 
 const worker = new Worker({ concurrency: 4 })
 const limit = { maxRunning: 1, per: 'arg:0' }

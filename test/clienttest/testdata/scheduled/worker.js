@@ -1,5 +1,5 @@
 'use strict'
-const { Worker } = require('../../../../sdk/node/magne-worker.js')
+const { Worker } = require('../../../../sdk/node')
 
 const worker = new Worker()
 worker.task('report', (kind) => console.log(`a ${kind} report`))

@@ -1,7 +1,7 @@
 'use strict'
-// The tasks that magne-actors runs. The SDK is documented at the top of magne-worker.js.
+// The tasks that magne-actors runs.
 const { setTimeout } = require('node:timers/promises')
-const { Discard, Worker, current } = require('./magne-worker')
+const { Discard, Worker, current } = require('magne-actors')
 
 const worker = new Worker({ concurrency: 10 })
 
