@@ -52,7 +52,7 @@ linters:
           files: ["$all", "!$test"]
           deny:
             - {pkg: log$, desc: "take a *slog.Logger in the options"}
-            - {pkg: testing$, desc: "a test package in a binary; internal/test/testenv, internal/test/deduptest, internal/test/storetest, broker/brokertest and magnetest are for tests"}
+            - {pkg: testing$, desc: "a test package in a binary; internal/test/testenv, internal/test/deduptest, internal/test/storetest, internal/test/brokertest and magnetest are for tests"}
 
     errcheck:
       # Errors of cleanup calls, which nobody could handle.
@@ -144,7 +144,7 @@ linters:
         linters: [depguard, sloglint]
         text: (import 'log'|default logger)
       # Test helpers.
-      - path: ^(internal/test/(testenv|instance|browser|deduptest|storetest)|broker/brokertest|magnetest)/
+      - path: ^(internal/test/(testenv|instance|browser|deduptest|storetest|brokertest)|magnetest)/
         linters: [depguard]
         text: testing
       # A constant block that one comment explains is documented.
@@ -166,7 +166,7 @@ linters:
       - linters: [thelper]
         source: '(datadriven\.|: +func\(t )'
       - linters: [thelper]
-        path: ^broker/brokertest/
+        path: ^internal/test/brokertest/
 
 formatters:
   enable: [gofumpt, goimports]

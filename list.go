@@ -10,9 +10,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// List returns a page of records like [store.Store.List], without their arguments and results. A job that
-// is still queued needs an [ID], a delay or Job.RecordQueued to be listed. List blocks like [Status]. By default,
-// only the instances' own broker user may call it; see docs/store.md.
+// List returns a page of records, without their arguments and results. The most recently changed come first, but
+// with IDPrefix they are sorted by id. Each step of a chain has its own record, and so has each queue that has
+// run an id.
+//
+// A job that is still queued needs an [ID], a delay or Job.RecordQueued to be listed. List blocks like [Status].
+// By default, only the instances' own broker user may call it; see docs/store.md.
 func List(ctx context.Context, to Caller, f store.Filter) (page store.Page, err error) {
 	kwargs, err := json.Marshal(job.Filter{
 		State: string(f.State), Queue: f.Queue, Task: f.Task, IDPrefix: f.IDPrefix, Since: f.Since, Grep: f.Grep, Limit: f.Limit, After: f.After,

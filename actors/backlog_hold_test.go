@@ -16,8 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -30,7 +30,7 @@ func (r *backlogRig) ask(m *task.Message, changes ...func(*broker.Publication)) 
 	p, err := publisher.New(publisher.Options{Dialer: r.dialer})
 	r.check(err)
 	defer p.Close(ctx)
-	out, err := p.Task(broker.Queue{Name: store.Queue}, m)
+	out, err := p.Task(broker.Queue{Name: jobstore.Queue}, m)
 	r.check(err)
 	for _, change := range changes {
 		change(out)
@@ -104,7 +104,7 @@ func TestAHeldKeyWaitsInOrderWhileOthersRun(t *testing.T) {
 				}
 				record, err := r.records.Get(r.t.Context(), "a7")
 				r.check(err)
-				if want := (store.StepKey{Name: "task:call", Kind: jobrecord.KindHold}); !slices.Contains(record.WaitsFor, want) {
+				if want := (jobstore.StepKey{Name: "task:call", Kind: jobrecord.KindHold}); !slices.Contains(record.WaitsFor, want) {
 					t.Errorf("got %v, want it to wait for %v", record.WaitsFor, want)
 				}
 				r.hold("a", 0)
@@ -195,7 +195,7 @@ func TestAHoldOfAPoolsThrottleAlsoStopsTasksWithTheirOwnLimit(t *testing.T) {
 				r.runsAfter(25*time.Second, 5)
 				record, err := r.records.Get(r.t.Context(), "a1")
 				r.check(err)
-				if want := (store.StepKey{Name: "api", Kind: jobrecord.KindHold}); !slices.Contains(record.WaitsFor, want) {
+				if want := (jobstore.StepKey{Name: "api", Kind: jobrecord.KindHold}); !slices.Contains(record.WaitsFor, want) {
 					t.Errorf("got %v, want it to wait for %v", record.WaitsFor, want)
 				}
 				r.runsAfter(10*time.Second, 10)
@@ -232,7 +232,7 @@ func TestHeldJobsStillExpireAndCanBeCancelled(t *testing.T) {
 		r.check(err)
 		r.runsAfter(15*time.Second, 0)
 		r.wantStored(1)
-		for id, want := range map[string]store.State{"a1": store.Waiting, "a2": store.Cancelled, "a3": store.Expired} {
+		for id, want := range map[string]jobstore.State{"a1": jobstore.Waiting, "a2": jobstore.Cancelled, "a3": jobstore.Expired} {
 			if got, err := r.records.Get(r.t.Context(), id); err != nil || got.State != want {
 				t.Errorf("%s: got %q and %v, want %q", id, got.State, err, want)
 			}
@@ -355,7 +355,7 @@ func TestAHoldThatWouldHaveNoEffectIsRefused(t *testing.T) {
 				r.start(c.change)
 			}
 			_, err := r.ask(&task.Message{Name: job.TaskHold, Kwargs: []byte(c.kwargs)})
-			if failure, _ := errors.AsType[*publisher.TaskError](err); failure == nil || failure.Kind != store.KindInvalid || !strings.Contains(failure.Message, want) {
+			if failure, _ := errors.AsType[*publisher.TaskError](err); failure == nil || failure.Kind != jobstore.KindInvalid || !strings.Contains(failure.Message, want) {
 				t.Errorf("got %v, want a refusal with %q", err, want)
 			}
 			if n := r.rows("magne_hold"); n != 0 {

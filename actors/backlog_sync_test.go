@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // backlogWithoutDatabase returns an empty backlog that can only decide what to ask the store.
 func backlogWithoutDatabase(t *testing.T, leaseTime time.Duration) *storedBacklog {
 	t.Helper()
-	s, err := store.New(new(sql.DB), store.Options{Lease: leaseTime})
+	s, err := jobstore.New(new(sql.DB), jobstore.Options{Lease: leaseTime})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -170,7 +169,7 @@ func (o *overlap) choose() *operation {
 
 // reloadWorkers does what a reload does if the number of workers has changed.
 func (o *overlap) reloadWorkers(ctx context.Context, p Pool) error {
-	return o.system.Exclusively(ctx, private.Access{}, func(ctx context.Context) error {
+	return o.system.Exclusively(ctx, func(ctx context.Context) error {
 		if err := o.system.Scale(ctx, "work", p.Workers); err != nil {
 			return err
 		}

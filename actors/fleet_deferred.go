@@ -9,7 +9,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -44,19 +43,19 @@ func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) 
 	case !out.HasStore:
 		err = errors.New("this instance does not have the fleet's job store")
 	case r.List != nil:
-		out.Listing, err = j.Runtime(private.Access{}).ListBacklog(ctx, *r.List)
+		out.Listing, err = j.ListBacklog(ctx, *r.List)
 		for i := range out.Listing.Jobs {
 			shortenListed(&out.Listing.Jobs[i], r.List.Omit)
 		}
 	case r.ListRetries != nil:
-		out.Listing, err = j.Runtime(private.Access{}).ListStepRetries(ctx, *r.ListRetries)
+		out.Listing, err = j.ListStepRetries(ctx, *r.ListRetries)
 		for i := range out.Listing.Jobs {
 			shortenListed(&out.Listing.Jobs[i], "")
 		}
 	case len(r.MoveRetries) > 0:
-		out.Deleted, err = j.Runtime(private.Access{}).RescheduleStepRetries(ctx, r.MoveRetries, r.Due)
+		out.Deleted, err = j.RescheduleStepRetries(ctx, r.MoveRetries, r.Due)
 	default:
-		out.Deleted, err = j.Runtime(private.Access{}).DeleteListed(ctx, r.Delete)
+		out.Deleted, err = j.DeleteListed(ctx, r.Delete)
 	}
 	return out, err
 }

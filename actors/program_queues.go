@@ -8,7 +8,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/mwp"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -120,8 +119,10 @@ func (f *Fleet) warnOfUniqueTasks(p *pool, program *declarations) {
 }
 
 // OnProgramSettings makes the System call f with what each worker process reports about its code. f must not block.
-// Only the runtime can call it, before Run.
-func (s *System) OnProgramSettings(_ private.Access, f func(pool string, queue *broker.Queue, settings mwp.Settings)) {
+// It must be called before Run.
+//
+// It is for internal use, and may change in any release.
+func (s *System) OnProgramSettings(f func(pool string, queue *broker.Queue, settings mwp.Settings)) {
 	s.onProgramSettings = f
 }
 
@@ -133,8 +134,10 @@ func (p *pool) maxBody() int {
 	return p.MaxBody
 }
 
-// MaxBodies returns the limit on bodies that is in force in each pool. Only the runtime can call it.
-func (s *System) MaxBodies(private.Access) map[string]int {
+// MaxBodies returns the limit on bodies that is in force in each pool.
+//
+// It is for internal use, and may change in any release.
+func (s *System) MaxBodies() map[string]int {
 	all := map[string]int{}
 	for _, p := range s.pools.all() {
 		all[p.Name] = p.maxBody()
@@ -143,8 +146,10 @@ func (s *System) MaxBodies(private.Access) map[string]int {
 }
 
 // TaskQueues returns the queue of each task that worker processes have announced. It leaves out a task that
-// several queues may have, unless the task's code chooses a queue. Only the runtime can call it.
-func (s *System) TaskQueues(private.Access) map[string]string { return taskQueues(s.pools.all()) }
+// several queues may have, unless the task's code chooses a queue.
+//
+// It is for internal use, and may change in any release.
+func (s *System) TaskQueues() map[string]string { return taskQueues(s.pools.all()) }
 
 func taskQueues(pools []*pool) map[string]string {
 	var starting []string // queues whose workers may have any task

@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/restart"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file sends the reply to a call, which is a message with the property reply_to. The reply is
@@ -109,7 +109,7 @@ func stateOf(v *disposition) string {
 	case reasonExpired:
 		return job.Expired
 	case reasonDropped, reasonReplaced:
-		return string(store.Dropped)
+		return string(jobstore.Dropped)
 	}
 	return job.Failed
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file finds a poison message without the crash log, by a mark in the message. Package poison makes
@@ -57,7 +57,7 @@ func keepEvidence(c *broker.Publication, d *broker.Delivery, v *disposition) {
 }
 
 // runsUserCode reports whether a job of the pool could crash the instance.
-func (p *pool) runsUserCode() bool { return p.Name != store.Queue && p.Forward == "" }
+func (p *pool) runsUserCode() bool { return p.Name != jobstore.Queue && p.Forward == "" }
 
 // mayMark reports whether a copy of d can be published now. During an alarm the job has to run in its
 // place, because only consumers can end an alarm.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/warning"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -47,8 +46,10 @@ type unreachedQueues struct {
 	emptied atomic.Pointer[time.Time] // when the dead-letter queue was last seen empty; written by NoteEmptyQueue
 }
 
-// NoteEmptyQueue records that a queue had no messages at some moment after asked. Only the runtime can call it.
-func (s *System) NoteEmptyQueue(_ private.Access, queue string, asked time.Time) {
+// NoteEmptyQueue records that a queue had no messages at some moment after asked.
+//
+// It is for internal use, and may change in any release.
+func (s *System) NoteEmptyQueue(queue string, asked time.Time) {
 	for _, p := range s.pools.all() {
 		if p.Queue.Dead != nil && p.Queue.Dead.Name == queue {
 			p.outcomes.unreached.emptied.Store(&asked)

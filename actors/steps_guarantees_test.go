@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/steptest"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -65,7 +66,7 @@ func TestTheStepsOfADeadLetterAreKeptForKeepFailed(t *testing.T) {
 		return task.Discard(errors.New("no address"))
 	}})
 	mux.SetPolicy("order", task.Policy{Durable: true})
-	withMux(t, store.Options{Keep: time.Second, KeepFailed: 20 * time.Second}, mux, func(r *stepsRig) {
+	withMux(t, jobstore.Options{Keep: time.Second, KeepFailed: 20 * time.Second}, mux, func(r *stepsRig) {
 		r.send("a", "order")
 		wait(15 * time.Second)
 		r.replay("a", store.Failed)
@@ -111,7 +112,7 @@ func TestASleepingJobContinuesOnTimeAfterItsExpiryAndThenReplies(t *testing.T) {
 
 func TestABurstDoesNotWaitForASuspendedJob(t *testing.T) {
 	tasks := map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}
-	withSteps(t, store.Options{}, tasks, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, tasks, func(r *stepsRig) {
 		r.send("a", "order")
 		r.awaitSuspended(1)
 		records, err := store.Open(r.t.Context(), r.db, store.Options{})

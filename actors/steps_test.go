@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -26,15 +27,15 @@ import (
 type stepsRig struct {
 	*rig
 	db      *sql.DB
-	records *store.Store
+	records *jobstore.Store
 }
 
 // withSteps runs a test in a synctest bubble, with a pool for the queue "work".
-func withSteps(t *testing.T, o store.Options, tasks map[string]task.HandlerFunc, test func(*stepsRig)) {
+func withSteps(t *testing.T, o jobstore.Options, tasks map[string]task.HandlerFunc, test func(*stepsRig)) {
 	withMux(t, o, handlers(tasks), test)
 }
 
-func withMux(t *testing.T, o store.Options, mux *task.Mux, test func(*stepsRig)) {
+func withMux(t *testing.T, o jobstore.Options, mux *task.Mux, test func(*stepsRig)) {
 	path := filepath.Join(t.TempDir(), "jobs.db")
 	synctest.Test(t, func(t *testing.T) {
 		db, err := database.Open("sqlite:"+path, database.Options{})
@@ -43,12 +44,12 @@ func withMux(t *testing.T, o store.Options, mux *task.Mux, test func(*stepsRig))
 		}
 		defer db.Close()
 		r := &stepsRig{db: db}
-		if r.records, err = store.Open(t.Context(), db, o); err != nil {
+		if r.records, err = jobstore.Open(t.Context(), db, o); err != nil {
 			t.Fatal(err)
 		}
 		retry := Retry{MaxAttempts: 3, Backoff: supervisor.Backoff{Initial: time.Second, Max: time.Second}}
 		r.rig = start(t, Pool{Name: "work", Store: true, Workers: 4, Retry: retry, Mux: mux}, func(o *Options) {
-			o.Store = r.records
+			o.Store = (*store.Store)(r.records)
 			o.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 		})
 		defer func() {
@@ -85,7 +86,7 @@ func (r *stepsRig) rows(from string) (n int) {
 	return n
 }
 
-func (r *stepsRig) get(id string) store.Record {
+func (r *stepsRig) get(id string) jobstore.Record {
 	r.t.Helper()
 	found, err := r.records.Get(r.t.Context(), id)
 	r.check(err)
@@ -108,7 +109,7 @@ func (r *stepsRig) within(limit time.Duration, what string, holds func() bool) {
 	}
 }
 
-func (r *stepsRig) awaitState(id string, state store.State) {
+func (r *stepsRig) awaitState(id string, state jobstore.State) {
 	r.t.Helper()
 	r.within(2*time.Minute, id+" is "+string(state), func() bool { return r.get(id).State == state && r.broker.Unsettled() == 0 })
 }
@@ -164,7 +165,7 @@ func chargeAndWait(charges *atomic.Int64) task.HandlerFunc {
 func TestJobIsRequeuedIfTheStoreRefusesItsSuspension(t *testing.T) {
 	var r *stepsRig
 	var runs atomic.Int64
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
 		if runs.Add(1) == 1 { // another attempt takes over, and its instance crashes
 			r.exec("UPDATE magne_job SET claim = 7, version = version + 1, until = 0")
 		}
@@ -172,13 +173,13 @@ func TestJobIsRequeuedIfTheStoreRefusesItsSuspension(t *testing.T) {
 	}}, func(rig *stepsRig) {
 		r = rig
 		r.send("a", "order")
-		r.awaitState("a", store.Done)
+		r.awaitState("a", jobstore.Done)
 		r.want("requeued messages", r.broker.Settled(broker.Requeue), 1)
 	})
 }
 
 func TestDueJobStaysInTheStoreUntilTheBrokerConfirmsIt(t *testing.T) {
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
 		r.send("a", "order")
 		r.awaitSuspended(1)
 		r.broker.Refuse(broker.ErrRefused)
@@ -186,12 +187,12 @@ func TestDueJobStaysInTheStoreUntilTheBrokerConfirmsIt(t *testing.T) {
 		r.within(time.Minute, "there is a warning", func() bool { return r.overdue() != "" })
 		r.want("suspended jobs", r.rows("magne_suspended"), 1)
 		r.broker.Refuse(nil)
-		r.awaitState("a", store.Done)
+		r.awaitState("a", jobstore.Done)
 	})
 }
 
 func TestStepsAndSuspendedJobsAreSyncedToDisk(t *testing.T) {
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
 		r.exec("CREATE TABLE writes (synchronous INTEGER)")
 		const note = " BEGIN INSERT INTO writes SELECT synchronous FROM pragma_synchronous; END"
 		r.exec("CREATE TRIGGER step AFTER INSERT ON magne_step WHEN new.value IS NOT NULL" + note)
@@ -205,7 +206,7 @@ func TestStepsAndSuspendedJobsAreSyncedToDisk(t *testing.T) {
 
 func TestStepsOutlastARetryThatWaitsLongerThanKeep(t *testing.T) {
 	var charges, runs atomic.Int64
-	withSteps(t, store.Options{Keep: time.Second}, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
+	withSteps(t, jobstore.Options{Keep: time.Second}, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
 		if err := countStep(ctx, "charge", &charges); err != nil || runs.Add(1) > 1 {
 			return err
 		}
@@ -225,7 +226,7 @@ func TestStepsOutlastARetryThatWaitsLongerThanKeep(t *testing.T) {
 func TestStepsFollowAJobWhoseTaskIsRenamed(t *testing.T) {
 	var charges atomic.Int64
 	var renamed atomic.Bool
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"new": chargeAndWait(&charges), "old": func(ctx context.Context, m *task.Message) error {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"new": chargeAndWait(&charges), "old": func(ctx context.Context, m *task.Message) error {
 		if renamed.Load() {
 			return task.ErrUnknown
 		}
@@ -235,9 +236,9 @@ func TestStepsFollowAJobWhoseTaskIsRenamed(t *testing.T) {
 		r.awaitSuspended(1)
 		renamed.Store(true)
 		r.signal("a", "go", "1")
-		r.awaitState("a", store.Failed)
+		r.awaitState("a", jobstore.Failed)
 		r.broker.Put("work", r.replayed("dead", "new"))
-		r.awaitState("a", store.Done)
+		r.awaitState("a", jobstore.Done)
 		r.want("charges", charges.Load(), 1)
 	})
 }
@@ -245,7 +246,7 @@ func TestStepsFollowAJobWhoseTaskIsRenamed(t *testing.T) {
 func TestWokenJobWithoutAConsumerRaisesAWarningAndCanBeMoved(t *testing.T) {
 	for _, hasReference := range []bool{true, false} {
 		var charges atomic.Int64
-		withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(&charges)}, func(r *stepsRig) {
+		withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(&charges)}, func(r *stepsRig) {
 			r.send("a", "order")
 			r.awaitSuspended(1)
 			r.exec("UPDATE magne_suspended SET queue = 'old'")
@@ -257,7 +258,7 @@ func TestWokenJobWithoutAConsumerRaisesAWarningAndCanBeMoved(t *testing.T) {
 				delete(moved.Headers, "x-magne-record")
 			}
 			r.broker.Put("work", moved)
-			r.awaitState("a", store.Done)
+			r.awaitState("a", jobstore.Done)
 			r.want("charges", charges.Load(), 1)
 			r.within(time.Minute, "the warning is gone", func() bool { return r.overdue() == "" })
 		})
@@ -265,7 +266,7 @@ func TestWokenJobWithoutAConsumerRaisesAWarningAndCanBeMoved(t *testing.T) {
 }
 
 func TestWokenJobInTheQueueOfAnotherInstanceRaisesNoWarning(t *testing.T) {
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
 		other, err := r.broker.Dial(r.t.Context())
 		r.check(err)
 		defer other.Close(r.t.Context())
@@ -282,20 +283,20 @@ func TestWokenJobInTheQueueOfAnotherInstanceRaisesNoWarning(t *testing.T) {
 }
 
 func TestDueJobsThatCannotBePublishedDoNotDelayAnotherQueue(t *testing.T) {
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
 		r.send("a", "order")
 		r.awaitSuspended(1)
 		r.exec(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000)
 		INSERT INTO magne_suspended SELECT 'other' || i, 1, 'other', 'signal', i, 0, 'damaged' FROM n`)
 		r.signal("a", "go", "1")
-		r.within(time.Second, "the job has ended", func() bool { return r.get("a").State == store.Done })
+		r.within(time.Second, "the job has ended", func() bool { return r.get("a").State == jobstore.Done })
 		r.want("jobs of the other queue that were tried before", r.rows("magne_suspended WHERE retry > 0"), 200)
 		r.within(time.Minute, "the later ones are tried too", func() bool { return r.rows("magne_suspended WHERE retry > 0") > 200 })
 	})
 }
 
 func TestCancelEndsASuspendedJob(t *testing.T) {
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": chargeAndWait(new(atomic.Int64))}, func(r *stepsRig) {
 		r.send("a", "order")
 		r.awaitSuspended(1)
 		n, err := r.system.Cancel(r.t.Context(), "a")
@@ -306,27 +307,27 @@ func TestCancelEndsASuspendedJob(t *testing.T) {
 				r.t.Errorf("%s: got %v, want ErrNotFound", id, err)
 			}
 		}
-		r.want("state of the unknown id", r.get("unknown").State, store.Unknown)
+		r.want("state of the unknown id", r.get("unknown").State, jobstore.Unknown)
 	})
 }
 
 func TestNoStepStartsAfterACancellationInTheStore(t *testing.T) {
 	var r *stepsRig
 	var shipments atomic.Int64
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
-		_, err := task.Step(ctx, "charge", func(ctx context.Context) (store.Record, error) { return r.records.Cancel(ctx, m.ID) })
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
+		_, err := task.Step(ctx, "charge", func(ctx context.Context) (jobstore.Record, error) { return r.records.Cancel(ctx, m.ID) })
 		return errors.Join(err, countStep(ctx, "ship", &shipments))
 	}}, func(rig *stepsRig) {
 		r = rig
 		r.send("a", "order")
-		r.awaitState("a", store.Cancelled)
+		r.awaitState("a", jobstore.Cancelled)
 		r.want("shipments", shipments.Load(), 0)
 	})
 }
 
 func TestJobContinuesAfterItsSignalsHaveReachedTheLimit(t *testing.T) {
 	var charges atomic.Int64
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{"order": func(ctx context.Context, m *task.Message) error {
 		return errors.Join(chargeAndWait(&charges)(ctx, m), countStep(ctx, "ship", &charges))
 	}}, func(r *stepsRig) {
 		r.send("a", "order")
@@ -336,19 +337,19 @@ func TestJobContinuesAfterItsSignalsHaveReachedTheLimit(t *testing.T) {
 			r.signal("a", fmt.Sprint("unused", i), large)
 		}
 		for value, reason := range map[string]string{large: "8 MiB", strings.Repeat("[", 63) + strings.Repeat("]", 63): "nested deeper"} {
-			if _, err := r.records.Signal(r.t.Context(), "a", "more", []byte(value)); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), reason) {
+			if _, err := r.records.Signal(r.t.Context(), "a", "more", []byte(value)); !errors.Is(err, jobstore.ErrInvalid) || !strings.Contains(err.Error(), reason) {
 				r.t.Errorf("got %v, want ErrInvalid with %q", err, reason)
 			}
 		}
 		r.signal("a", "go", large)
-		r.awaitState("a", store.Done)
+		r.awaitState("a", jobstore.Done)
 		r.want("steps", charges.Load(), 2)
 	})
 }
 
 func TestMemberWhoseResultDoesNotFitEndsWithAnError(t *testing.T) {
 	var records atomic.Value
-	withSteps(t, store.Options{}, map[string]task.HandlerFunc{
+	withSteps(t, jobstore.Options{}, map[string]task.HandlerFunc{
 		"page": func(ctx context.Context, _ *task.Message) error {
 			task.Return(ctx, strings.Repeat("a", 1_000_000))
 			return nil
@@ -360,7 +361,7 @@ func TestMemberWhoseResultDoesNotFitEndsWithAnError(t *testing.T) {
 		},
 	}, func(r *stepsRig) {
 		r.send("a", "book")
-		r.awaitState("a", store.Done)
+		r.awaitState("a", jobstore.Done)
 		r.want("members that are done", strings.Count(records.Load().(string), `"state":"done"`), 10)
 		r.want("members without their result", strings.Count(records.Load().(string), `"kind":"result"`), 2)
 	})

@@ -10,9 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/requests"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -50,7 +49,7 @@ func (s *holdSet) has(scope jobrecord.HoldScope) bool {
 
 // holdCopy follows the holds in the store.
 type holdCopy struct {
-	store  *store.Store
+	store  *jobstore.Store
 	pools  *poolList
 	member *fleet.Member
 	log    *slog.Logger
@@ -84,7 +83,7 @@ func (c *holdCopy) run(ctx context.Context) {
 		}
 		c.logUnenforced()
 		select {
-		case <-time.After(c.store.Runtime(private.Access{}).UntilPoll(jobrecord.RefreshHoldsEvery)):
+		case <-time.After(c.store.UntilPoll(jobrecord.RefreshHoldsEvery)):
 		case <-wanted:
 		case <-ctx.Done():
 		}
@@ -110,7 +109,7 @@ func (c *holdCopy) refresh(ctx context.Context) error {
 }
 
 func (c *holdCopy) read(ctx context.Context) error {
-	records := c.store.Runtime(private.Access{})
+	records := c.store
 	if old := c.current.Load(); old != nil {
 		if v, err := records.HoldsVersion(ctx); err != nil || v == old.version {
 			return err

@@ -10,8 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -30,12 +29,12 @@ func withIdlePool(t *testing.T, test func(*stepsRig)) {
 		_, err := task.WaitFor[bool](ctx, "approval", time.Hour)
 		return err
 	}}
-	withSteps(t, store.Options{}, tasks, test)
+	withSteps(t, jobstore.Options{}, tasks, test)
 }
 
 func TestIdleInstanceResumesAJobThatAnotherProgramSignals(t *testing.T) {
 	withIdlePool(t, func(r *stepsRig) {
-		other, err := store.Open(r.t.Context(), r.db, store.Options{})
+		other, err := jobstore.Open(r.t.Context(), r.db, jobstore.Options{})
 		r.check(err)
 		ctx, cancel := context.WithCancel(r.t.Context())
 		var writer sync.WaitGroup
@@ -49,7 +48,7 @@ func TestIdleInstanceResumesAJobThatAnotherProgramSignals(t *testing.T) {
 		_, err = other.Signal(r.t.Context(), "a", "approval", []byte("true"))
 		r.check(err)
 		wait(resumeInterval + 10*time.Millisecond)
-		r.want("state", r.get("a").State, store.Done)
+		r.want("state", r.get("a").State, jobstore.Done)
 		wait(countInterval)
 		r.want("waiting jobs", r.records.Suspended()["work"].Signal, 0)
 	})
@@ -77,8 +76,8 @@ func TestOutageBetweenTwoChecksStopsThePoolsImmediately(t *testing.T) {
 	withIdlePool(t, func(r *stepsRig) {
 		wait(idleFor)
 		r.exec("ALTER TABLE magne_job RENAME TO moved")
-		observed := []jobrecord.Observation{{ID: "a", State: string(store.Done), At: time.Now()}}
-		r.want("the write has failed", r.records.Runtime(private.Access{}).Observe(r.t.Context(), observed) != nil, true)
+		observed := []jobrecord.Observation{{ID: "a", State: string(jobstore.Done), At: time.Now()}}
+		r.want("the write has failed", r.records.Observe(r.t.Context(), observed) != nil, true)
 		synctest.Wait()
 		r.want("held", r.system.records.hold.Load() != nil, true)
 	})
@@ -97,13 +96,13 @@ func TestFirstRecordOnlyPoolStartsTheObserver(t *testing.T) {
 		p.MessageID = "a"
 		r.broker.Put("late", p)
 		wait(observeEvery)
-		r.want("state", r.get("a").State, store.Running)
+		r.want("state", r.get("a").State, jobstore.Running)
 
 		wait(idleFor)
 		_, err := r.records.Cancel(r.t.Context(), "a")
 		r.check(err)
 		wait(revokeEvery + observeEvery)
-		r.want("state", r.get("a").State, store.Cancelled)
+		r.want("state", r.get("a").State, jobstore.Cancelled)
 	})
 }
 
@@ -121,7 +120,7 @@ func TestIdleInstanceNoticesANewMemberImmediately(t *testing.T) {
 func TestShutdownEndsWaitingRequestsImmediately(t *testing.T) {
 	withIdlePool(t, func(r *stepsRig) {
 		wait(idleFor)
-		r.broker.Put(store.Queue, broker.Publication{Body: []byte(`{"task":"` + store.TaskWait + `","args":["a"]}`)})
+		r.broker.Put(jobstore.Queue, broker.Publication{Body: []byte(`{"task":"` + jobstore.TaskWait + `","args":["a"]}`)})
 		wait(10 * time.Millisecond)
 		r.want("waiting requests", r.system.pools.requestPool().inFlight(), 1)
 		r.stop()

@@ -12,9 +12,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/align"
 	"github.com/magne-actors/magne-actors/internal/fleet"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -28,7 +27,7 @@ const heldOpeningStore = "until the job store has been opened"
 
 // storeMonitor follows the condition of the store, and what the fleet says about it.
 type storeMonitor struct {
-	store         *store.Store
+	store         *jobstore.Store
 	pools         *poolList
 	member        *fleet.Member
 	log           *slog.Logger
@@ -69,7 +68,7 @@ func (m *storeMonitor) watch(ctx context.Context) {
 		}
 		select {
 		case <-align.Next(interval):
-		case <-m.store.Runtime(private.Access{}).Changed():
+		case <-m.store.Changed():
 		case <-m.changed:
 		case <-ctx.Done():
 		}
@@ -125,7 +124,7 @@ func (m *storeMonitor) warnings(h *storeHold) (all []supervisor.Warning) {
 
 // damageWarnings returns a warning if SQLite has reported damage, and the file has not passed a check since.
 func (m *storeMonitor) damageWarnings() []supervisor.Warning {
-	err := m.store.Runtime(private.Access{}).Damage()
+	err := m.store.Damage()
 	if err == nil {
 		return nil
 	}
@@ -163,7 +162,7 @@ func logWarningChanges(log *slog.Logger, before, after []supervisor.Warning) {
 }
 
 // storeName names a store in a warning.
-func storeName(s *store.Store) string { return cmp.Or(s.Options().Name, "of this program") }
+func storeName(s *jobstore.Store) string { return cmp.Or(s.Options().Name, "of this program") }
 
 // backlogWarnings reports the pools that cannot read their backlogs although the store is available.
 func (m *storeMonitor) backlogWarnings() (all []supervisor.Warning) {

@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -120,11 +120,11 @@ func (or *observingRecorder) onEnded(x *run, v disposition, started bool) {
 		o.Started = x.beganAt
 	}
 	setOutcome(&o, &v, x.context.retried.Load(), cmp.Or(x.context.result.Load(), new(result)).raw)
-	if o.State == string(store.Waiting) && o.Started.IsZero() {
+	if o.State == string(jobstore.Waiting) && o.Started.IsZero() {
 		o.Attempt--
 	}
 	or.observer.add(o)
-	if o.State == string(store.Failed) {
+	if o.State == string(jobstore.Failed) {
 		for _, dependent := range dependentsOf(&o, job.WorkflowOf(x.message)) {
 			or.observer.add(dependent)
 		}
@@ -155,13 +155,13 @@ func dependentsOf(failed *jobrecord.Observation, w job.CeleryWorkflow) (all []jo
 // setOutcome adds to o the state that follows from a disposition. own is the retry that the framework has
 // published, or nil, and body is that of the worker's ok frame.
 func setOutcome(o *jobrecord.Observation, v *disposition, own *ownRetry, body []byte) {
-	o.State = string(store.Waiting)
+	o.State = string(jobstore.Waiting)
 	ackedWithError := v.action == ackIt && v.err != nil
 	switch {
 	case v.action == deadLetterIt, ackedWithError:
 		o.State = stateOf(v)
 		setError(o, v)
-		o.Failed = o.State == string(store.Failed)
+		o.Failed = o.State == string(jobstore.Failed)
 	case v.action != ackIt:
 		o.After = max(v.after, 0)
 		if o.Failed = v.failure() && !v.uncounted; o.Failed { // the next worker reports a crash
@@ -176,17 +176,17 @@ func setOutcome(o *jobrecord.Observation, v *disposition, own *ownRetry, body []
 	case string(body) == replacedMarker: // the record waits for the replacement, which has the same id and may have ended by now
 		o.At = o.Started
 	case string(body) == expiredMarker:
-		o.State = string(store.Expired)
+		o.State = string(jobstore.Expired)
 		o.Started = time.Time{}
 		setError(o, &disposition{reason: reasonExpired, err: errors.New("the job has expired")})
 	default:
-		o.State = string(store.Done)
+		o.State = string(jobstore.Done)
 		o.Result = body
 	}
 }
 
 func setRevoked(o *jobrecord.Observation) {
-	o.State = string(store.Cancelled)
+	o.State = string(jobstore.Cancelled)
 	setError(o, new(deadLetter(o.Attempt, reasonCancelled, errors.New("the job was revoked"))))
 }
 

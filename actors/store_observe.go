@@ -9,9 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -31,7 +30,7 @@ const (
 
 // observer collects the observations of a System's pools.
 type observer struct {
-	store   *store.Store
+	store   *jobstore.Store
 	pools   *poolList
 	revoker revoker
 	needed  chan struct{} // closed by startIfNeeded
@@ -132,7 +131,7 @@ func (b *observer) addRunning(seen map[*run]bool) map[*run]bool {
 		})
 		for _, x := range started {
 			o := p.describe(x)
-			o.State = string(store.Running)
+			o.State = string(jobstore.Running)
 			o.Started = x.beganAt
 			o.At = x.beganAt
 			b.add(o)
@@ -162,7 +161,7 @@ func (b *observer) addRevoked(since time.Time) {
 func (b *observer) flush(ctx context.Context) {
 	for b.store.Outage() == nil && b.store.ID() != "" {
 		batch := b.oldest()
-		if len(batch) == 0 || b.store.Runtime(private.Access{}).Observe(ctx, batch) != nil { // the store reports its outage
+		if len(batch) == 0 || b.store.Observe(ctx, batch) != nil { // the store reports its outage
 			return
 		}
 		b.written(batch)

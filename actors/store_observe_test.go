@@ -7,12 +7,12 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestObservationsAreDroppedOnlyWhileTheBufferIsFull(t *testing.T) {
-	b := &observer{store: new(store.Store)}
+	b := &observer{store: new(jobstore.Store)}
 	large := jobrecord.Observation{Args: strings.Repeat("x", maxUnwritten/3)}
 	b.add(large)
 	b.add(large)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -36,12 +37,12 @@ func TestPipelinedJobsHaveEarlyClaims(t *testing.T) {
 	for name, pipeline := range map[string]int{"with pipelining": 8, "without": 1} {
 		t.Run(name, func(t *testing.T) {
 			db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
-			records := storetest.Must(store.Open(t.Context(), db, store.Options{}))(t)
+			records := storetest.Must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 			r, _ := processRig(t, func(p *Pool) {
 				p.Store = true
 				p.Process.Pipeline = pipeline
 				p.High = 400
-			}, func(o *Options) { o.Store = records })
+			}, func(o *Options) { o.Store = (*store.Store)(records) })
 			r.soon("both are up", func() bool { return r.stats().Workers == 2 })
 			for i := range jobs {
 				r.speedUp(between)
@@ -59,13 +60,13 @@ func TestPipelinedJobsHaveEarlyClaims(t *testing.T) {
 // A job waits in the pipe for only 10 ms, so the test repeats until a cancellation has found it there.
 func TestCancellingAJobInTheWorkersPipe(t *testing.T) {
 	db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
-	records := storetest.Must(store.Open(t.Context(), db, store.Options{}))(t)
+	records := storetest.Must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 	r, finish := processRig(t, func(p *Pool) {
 		p.Store = true
 		p.Workers = 1
 		p.Process.Pipeline = 8
 		p.High = 400
-	}, func(o *Options) { o.Store = records })
+	}, func(o *Options) { o.Store = (*store.Store)(records) })
 	r.soon("the worker is up", func() bool { return r.stats().Workers == 1 })
 	deadline := time.Now().Add(2 * testenv.Timeout)
 	for round := 0; !r.cancelBehindALongTask(records, strconv.Itoa(round)) && !t.Failed(); round++ {
@@ -77,7 +78,7 @@ func TestCancellingAJobInTheWorkersPipe(t *testing.T) {
 }
 
 // cancelBehindALongTask reports whether it has cancelled a job that was waiting at the worker process.
-func (r *rig) cancelBehindALongTask(records *store.Store, id string) bool {
+func (r *rig) cancelBehindALongTask(records *jobstore.Store, id string) bool {
 	t := r.t
 	fifo := filepath.Join(t.TempDir(), "gate")
 	r.expect(syscall.Mkfifo(fifo, 0o600))
@@ -87,16 +88,16 @@ func (r *rig) cancelBehindALongTask(records *store.Store, id string) bool {
 	r.expiringTask(id+"-long", "gate", strconv.Quote(fifo))
 	r.expiringTask(id, "ignore", "")
 
-	get := func() store.Record { return storetest.Must(records.Get(t.Context(), id))(t) }
+	get := func() jobstore.Record { return storetest.Must(records.Get(t.Context(), id))(t) }
 	seen, began := get(), time.Now()
-	for seen.State == store.Unknown && time.Since(began) < 200*time.Millisecond {
+	for seen.State == jobstore.Unknown && time.Since(began) < 200*time.Millisecond {
 		if r.stats().Acked < lastShort-8 { // the others may be behind the long one
 			began = time.Now()
 		}
 		seen = get()
 	}
-	var answer store.Record
-	if seen.State == store.Running {
+	var answer jobstore.Record
+	if seen.State == jobstore.Running {
 		answer = storetest.Must(records.Cancel(t.Context(), id))(t)
 	}
 	inTime := time.Since(began) < time.Second // a cancellation waits no longer
@@ -105,8 +106,8 @@ func (r *rig) cancelBehindALongTask(records *store.Store, id string) bool {
 
 	// The job can also get its claim first, and start before the long one.
 	hasStarted := !get().Started.IsZero()
-	if answer.State == store.Cancelled && hasStarted || answer.State == store.Running && !hasStarted && inTime {
+	if answer.State == jobstore.Cancelled && hasStarted || answer.State == jobstore.Running && !hasStarted && inTime {
 		t.Errorf("got the answer %s, and then the record %+v", answer.State, get())
 	}
-	return answer.State == store.Cancelled
+	return answer.State == jobstore.Cancelled
 }

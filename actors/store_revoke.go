@@ -9,8 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -40,7 +39,7 @@ type revoker struct {
 }
 
 // poll reads the cancellations that have changed, and applies them.
-func (r *revoker) poll(ctx context.Context, records *store.Store, all []*pool) {
+func (r *revoker) poll(ctx context.Context, records *jobstore.Store, all []*pool) {
 	pools := slices.DeleteFunc(slices.Clone(all), func(p *pool) bool { return !p.RecordOnly })
 	if len(pools) == 0 || records.Outage() != nil || records.ID() == "" {
 		return
@@ -49,7 +48,7 @@ func (r *revoker) poll(ctx context.Context, records *store.Store, all []*pool) {
 	if !r.read.IsZero() {
 		since = r.read.Add(-revokeOverlap)
 	}
-	changes, now, err := records.Runtime(private.Access{}).Cancellations(ctx, since)
+	changes, now, err := records.Cancellations(ctx, since)
 	if err != nil { // the store notices an outage by itself
 		return
 	}

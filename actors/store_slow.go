@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -20,12 +20,12 @@ const (
 // writeMeter measures the mean time of the store's writes in consecutive windows.
 type writeMeter struct {
 	began time.Time
-	first store.Latency
+	first jobstore.Latency
 	slow  time.Duration // the mean of the last window if it was slow, and otherwise 0
 }
 
 // observe updates m.slow. Writes that have waited for an outage do not count.
-func (m *writeMeter) observe(now time.Time, l store.Latency, usable bool) {
+func (m *writeMeter) observe(now time.Time, l jobstore.Latency, usable bool) {
 	if usable && now.Sub(m.began) < slowWindow-measureEvery/10 { // the timer is not exact
 		return
 	}

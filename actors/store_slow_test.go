@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func TestWriteMeter(t *testing.T) {
 	var m writeMeter
-	var l store.Latency
+	var l jobstore.Latency
 	now := time.Now()
 	for i, c := range []struct {
 		each, want time.Duration // of ten writes

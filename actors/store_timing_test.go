@@ -10,8 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -25,20 +24,20 @@ func afterOneJob(t *testing.T, test func(*stepsRig)) {
 			return nil
 		},
 	}
-	withSteps(t, store.Options{}, tasks, func(r *stepsRig) {
+	withSteps(t, jobstore.Options{}, tasks, func(r *stepsRig) {
 		wait(idleFor)
 		r.send("first", "empty")
 		synctest.Wait()
-		r.want("the first job", r.get("first").State, store.Done)
+		r.want("the first job", r.get("first").State, jobstore.Done)
 		test(r)
 	})
 }
 
-func (r *stepsRig) timeOfWait(s *store.Store, id string) time.Duration {
+func (r *stepsRig) timeOfWait(s *jobstore.Store, id string) time.Duration {
 	began := time.Now()
 	record, err := s.Wait(r.t.Context(), id)
 	r.check(err)
-	r.want("state", record.State, store.Done)
+	r.want("state", record.State, jobstore.Done)
 	return time.Since(began)
 }
 
@@ -73,7 +72,7 @@ func TestOutcomeOfACallIsCommittedImmediately(t *testing.T) {
 		p.CorrelationID = "1"
 		r.broker.Put("work", p)
 		synctest.Wait()
-		r.want("state", r.get("call").State, store.Done)
+		r.want("state", r.get("call").State, jobstore.Done)
 	})
 }
 
@@ -81,22 +80,22 @@ func TestOutcomeOfADeadLetterIsCommittedImmediately(t *testing.T) {
 	afterOneJob(t, func(r *stepsRig) {
 		r.send("a", "fail")
 		synctest.Wait()
-		r.want("state", r.get("a").State, store.Failed)
+		r.want("state", r.get("a").State, jobstore.Failed)
 	})
 }
 
 func TestOutcomeThatAnotherJobWaitsForIsCommittedImmediately(t *testing.T) {
-	for _, job := range []store.Job{
+	for _, job := range []jobstore.Job{
 		{ID: "unique", Key: "key"},
-		{ID: "member", Member: store.Membership{Parent: "first", Name: "part"}},
+		{ID: "member", Member: jobstore.Membership{Parent: "first", Name: "part"}},
 	} {
 		afterOneJob(t, func(r *stepsRig) {
 			c, _, err := r.records.Claim(r.t.Context(), job)
 			r.check(err)
-			r.records.Runtime(private.Access{}).SetUrgency(c, jobrecord.Batched)
-			r.records.Finish(c, store.Outcome{State: store.Done}, nil)
+			r.records.SetUrgency(c, jobrecord.Batched)
+			r.records.Finish(c, jobstore.Outcome{State: jobstore.Done}, nil)
 			synctest.Wait()
-			r.want(job.ID, r.get(job.ID).State, store.Done)
+			r.want(job.ID, r.get(job.ID).State, jobstore.Done)
 		})
 	}
 }
@@ -114,7 +113,7 @@ func TestWaitReturnsWhenTheJobEnds(t *testing.T) {
 
 func TestWaitSoonFindsAShortJobOfAnotherInstance(t *testing.T) {
 	afterOneJob(t, func(r *stepsRig) {
-		other, err := store.Open(r.t.Context(), r.db, store.Options{})
+		other, err := jobstore.Open(r.t.Context(), r.db, jobstore.Options{})
 		r.check(err)
 		r.send("a", "short")
 		if took := r.timeOfWait(other, "a"); took > 15*time.Millisecond {

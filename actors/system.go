@@ -16,13 +16,13 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/chans"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/logtap"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/sdkenv"
 	"github.com/magne-actors/magne-actors/internal/spans"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
@@ -143,7 +143,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.node = s.node
 	p.system = s.system
 	p.broker = &s.broker
-	if s.records == nil || o.Name != store.Queue { // a shutdown drains the pool for requests separately
+	if s.records == nil || o.Name != jobstore.Queue { // a shutdown drains the pool for requests separately
 		p.stop = &s.stop
 		p.burst = s.opts.Burst
 	}

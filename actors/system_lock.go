@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -34,8 +33,10 @@ func (t changeLock) unlock() { <-t }
 type holdsLock struct{}
 
 // Exclusively calls change once the pools have started, and lets other changes wait until it has returned. change
-// makes its own with the context that it gets. Only magne-actors itself can call it.
-func (s *System) Exclusively(ctx context.Context, _ private.Access, change func(context.Context) error) error {
+// makes its own with the context that it gets.
+//
+// It is for internal use, and may change in any release.
+func (s *System) Exclusively(ctx context.Context, change func(context.Context) error) error {
 	select {
 	case <-s.poolsStarted:
 	case <-ctx.Done():
@@ -44,8 +45,10 @@ func (s *System) Exclusively(ctx context.Context, _ private.Access, change func(
 	return s.change(ctx, func() error { return change(context.WithValue(ctx, holdsLock{}, true)) })
 }
 
-// ShuttingDown reports whether the shutdown has begun. Only magne-actors itself can call it.
-func (s *System) ShuttingDown(private.Access) bool { return s.stop.draining.Load() }
+// ShuttingDown reports whether the shutdown has begun.
+//
+// It is for internal use, and may change in any release.
+func (s *System) ShuttingDown() bool { return s.stop.draining.Load() }
 
 // change calls f when no other change is in progress.
 func (s *System) change(ctx context.Context, f func() error) error {

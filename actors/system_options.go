@@ -1,11 +1,9 @@
 package actors
 
-import (
-	"github.com/magne-actors/magne-actors/internal/private"
-)
-
-// Options returns the options with their defaults, and the current pools. Only magne-actors itself can call it.
-func (s *System) Options(private.Access) Options {
+// Options returns the options with their defaults, and the current pools.
+//
+// It is for internal use, and may change in any release.
+func (s *System) Options() Options {
 	o := s.opts
 	o.Pools = nil
 	for _, p := range s.pools.all() {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -188,7 +187,7 @@ func TestPoolDetailsHaveWhatTheProcessesAnnounce(t *testing.T) {
 		p.Process.Spec.Env = append(p.Process.Spec.Env, "WAITING=3")
 	})
 	testenv.Eventually(t, "the SDK and the concurrency are known", func() (bool, any) {
-		d := r.system.PoolDetails(private.Access{}, "work")
+		d := r.system.PoolDetails("work")
 		return strings.HasPrefix(d.SDK, "py/") && d.Concurrency == 3, d
 	})
 	r.expect(finish())

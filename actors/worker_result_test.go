@@ -16,6 +16,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -55,12 +56,12 @@ func withResults(t *testing.T, tasks map[string]task.HandlerFunc, test func(*ste
 		}
 		defer db.Close()
 		r := &stepsRig{db: db}
-		if r.records, err = store.Open(t.Context(), db, store.Options{}); err != nil {
+		if r.records, err = jobstore.Open(t.Context(), db, jobstore.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		log := new(logLines)
 		r.rig = start(t, Pool{Name: "work", Store: true, Workers: 4, Mux: handlers(tasks)}, func(o *Options) {
-			o.Store = r.records
+			o.Store = (*store.Store)(r.records)
 			o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		})
 		defer func() { r.expect(r.finish()) }()
@@ -79,7 +80,7 @@ func returning(value any) task.HandlerFunc {
 func (r *stepsRig) runToEnd(id, name string) {
 	r.t.Helper()
 	r.send(id, name)
-	r.awaitState(id, store.Done)
+	r.awaitState(id, jobstore.Done)
 }
 
 func TestDroppedResultsAreCountedAndLoggedOnceAMinuteForEachTask(t *testing.T) {

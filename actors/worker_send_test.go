@@ -17,7 +17,6 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -232,10 +231,10 @@ func TestUndeliveredChildJobsRaiseAWarningThatEnds(t *testing.T) {
 		check("later", `"to.a"`)
 		check("many queues", `"1","2","3","4","5","6"`, "2", "3", "4", "5", "6")
 		dead := r.system.Stats()[0].DeadQueue
-		r.system.NoteEmptyQueue(private.Access{}, dead, time.Now().Add(-time.Hour))
-		r.system.NoteEmptyQueue(private.Access{}, "another", time.Now())
+		r.system.NoteEmptyQueue(dead, time.Now().Add(-time.Hour))
+		r.system.NoteEmptyQueue("another", time.Now())
 		check("the dead letters remain", `"to.a"`, "2", "3", "4", "5", "6")
-		r.system.NoteEmptyQueue(private.Access{}, dead, time.Now())
+		r.system.NoteEmptyQueue(dead, time.Now())
 		check("the dead letters are dropped", `"to.a"`)
 		check("a new dead letter", `"7"`, "7")
 		r.expect(r.finish())

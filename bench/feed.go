@@ -16,8 +16,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/builtin"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
 // feed sends jobs to the queue of one run.

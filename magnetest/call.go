@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -90,16 +90,16 @@ func (r *Recorder) runStub(ctx context.Context, m *task.Message) (json.RawMessag
 	}
 	var out returned
 	ctx = context.WithValue(context.WithValue(ctx, task.CurrentKey{}, m), task.ResultKey{}, &out)
-	r.record(m, store.Record{State: store.Running})
+	r.record(m, jobstore.Record{State: jobstore.Running})
 	if err := stub.Handle(r.Context(ctx), m); err != nil {
-		r.record(m, store.Record{State: store.Failed, Error: &store.Failure{Kind: task.ErrorKind(err), Message: err.Error()}})
+		r.record(m, jobstore.Record{State: jobstore.Failed, Error: &jobstore.Failure{Kind: task.ErrorKind(err), Message: err.Error()}})
 		return nil, &publisher.TaskError{ID: m.ID, State: job.Failed, Kind: task.ErrorKind(err), Message: err.Error()}
 	}
 	if out.err != nil {
-		r.record(m, store.Record{State: store.Done, Error: &store.Failure{Kind: job.KindResult, Message: out.err.Error()}})
+		r.record(m, jobstore.Record{State: jobstore.Done, Error: &jobstore.Failure{Kind: job.KindResult, Message: out.err.Error()}})
 		return nil, &publisher.TaskError{ID: m.ID, State: job.Done, Kind: job.KindResult, Message: out.err.Error()}
 	}
-	r.record(m, store.Record{State: store.Done, Result: out.result})
+	r.record(m, jobstore.Record{State: jobstore.Done, Result: out.result})
 	return out.result, nil
 }
 

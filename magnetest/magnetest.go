@@ -15,8 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/queued"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -35,7 +35,7 @@ type Recorder struct {
 	sent    []Message
 	stubs   map[stubKey]task.Handler
 	queued  []Message                // those of sent that have not started, and are neither cancelled nor replaced
-	records []store.Record           // the most recently changed is last
+	records []jobstore.Record        // the most recently changed is last
 	waited  map[string]chan struct{} // the jobs that a magne.Wait is running; it closes the channel
 
 	schedules map[string]*schedule

@@ -8,8 +8,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/queued"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -18,7 +18,7 @@ import (
 // enqueue adds a job unless it shares a pending one, and gives it a record if an instance would.
 func (r *Recorder) enqueue(m Message, wanted queued.Wanted) {
 	old := r.status(m.ID)
-	isPending := old.State != store.Unknown && !old.State.Final() && !old.CancelRequested
+	isPending := old.State != jobstore.Unknown && !old.State.Final() && !old.CancelRequested
 	if isPending && m.Headers[job.HeaderUnlessPending] != "" {
 		return
 	}
@@ -27,20 +27,20 @@ func (r *Recorder) enqueue(m Message, wanted queued.Wanted) {
 	if replaces {
 		r.dequeue(m.ID)
 	}
-	wouldNotRun := old.State == store.Cancelled || old.State == store.Done && old.Queue == m.Queue
+	wouldNotRun := old.State == jobstore.Cancelled || old.State == jobstore.Done && old.Queue == m.Queue
 	if replaces || !wouldNotRun {
 		r.queued = append(r.queued, m)
 	}
-	isFree := old.State == store.Unknown || old.State == store.Failed
+	isFree := old.State == jobstore.Unknown || old.State == jobstore.Failed
 	if replaces || isFree && wanted.Has(m.ID) {
-		r.put(recordOf(m.Message, store.Record{State: store.Waiting, Due: m.Due}))
+		r.put(recordOf(m.Message, jobstore.Record{State: jobstore.Waiting, Due: m.Due}))
 	}
 }
 
 // refusal says why an instance would refuse a job because of its id, or returns "".
 func (r *Recorder) refusal(m *task.Message) string {
 	old := r.status(m.ID)
-	if old.CancelRequested && old.State != store.Done {
+	if old.CancelRequested && old.State != jobstore.Done {
 		return jobrecord.RefusedAsCancelled
 	}
 	earlier := r.lastSent(m.ID, m.Queue)
@@ -49,7 +49,7 @@ func (r *Recorder) refusal(m *task.Message) string {
 	}
 	step := r.endedStep(earlier)
 	switch {
-	case old.State == store.Failed && step.ID == "":
+	case old.State == jobstore.Failed && step.ID == "":
 		return ""
 	case job.Digest(earlier) != job.Digest(m):
 		return jobrecord.RefusedAsOtherJob
@@ -69,14 +69,14 @@ func (r *Recorder) lastSent(id, queue string) *task.Message {
 }
 
 // endedStep returns the record of a later step of a chain that has ended without success, or an empty record.
-func (r *Recorder) endedStep(m *task.Message) store.Record {
+func (r *Recorder) endedStep(m *task.Message) jobstore.Record {
 	for i := range m.Then {
 		step := r.status(cmp.Or(m.Then[i].ID, fmt.Sprintf("%s.%d", m.ID, i+2)))
-		if step.State.Final() && step.State != store.Done {
+		if step.State.Final() && step.State != jobstore.Done {
 			return step
 		}
 	}
-	return store.Record{}
+	return jobstore.Record{}
 }
 
 func (r *Recorder) dequeue(id string) {
@@ -105,9 +105,9 @@ func (r *Recorder) cancel(id string) {
 	}
 	r.dequeue(next.ID)
 	next.CancelRequested = true
-	if next.State != store.Running {
-		next.State = store.Cancelled
-		next.Error = &store.Failure{Kind: job.Cancelled, Message: "the job was cancelled while it was not running", Reason: job.Cancelled}
+	if next.State != jobstore.Running {
+		next.State = jobstore.Cancelled
+		next.Error = &jobstore.Failure{Kind: job.Cancelled, Message: "the job was cancelled while it was not running", Reason: job.Cancelled}
 	}
 	r.put(next)
 }

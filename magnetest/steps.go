@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/jsonloss"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -54,7 +54,7 @@ func (s *stepRunner) RunStep(r task.StepRequest) (value json.RawMessage, err err
 	step := string(r.Op) + " " + r.Name
 	if r.Op == task.StepRecord || r.Op == task.StepFail {
 		step = string(task.StepBegin) + " " + r.Name
-	} else if err := store.CheckStepName(r.Name); err != nil {
+	} else if err := jobstore.CheckStepName(r.Name); err != nil {
 		return nil, task.StepError(err)
 	} else if r.Timeout > delayqueue.MaxDelay {
 		return nil, task.StepError(fmt.Errorf("%s %q: a job can wait for at most 366 days at a time", r.Op, r.Name))
@@ -96,17 +96,17 @@ func (s *stepRunner) gather(r task.StepRequest) (json.RawMessage, error) {
 		return nil, err
 	}
 	parent := task.Current(s.ctx)
-	records := make([]store.Record, len(members))
+	records := make([]jobstore.Record, len(members))
 	for i, j := range members {
 		if j.ID != "" || len(j.Then) > 0 || i >= task.MaxMembers {
 			return nil, task.StepError(fmt.Errorf("gather %q: it can have %d members, which are no chains and have no ids of their own", r.Name, task.MaxMembers))
 		}
 		j.ID = task.SentID(parent.ID+"/"+r.Name, i+1)
 		result, err := s.recorder.Call(s.ctx, cmp.Or(j.Queue, parent.Queue), job.Message(&j))
-		records[i] = store.Record{ID: j.ID, State: store.Done, Result: result}
+		records[i] = jobstore.Record{ID: j.ID, State: jobstore.Done, Result: result}
 		if failed, ok := errors.AsType[*publisher.TaskError](err); ok {
-			records[i].State = store.State(failed.State)
-			records[i].Error = &store.Failure{Kind: failed.Kind, Message: failed.Message}
+			records[i].State = jobstore.State(failed.State)
+			records[i].Error = &jobstore.Failure{Kind: failed.Kind, Message: failed.Message}
 		} else if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -18,7 +18,7 @@ func (r *Recorder) wait(ctx context.Context, id string) error {
 	state := r.status(id).State
 	i := slices.IndexFunc(r.queued, func(m Message) bool { return m.ID == id })
 	var next *task.Message
-	if !isRunning && i >= 0 && state != store.Done {
+	if !isRunning && i >= 0 && state != jobstore.Done {
 		next = r.queued[i].Message
 		done = r.beginRun(id)
 	}
@@ -62,10 +62,10 @@ func (r *Recorder) runForWait(ctx context.Context, m *task.Message) error {
 	case len(m.Then) == 0 && (hasFailed || err == nil):
 		return nil
 	case hasFailed:
-		r.record(m, store.Record{State: store.Failed, Error: &store.Failure{Kind: failed.Kind, Message: failed.Message}})
+		r.record(m, jobstore.Record{State: jobstore.Failed, Error: &jobstore.Failure{Kind: failed.Kind, Message: failed.Message}})
 		return nil
 	case err == nil:
-		r.record(m, store.Record{State: store.Done, Result: result})
+		r.record(m, jobstore.Record{State: jobstore.Done, Result: result})
 	}
 	return err
 }

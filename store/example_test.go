@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 
+	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -19,7 +20,12 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	page, err := s.List(ctx, store.Filter{State: store.Failed, Task: "export"})
+	export := magne.Job[string]{Name: "export"}
+	m, err := magne.Start(ctx, magne.Options{Dir: "magne-data", Store: s}, export.Do(func(context.Context, string) error { return nil }))
+	if err != nil {
+		log.Fatal(err)
+	}
+	page, err := magne.List(ctx, m, store.Filter{State: store.Failed, Task: "export"})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -91,9 +92,9 @@ func alternate(first, second func() float64) (firsts, seconds []float64) {
 
 // fillEvenly writes the records that a steady load has left. Their ids are unordered, like UUIDs.
 func fillEvenly(b *testing.B, db *sql.DB) {
-	s, err := store.Open(b.Context(), db, store.Options{})
+	s, err := jobstore.Open(b.Context(), db, jobstore.Options{})
 	check(b, err)
-	page, err := s.List(b.Context(), store.Filter{Limit: 1})
+	page, err := s.List(b.Context(), jobstore.Filter{Limit: 1})
 	check(b, err)
 	if len(page.Jobs) > 0 {
 		return
@@ -128,9 +129,9 @@ func oldest(b *testing.B, db *sql.DB) time.Time {
 
 // startPool returns when the pool runs and, unless keep is neverExpire, has begun to delete records.
 func startPool(b *testing.B, db *sql.DB, keep time.Duration, role magne.Role) *magne.Runtime {
-	s, err := store.Open(b.Context(), db, store.Options{Keep: keep})
+	s, err := jobstore.Open(b.Context(), db, jobstore.Options{Keep: keep})
 	check(b, err)
-	m, err := magne.Start(b.Context(), magne.Options{InMemory: true, Store: s, Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, role)
+	m, err := magne.Start(b.Context(), magne.Options{InMemory: true, Store: (*store.Store)(s), Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, role)
 	check(b, err)
 	for first := oldest(b, db); keep != neverExpire && !testing.Short() && oldest(b, db).Equal(first); {
 		<-time.After(50 * time.Millisecond)

@@ -15,6 +15,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/instance"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -28,7 +29,7 @@ func BenchmarkPage(b *testing.B) {
 }
 
 func benchmarkPage(b *testing.B, db *sql.DB) {
-	s, err := store.Open(b.Context(), db, store.Options{Keep: neverExpire})
+	s, err := jobstore.Open(b.Context(), db, jobstore.Options{Keep: neverExpire})
 	check(b, err)
 	fillOneDay(b, db)
 	var page, table, history []float64
@@ -71,12 +72,12 @@ func fillOneDay(b *testing.B, db *sql.DB) {
 		scaled(*fullRecords), idSuffix, time.Now().UnixMilli()-day, day, strings.Repeat("x", 187)))
 }
 
-func startInstance(b *testing.B, s *store.Store) *instance.Instance {
+func startInstance(b *testing.B, s *jobstore.Store) *instance.Instance {
 	b.Chdir(b.TempDir())
 	address, err := testenv.FreeAddress()
 	check(b, err)
 	b.Setenv("MAGNE_CONTROL_WEB_LISTEN", address)
-	in, err := instance.Start(b.Context(), magne.Options{Store: s, Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, echoRole())
+	in, err := instance.Start(b.Context(), magne.Options{Store: (*store.Store)(s), Concurrency: 10, Logger: slog.New(slog.DiscardHandler)}, echoRole())
 	check(b, err)
 	testenv.Eventually(b, "the web UI has started", func() bool { return get(in, "static/icon.svg").Code == http.StatusOK })
 	return in

@@ -16,6 +16,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -58,7 +59,7 @@ func BenchmarkPostgres(b *testing.B) {
 // have the same time. One in twenty has failed, all of one task. The rare task, queue and state have
 // only the oldest records, which is the worst case for a list that starts with the newest.
 func fill(b *testing.B, db *sql.DB) {
-	_, err := store.Open(b.Context(), db, store.Options{})
+	_, err := jobstore.Open(b.Context(), db, jobstore.Options{})
 	check(b, err)
 	exec(b, db, fmt.Sprintf(`WITH RECURSIVE n(i) AS (SELECT CAST(1 AS BIGINT) UNION ALL SELECT i + 1 FROM n WHERE i < %d)
 		INSERT INTO magne_job (id, state, version, claim, queue, task, digest, attempt, node, started, updated, args, result)
@@ -71,33 +72,33 @@ func fill(b *testing.B, db *sql.DB) {
 const idSuffix = "-0000-4000-8000-0000000000"
 
 func benchmarkFilled(b *testing.B, db *sql.DB) {
-	s, err := store.Open(b.Context(), db, store.Options{})
+	s, err := jobstore.Open(b.Context(), db, jobstore.Options{})
 	check(b, err)
 	benchmarkQuery(b, "lookup", func(n int) error {
 		id := fmt.Sprint(int64(1+n*7919%*records)*2654435761%(1<<32), idSuffix)
 		r, err := s.Get(b.Context(), id)
-		if err == nil && r.State == store.Unknown {
+		if err == nil && r.State == jobstore.Unknown {
 			return fmt.Errorf("there is no record %q", id)
 		}
 		return err
 	})
 	for _, l := range []struct {
 		name   string
-		filter store.Filter
+		filter jobstore.Filter
 	}{
-		{"all", store.Filter{}},
-		{"since", store.Filter{Since: time.Now().Add(-2 * time.Hour)}},
-		{"common-state", store.Filter{State: store.Done}},
-		{"rare-state", store.Filter{State: store.Cancelled}},
-		{"common-task", store.Filter{Task: "send"}},
-		{"rare-task", store.Filter{Task: "rare"}},
-		{"common-queue", store.Filter{Queue: "mail"}},
-		{"rare-queue", store.Filter{Queue: "rare"}},
-		{"state-and-task-without-match", store.Filter{State: store.Failed, Task: "send"}},
-		{"state-and-queue-without-match", store.Filter{State: store.Done, Queue: "hooks"}},
-		{"task-and-queue", store.Filter{Task: "call", Queue: "hooks"}},
-		{"id-prefix", store.Filter{IDPrefix: "2"}},
-		{"id-prefix-and-state", store.Filter{IDPrefix: "2", State: store.Failed}},
+		{"all", jobstore.Filter{}},
+		{"since", jobstore.Filter{Since: time.Now().Add(-2 * time.Hour)}},
+		{"common-state", jobstore.Filter{State: jobstore.Done}},
+		{"rare-state", jobstore.Filter{State: jobstore.Cancelled}},
+		{"common-task", jobstore.Filter{Task: "send"}},
+		{"rare-task", jobstore.Filter{Task: "rare"}},
+		{"common-queue", jobstore.Filter{Queue: "mail"}},
+		{"rare-queue", jobstore.Filter{Queue: "rare"}},
+		{"state-and-task-without-match", jobstore.Filter{State: jobstore.Failed, Task: "send"}},
+		{"state-and-queue-without-match", jobstore.Filter{State: jobstore.Done, Queue: "hooks"}},
+		{"task-and-queue", jobstore.Filter{Task: "call", Queue: "hooks"}},
+		{"id-prefix", jobstore.Filter{IDPrefix: "2"}},
+		{"id-prefix-and-state", jobstore.Filter{IDPrefix: "2", State: jobstore.Failed}},
 	} {
 		benchmarkQuery(b, "list/"+l.name, func(int) error { _, err := s.List(b.Context(), l.filter); return err })
 	}
@@ -105,12 +106,12 @@ func benchmarkFilled(b *testing.B, db *sql.DB) {
 }
 
 // benchmarkRequests lists and counts as an application does, through a broker and an instance.
-func benchmarkRequests(b *testing.B, s *store.Store) {
+func benchmarkRequests(b *testing.B, s *jobstore.Store) {
 	ctx := b.Context()
 	mail := magne.Job[int]{Name: "mail"}.Do(func(context.Context, int) error { return nil })
-	m, err := magne.Start(ctx, magne.Options{InMemory: true, Store: s, Logger: slog.New(slog.DiscardHandler)}, mail, magne.Job[int]{Name: "hooks"})
+	m, err := magne.Start(ctx, magne.Options{InMemory: true, Store: (*store.Store)(s), Logger: slog.New(slog.DiscardHandler)}, mail, magne.Job[int]{Name: "hooks"})
 	check(b, err)
-	for _, limit := range []int{50, store.MaxLimit} {
+	for _, limit := range []int{50, jobstore.MaxLimit} {
 		benchmarkQuery(b, fmt.Sprint("request/list-", limit), func(int) error { _, err := magne.List(ctx, m, store.Filter{Queue: "mail", Limit: limit}); return err })
 	}
 	for _, queue := range []string{"mail", "hooks"} { // all jobs of the first are done, and all of the second have failed
@@ -140,7 +141,7 @@ var uniqueKeys = flag.Bool("unique", false, "give each job of the benchmark expi
 // benchmarkExpiry writes records as fast as the store accepts them, and keeps each for a second. If
 // nothing were deleted, the size would double between the middle and the end.
 func benchmarkExpiry(b *testing.B, db *sql.DB, sizeQuery string) {
-	s, err := store.Open(b.Context(), db, store.Options{Keep: time.Second})
+	s, err := jobstore.Open(b.Context(), db, jobstore.Options{Keep: time.Second})
 	check(b, err)
 	ctx, cancel := context.WithCancel(b.Context())
 	var all sync.WaitGroup
@@ -150,12 +151,12 @@ func benchmarkExpiry(b *testing.B, db *sql.DB, sizeQuery string) {
 	for range 100 {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				job := store.Job{ID: rand.Text(), Queue: "mail", Task: "send"}
+				job := jobstore.Job{ID: rand.Text(), Queue: "mail", Task: "send"}
 				if *uniqueKeys {
 					job.Key = job.ID
 				}
 				if c, _, err := s.Claim(ctx, job); err == nil {
-					s.Finish(c, store.Outcome{State: store.Done}, func(bool) { written.Add(1) })
+					s.Finish(c, jobstore.Outcome{State: jobstore.Done}, func(bool) { written.Add(1) })
 				} else if ctx.Err() == nil {
 					b.Error(err)
 					return

@@ -6,7 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/broker/brokertest"
+	"github.com/magne-actors/magne-actors/internal/test/brokertest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/broker/brokertest"
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/test/brokertest"
 )
 
 // TestConformance runs the suite of package broker on the embedded broker: over

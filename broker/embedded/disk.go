@@ -5,7 +5,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/internal/chans"
-	"github.com/magne-actors/magne-actors/internal/private"
 )
 
 // Failed returns a channel that is closed when a write, fsync, rename or unlink has failed for another reason
@@ -27,9 +26,11 @@ func (b *Broker) fail(err error) {
 	close(b.failed)
 }
 
-// Unreadable returns the queues with messages that cannot be read from disk. It is only for the runtime; others
-// use QueueStatus.Unreadable.
-func (b *Broker) Unreadable(private.Access) []engine.Unreadable { return b.engine.Unreadable() }
+// Unreadable returns the queues with messages that cannot be read from disk. Applications use
+// QueueStatus.Unreadable.
+//
+// It is for internal use, and may change in any release.
+func (b *Broker) Unreadable() []engine.Unreadable { return b.engine.Unreadable() }
 
 // warnUnwritten logs the messages that the closed engine could not write.
 func (b *Broker) warnUnwritten() {

@@ -6,11 +6,12 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
-	"github.com/magne-actors/magne-actors/internal/private"
 )
 
-// OpenSnapshot is for the command `magne-actors backup`. Other modules cannot call it.
-func OpenSnapshot(_ private.Access, dir string) (snapshot, error) { //nolint:revive // the type is unexported on purpose
+// OpenSnapshot opens the files of a data directory as they are at one moment, for `magne-actors backup`.
+//
+// It is for internal use, and may change in any release.
+func OpenSnapshot(dir string) (snapshot, error) { //nolint:revive // the type is unexported on purpose
 	s, err := store.OpenSnapshot(dir)
 	return snapshot{s}, err
 }

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/builtin"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
 func mustNew(t *testing.T, o builtin.Options, name string) task.Handler {

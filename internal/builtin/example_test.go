@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/magne-actors/magne-actors/internal/builtin"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
 func Example() {

@@ -4,13 +4,13 @@ import (
 	"time"
 )
 
-// The tasks of store.Queue that are about many jobs.
+// The tasks of jobstore.Queue that are about many jobs.
 const (
-	TaskList   = "magne.list"   // its keyword arguments are a Filter, and its result is a store.Page
-	TaskCounts = "magne.counts" // its argument is a queue, and its result is a store.Counts
+	TaskList   = "magne.list"   // its keyword arguments are a Filter, and its result is a jobstore.Page
+	TaskCounts = "magne.counts" // its argument is a queue, and its result is a jobstore.Counts
 )
 
-// Filter is store.Filter with the names that its fields have in a request.
+// Filter is jobstore.Filter with the names that its fields have in a request.
 type Filter struct {
 	State    string    `json:"state,omitempty"`
 	Queue    string    `json:"queue,omitempty"`

@@ -1,6 +1,6 @@
 package job
 
-// The tasks of store.Queue that manage the schedules and holds in the job store. Like TaskList, they need the
+// The tasks of jobstore.Queue that manage the schedules and holds in the job store. Like TaskList, they need the
 // permission store.readers, so their senders name their broker user.
 const (
 	TaskSchedule  = "magne.schedule"  // creates, changes or deletes a schedule

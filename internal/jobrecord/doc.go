@@ -1,4 +1,4 @@
 // Package jobrecord has the requests to the job store and the results that only the runtime uses: the origin of
-// a message, the backlog of a limit, and the counts and summaries of job records. They are here so that they are
-// not part of the public API of package store. It imports only the standard library.
+// a message, the backlog of a limit, and the counts and summaries of job records. They are here so that a package
+// can use them without linking package jobstore. It imports only the standard library.
 package jobrecord

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// KindHold is the kind in store.Record.WaitsFor of a job whose key is held. The name is that of the throttle.
+// KindHold is the kind in jobstore.Record.WaitsFor of a job whose key is held. The name is that of the throttle.
 const KindHold = "hold"
 
 // MaxHolds is how many keys can be held. Each instance keeps them in memory, and one reply lists them.

@@ -10,7 +10,7 @@ import (
 type Observation struct {
 	ID, Queue, Task, Args, Node string
 
-	State   string        // a store.State
+	State   string        // a jobstore.State
 	Attempt int           // the latest attempt, counted from 1; 0 before the first
 	Started time.Time     // when that attempt started; zero if this observation is not about a run
 	At      time.Time     // when the job reached the state

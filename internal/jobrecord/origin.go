@@ -9,7 +9,7 @@ type Origin struct {
 
 	ReplayOffset int64 `json:"replay_offset,omitempty"` // the milliseconds that convert Message.Replayed to the database's clock
 
-	// A message with UnlessPending does not replace a job whose revision is at least Shares; see store/pending.go.
+	// A message with UnlessPending does not replace a job whose revision is at least Shares; see internal/jobstore/pending.go.
 	UnlessPending bool  `json:"unless_pending,omitempty"`
 	Shares        int64 `json:"shares,omitempty"`
 
@@ -52,7 +52,7 @@ const (
 	StateDuplicate = "duplicate"
 )
 
-// Details are what the runtime needs to know about a message besides its store.Decision.
+// Details are what the runtime needs to know about a message besides its jobstore.Decision.
 type Details struct {
 	Revision   int64 // the revision that it counts as
 	Superseded bool  // its id has a later one
@@ -81,11 +81,10 @@ type ReplacementOptions struct {
 	Shares *int64 `json:"shares,omitempty"` // from the Reservation
 }
 
-// Replaced is the store.Decision for a job that a later one with its id has replaced. Only the runtime needs
-// it, so package store does not export it.
+// Replaced is the jobstore.Decision for a job that a later one with its id has replaced.
 const Replaced = 100
 
-// NotEnded is the store.Decision for a message with Origin.OutOfTurn that has to keep waiting.
+// NotEnded is the jobstore.Decision for a message with Origin.OutOfTurn that has to keep waiting.
 const NotEnded = 101
 
 // Headers that a running task gets if a job was sent to replace earlier ones.

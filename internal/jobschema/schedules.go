@@ -1,6 +1,6 @@
 package jobschema
 
-// scheduleTables creates the table of store/schedules.go. jobrecord.Schedule describes its columns.
+// scheduleTables creates the table of internal/jobstore/schedules.go. jobrecord.Schedule describes its columns.
 //
 // The definition comes last, so that SQLite need not read past large arguments for another column.
 const scheduleTables = `CREATE TABLE IF NOT EXISTS magne_schedule (

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func (s *Store) isAnswered(ctx context.Context) (answered bool, err error) {
 
 // NoteAnswered notes that a request has been carried out. Call it before the reply is sent. It blocks until the
 // database has answered or ctx ends.
-func (s runtime) NoteAnswered(ctx context.Context, r jobrecord.Request) error {
+func (s *Store) NoteAnswered(ctx context.Context, r jobrecord.Request) error {
 	err := twice(func() error {
 		return s.writeSingle(ctx, false, statement{
 			sql: `INSERT INTO magne_key (key, job, claim, covered, updated) SELECT CAST($1 AS TEXT), '', 0, 0, {now} WHERE {unsynced}

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -28,7 +28,7 @@ WHERE b.job = s.job AND b.id {among} AND s.due + 0 <= $4 AND (s.due + 0, s.job) 
 )
 
 // AnyInBacklog reports whether the backlog of a queue has a job. An empty name stands for all queues.
-func (s runtime) AnyInBacklog(ctx context.Context, queue string) (bool, error) {
+func (s *Store) AnyInBacklog(ctx context.Context, queue string) (bool, error) {
 	var found []int
 	st := statement{sql: "SELECT 1 FROM magne_backlog LIMIT 1", row: appendTo(&found)}
 	if queue != "" {
@@ -56,7 +56,7 @@ func (r *listedRow) matches(q *jobrecord.BacklogQuery) bool {
 }
 
 // ListBacklog returns the next page of the jobs that have not started.
-func (s runtime) ListBacklog(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
+func (s *Store) ListBacklog(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
 	rows, err := s.listRows(ctx, &q)
 	if err != nil {
 		return page, fmt.Errorf("store: list the jobs that wait for a limit: %w", err)
@@ -77,7 +77,7 @@ func (s runtime) ListBacklog(ctx context.Context, q jobrecord.BacklogQuery) (pag
 }
 
 // listRows reads the rows after q.After, which it sets for the first page.
-func (s runtime) listRows(ctx context.Context, q *jobrecord.BacklogQuery) (rows []listedRow, err error) {
+func (s *Store) listRows(ctx context.Context, q *jobrecord.BacklogQuery) (rows []listedRow, err error) {
 	if q.After.Key == "" {
 		var newest []int64
 		if err := s.read(ctx, statement{sql: "SELECT due FROM magne_suspended WHERE due < 0 ORDER BY due DESC LIMIT 1", row: appendTo(&newest)}); len(newest) == 0 || err != nil {
@@ -100,7 +100,7 @@ func (s runtime) listRows(ctx context.Context, q *jobrecord.BacklogQuery) (rows 
 }
 
 // withMessages adds the messages to jobs, and leaves out those that have been deleted meanwhile.
-func (s runtime) withMessages(ctx context.Context, jobs []jobrecord.ListedJob) ([]jobrecord.ListedJob, error) {
+func (s *Store) withMessages(ctx context.Context, jobs []jobrecord.ListedJob) ([]jobrecord.ListedJob, error) {
 	if len(jobs) == 0 {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func (s runtime) withMessages(ctx context.Context, jobs []jobrecord.ListedJob) (
 }
 
 // DeleteListed deletes those of the listed jobs that have still not started, and returns their keys.
-func (s runtime) DeleteListed(ctx context.Context, keys []string) (deleted []string, err error) {
+func (s *Store) DeleteListed(ctx context.Context, keys []string) (deleted []string, err error) {
 	var waiting []string
 	err = s.read(ctx, statement{
 		"SELECT s.job FROM magne_suspended s CROSS JOIN magne_backlog b WHERE b.job = s.job AND s.job {among} AND " + notStarted,

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -70,7 +70,7 @@ func (s *Store) checkChanges(ctx context.Context, table string) error {
 
 // PendingMigrations names the features whose tables or columns the database lacks, or returns "". allowed
 // says whether an instance could add them by itself. It changes nothing.
-func (s runtime) PendingMigrations(ctx context.Context) (missing string, allowed bool, err error) {
+func (s *Store) PendingMigrations(ctx context.Context) (missing string, allowed bool, err error) {
 	d, err := s.dialectOf(ctx)
 	if err != nil {
 		return "", false, err
@@ -87,7 +87,7 @@ func (s runtime) PendingMigrations(ctx context.Context) (missing string, allowed
 // there is nothing to write. It also reads the clock of PostgreSQL.
 func (s *Store) checkWritable(ctx context.Context) error {
 	if !s.dialect.Load().postgres {
-		if err := s.checkFile(ctx); err != nil {
+		if err := s.CheckFile(ctx); err != nil {
 			return err
 		}
 		return s.repairLog(ctx)
@@ -111,9 +111,9 @@ func (s *Store) checkWritable(ctx context.Context) error {
 	return err
 }
 
-// checkFile returns an error if an SQLite file that the program has opened was deleted or replaced. It is
+// CheckFile returns an error if an SQLite file that the program has opened was deleted or replaced. It is
 // called after each durable write, so that no message is acked whose job exists only in a deleted file.
-func (s *Store) checkFile(ctx context.Context) error {
+func (s *Store) CheckFile(ctx context.Context) error {
 	if file, ok := s.db.Driver().(ownFile); ok {
 		return file.CheckFile(ctx)
 	}

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func (s *Store) noteClock(asked time.Time, now int64) {
 
 // MeasureClock returns how far the database's clock is ahead of this machine's, or 0 if they differ by at
 // most a second. It blocks until the database has answered or ctx ends.
-func (s runtime) MeasureClock(ctx context.Context) (time.Duration, error) {
+func (s *Store) MeasureClock(ctx context.Context) (time.Duration, error) {
 	asked := time.Now()
 	now, err := s.now(ctx)
 	if err != nil {

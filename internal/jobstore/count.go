@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -29,7 +29,7 @@ type Counts struct {
 }
 
 // CountQueue returns all counts but Queued.
-func (s runtime) CountQueue(ctx context.Context, queue string) (Counts, error) {
+func (s *Store) CountQueue(ctx context.Context, queue string) (Counts, error) {
 	n, err := s.count(ctx, Filter{Queue: queue}, Running, Waiting, Failed)
 	return Counts{Running: n[Running], Waiting: n[Waiting], Failed: n[Failed]}, err
 }
@@ -90,7 +90,7 @@ func (s *Store) waitingKind() string {
 
 // WaitingKind returns the kind of the record that [Store.Get] returns. It is empty unless that is a stored record in
 // the state Waiting. For example, the next step of a chain has no record until it starts.
-func (s runtime) WaitingKind(ctx context.Context, id string) (kind jobrecord.WaitingKind, err error) {
+func (s *Store) WaitingKind(ctx context.Context, id string) (kind jobrecord.WaitingKind, err error) {
 	current, err := s.current(ctx, id, "")
 	if err != nil || len(current) == 0 {
 		return "", err
@@ -114,7 +114,7 @@ const splitWaiting = `SELECT COALESCE(queue, ''), kind, COUNT(*)
 FROM (SELECT queue, %s AS kind FROM magne_job j WHERE %s LIMIT %d) AS jobs GROUP BY 1, 2`
 
 // SplitWaiting counts up to MaxCount waiting records that match f, by queue and kind. It ignores State, Limit and After.
-func (s runtime) SplitWaiting(ctx context.Context, f Filter) (map[string]jobrecord.WaitingRecords, error) {
+func (s *Store) SplitWaiting(ctx context.Context, f Filter) (map[string]jobrecord.WaitingRecords, error) {
 	c, err := countConditions(f)
 	if err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ const commitMargin = time.Minute
 
 // CountWaiting counts the waiting retries and replacements, by queue. It skips the old records that the previous
 // call with this cursor has not counted, so that jobs which sleep for weeks cost nothing.
-func (s runtime) CountWaiting(ctx context.Context, c *jobrecord.CountCursor) (map[string]jobrecord.Waiting, error) {
+func (s *Store) CountWaiting(ctx context.Context, c *jobrecord.CountCursor) (map[string]jobrecord.Waiting, error) {
 	const replacementWaits = `latest_revision > COALESCE(revision, 0) AND latest_revision > COALESCE(cancelled, 0) AND COALESCE(replacement, '') NOT LIKE '%"state":%'`
 	if time.Since(c.Began) > rereadLatest {
 		*c = jobrecord.CountCursor{Began: time.Now()}

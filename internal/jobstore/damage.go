@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -36,7 +36,7 @@ func (s *Store) noteDamage(err error) error {
 
 // Damage returns the first error with which SQLite has reported damage since the file last passed a check, or nil. It does
 // not block.
-func (s runtime) Damage() error {
+func (s *Store) Damage() error {
 	if err := s.damage.Load(); err != nil {
 		return *err
 	}

@@ -1,4 +1,4 @@
-package store_test
+package jobstore_test
 
 import (
 	"errors"
@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // failStatements makes the statements fail that contain a text.
@@ -49,8 +48,8 @@ func TestTheLogIsWrittenAgainAfterADiskErrorDespiteAReader(t *testing.T) {
 	l.cancel("after")
 
 	l.ok(os.Chtimes(path, old, old))
-	second := storetest.Must(store.Open(t.Context(), l.plain, store.Options{}))(t)
-	l.ok(second.Runtime(private.Access{}).RenewLeases(t.Context(), []jobrecord.Lease{{Key: "none"}})) // it changes no row
+	second := storetest.Must(jobstore.Open(t.Context(), l.plain, jobstore.Options{}))(t)
+	l.ok(second.RenewLeases(t.Context(), []jobrecord.Lease{{Key: "none"}})) // it changes no row
 	storetest.Want(t, "the log is written at a start", isWritten(), true)
 	storetest.Want(t, "records", storetest.CountRows(t, l.plain, "magne_job"), 2)
 }
@@ -58,7 +57,7 @@ func TestTheLogIsWrittenAgainAfterADiskErrorDespiteAReader(t *testing.T) {
 func TestAFailedReadCountsAsDamageOnlyUntilTheFilePassesACheck(t *testing.T) {
 	t.Parallel()
 	l := newSQLiteRig(t)
-	damage := l.Runtime(private.Access{}).Damage
+	damage := l.Damage
 	checked := make(chan error, 1)
 	l.failWith(func(text string) error {
 		switch {

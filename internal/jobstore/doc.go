@@ -1,12 +1,14 @@
-// Package store keeps a record of each job in SQLite or PostgreSQL: its state, progress and result.
+// Package jobstore keeps a record of each job in SQLite or PostgreSQL: its state, progress and result.
 // The record also makes the job's id an idempotency key, and carries a request to cancel the job.
-// docs/store.md is the manual.
+// docs/internals/store.md describes the design.
 //
-// The package imports no database driver. Open the database with the driver of your choice, pass it
-// to [Open], and put the Store into magne.Options or actors.Options. The caller closes the database
-// after the runtime has stopped.
+// Package store is the part that applications see. A *store.Store converts to a *Store and back. That package
+// repeats [Options], [Filter], [Record] and a few other structs, so a new field goes into both.
 //
-// Applications and operators use [Store.Get], [Store.Wait], [Store.Cancel], [Store.Signal] and
+// The package imports no database driver. The caller opens the database, and closes it after the runtime has
+// stopped.
+//
+// Requests and commands use [Store.Get], [Store.Wait], [Store.Cancel], [Store.Signal] and
 // [Store.List]. Each blocks until the database has answered or its context ends.
 //
 // The runtime uses the rest. It calls [Store.Claim] before each attempt, [Store.Renew] while the
@@ -18,4 +20,4 @@
 // claim succeeds only if the version is still the one that it has read.
 //
 // To test code that uses a Store, give it an SQLite file in a temporary directory.
-package store
+package jobstore

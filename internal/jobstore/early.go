@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -102,7 +102,7 @@ func (e *earlyClaims) noteEnd(c *change) {
 // ClaimEarly begins to claim a job if that needs no read, and otherwise returns nil. It does not block. The claim is
 // written only if the id has no record, or the unchanged one of a queued job. Pass it to Start or Undo. Its task
 // must not be given to a worker later than jobrecord.EarlyClaimLife after this call.
-func (s runtime) ClaimEarly(j Job) *Claim {
+func (s *Store) ClaimEarly(j Job) *Claim {
 	needsRead := !j.isNew() || j.Key != "" || j.origin.Revision > 0
 	if needsRead || CheckID(j.ID) != nil || s.Outage() != nil || s.early.claimsPause.lasts() {
 		return nil
@@ -118,7 +118,7 @@ func (s runtime) ClaimEarly(j Job) *Claim {
 
 // Start reports whether a worker may have the task of a claim from ClaimEarly, and blocks until that is known or ctx
 // ends. If it may not, the job needs an ordinary claim. If it may, call NoteStarted or Undo next.
-func (s runtime) Start(ctx context.Context, c *Claim) bool {
+func (s *Store) Start(ctx context.Context, c *Claim) bool {
 	select {
 	case held := <-c.held:
 		if held && c.phase.CompareAndSwap(phaseInPool, phaseAtWorker) {
@@ -135,13 +135,13 @@ func (s runtime) Start(ctx context.Context, c *Claim) bool {
 }
 
 // NotePipelined notes that j may wait at a busy worker process, so that its claim is an early one.
-func (runtime) NotePipelined(j *Job) { j.pipelined = true }
+func (*Store) NotePipelined(j *Job) { j.pipelined = true }
 
 // NoteStarted notes that the task of a claim has started. It does not block.
-func (runtime) NoteStarted(c *Claim) { c.phase.Store(phaseStarted) }
+func (*Store) NoteStarted(c *Claim) { c.phase.Store(phaseStarted) }
 
 // PausesPipelining reports whether no job with a record should now be given to a busy worker process.
-func (s runtime) PausesPipelining() bool { return s.early.pipeliningPause.lasts() }
+func (s *Store) PausesPipelining() bool { return s.early.pipeliningPause.lasts() }
 
 // sinceStart returns the milliseconds since the task of an early claim has started, or nil.
 func (c *change) sinceStart() any {

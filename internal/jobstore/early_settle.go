@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -41,7 +41,7 @@ func (s *Store) settle(ctx context.Context, wait *settlement, records []*row) (s
 		case c == nil: // both times are from the database's clock, so those of the instances do not matter
 			settled = settled && time.UnixMilli(r.now).Sub(r.Started) >= settledAfter
 		case c.phase.CompareAndSwap(phaseInPool, phaseTakenBack):
-			runtime{s}.Undo(c, func() { undone <- struct{}{} })
+			s.Undo(c, func() { undone <- struct{}{} })
 			settled = false
 		case c.phase.Load() != phaseStarted:
 			settled = false

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"cmp"
@@ -101,7 +101,7 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 	if err != nil || s.session.isDue() {
 		s.session.close(ctx)
 	}
-	return cmp.Or(s.checkFile(ctx), s.noteDamage(err))
+	return cmp.Or(s.CheckFile(ctx), s.noteDamage(err))
 }
 
 // writeLocked is like write, but takes no lock. For SQLite the caller must hold Store.writing. For
@@ -125,7 +125,7 @@ func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st s
 		s.session.close(ctx)
 	}
 	if durable {
-		return cmp.Or(s.checkFile(ctx), err)
+		return cmp.Or(s.CheckFile(ctx), err)
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"slices"
@@ -74,7 +74,7 @@ func (h *history) column() string {
 
 // NoteFailure notes that the attempt of a claim has just failed. The next [Store.Finish] of the claim,
 // on the same goroutine, adds it to the job's history. It does not block.
-func (runtime) NoteFailure(c *Claim, f *Failure, started time.Time) {
+func (*Store) NoteFailure(c *Claim, f *Failure, started time.Time) {
 	if c.history == nil {
 		c.history = new(history)
 	}
@@ -86,7 +86,7 @@ func (runtime) NoteFailure(c *Claim, f *Failure, started time.Time) {
 
 // NoteTraceback adds a traceback to the failure that NoteFailure has just noted. It removes the earlier
 // ones, except those of panics, so that the record stays small. It does not block.
-func (runtime) NoteTraceback(c *Claim, traceback string) {
+func (*Store) NoteTraceback(c *Claim, traceback string) {
 	c.history.own.Traceback = clean(traceback, maxTraceback)
 	earlier := slices.Clone(c.history.earlier)
 	for i := range earlier {

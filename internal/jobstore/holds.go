@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -34,7 +34,7 @@ type holdRow struct {
 
 // ChangeHold sets or releases a hold, and blocks until that is on disk. It does nothing if another copy of the
 // request in ctx has been answered.
-func (s runtime) ChangeHold(ctx context.Context, c jobrecord.HoldChange) error {
+func (s *Store) ChangeHold(ctx context.Context, c jobrecord.HoldChange) error {
 	for written := false; !written; {
 		row, err := s.readHold(ctx, c.Scope)
 		if err != nil {
@@ -93,7 +93,7 @@ func (s *Store) readHold(ctx context.Context, scope jobrecord.HoldScope) (row ho
 }
 
 // checkRoomForHold does not count the holds that are being written, so the limit can be exceeded by those.
-func (s runtime) checkRoomForHold(ctx context.Context) error {
+func (s *Store) checkRoomForHold(ctx context.Context) error {
 	v, err := s.HoldsVersion(ctx)
 	if err == nil && v.Count >= jobrecord.MaxHolds {
 		return fmt.Errorf("%w: %d keys are held already, which is the limit: release some, or pause the whole pool", ErrInvalid, jobrecord.MaxHolds)
@@ -115,7 +115,7 @@ func (s *Store) writeHold(ctx context.Context, c jobrecord.HoldChange, oldVersio
 }
 
 // HoldsVersion reads only the holds that have not ended.
-func (s runtime) HoldsVersion(ctx context.Context) (v jobrecord.HoldsVersion, err error) {
+func (s *Store) HoldsVersion(ctx context.Context) (v jobrecord.HoldsVersion, err error) {
 	err = twice(func() error {
 		return s.poll(ctx, statement{
 			sql: "SELECT COUNT(*), CAST(COALESCE(SUM(version), 0) AS BIGINT) FROM magne_hold WHERE updated > {now} AND key <> ''",
@@ -129,7 +129,7 @@ func (s runtime) HoldsVersion(ctx context.Context) (v jobrecord.HoldsVersion, er
 }
 
 // Holds returns the holds that have not ended, sorted by throttle and key, and their version.
-func (s runtime) Holds(ctx context.Context) (all []jobrecord.Hold, v jobrecord.HoldsVersion, err error) {
+func (s *Store) Holds(ctx context.Context) (all []jobrecord.Hold, v jobrecord.HoldsVersion, err error) {
 	err = twice(func() error {
 		all = nil
 		v = jobrecord.HoldsVersion{}

@@ -1,4 +1,4 @@
-package store_test
+package jobstore_test
 
 import (
 	"errors"
@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func holdChange(key string, d time.Duration) jobrecord.HoldChange {
@@ -18,12 +17,12 @@ func holdChange(key string, d time.Duration) jobrecord.HoldChange {
 }
 
 func (l *lateRig) changeHold(c jobrecord.HoldChange) error {
-	return l.Runtime(private.Access{}).ChangeHold(l.t.Context(), c)
+	return l.ChangeHold(l.t.Context(), c)
 }
 
 func (l *lateRig) wantHolds(want string) {
 	l.t.Helper()
-	records := l.Runtime(private.Access{})
+	records := l
 	all, version, err := records.Holds(l.t.Context())
 	l.ok(err)
 	var keys []string
@@ -44,7 +43,7 @@ func lateHolds(l *lateRig) {
 
 // The first change stops just before its write, as on a frozen instance, until its caller has given up and released the key.
 func holdOnAFrozenInstance(l *lateRig) {
-	other := &lateRig{Store: storetest.Start(l.t, l.plain, store.Options{}), t: l.t}
+	other := &lateRig{Store: storetest.Start(l.t, l.plain, jobstore.Options{}), t: l.t}
 	c := holdChange("a", time.Hour)
 	c.SentBy = time.Now().Add(-time.Minute)
 	var frozen sync.Once

@@ -1,4 +1,4 @@
-package store_test
+package jobstore_test
 
 import (
 	"context"
@@ -14,9 +14,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file records the statements of a store, so that a test can deliver them again later.
@@ -108,7 +108,7 @@ func (s recordedStmt) QueryContext(ctx context.Context, args []driver.NamedValue
 
 // lateRig is a running store whose statements are recorded.
 type lateRig struct {
-	*store.Store
+	*jobstore.Store
 	*recorder
 	t     *testing.T
 	plain *sql.DB // its statements are not recorded
@@ -120,7 +120,7 @@ func newLateRig(t *testing.T, driverName, source string) *lateRig {
 	r := &recorder{driver: plain.Driver(), source: source}
 	db := sql.OpenDB(r)
 	t.Cleanup(func() { db.Close() })
-	return &lateRig{storetest.Start(t, db, store.Options{Lease: time.Hour}), r, t, plain}
+	return &lateRig{storetest.Start(t, db, jobstore.Options{Lease: time.Hour}), r, t, plain}
 }
 
 // rows returns the rows of the jobs, one on each line.

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 
 // UntilPoll returns the time until the next poll with that interval. The polls of a Store coincide, so that
 // the process wakes up once for all of them. Those of different instances reach PostgreSQL at different times.
-func (s runtime) UntilPoll(interval time.Duration) time.Duration {
+func (s *Store) UntilPoll(interval time.Duration) time.Duration {
 	now := time.Now()
 	if d := s.dialect.Load(); d == nil || d.postgres {
 		now = now.Add(s.pollOffset)

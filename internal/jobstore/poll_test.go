@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"database/sql"
@@ -17,7 +17,7 @@ func TestInstancesPollPostgreSQLAtDifferentTimes(t *testing.T) {
 					t.Fatal(err)
 				}
 				s.dialect.Store(d)
-				times[runtime{s}.UntilPoll(time.Second)] = true
+				times[s.UntilPoll(time.Second)] = true
 			}
 			return len(times)
 		}

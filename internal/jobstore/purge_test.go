@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"path/filepath"
@@ -39,9 +39,9 @@ func TestWhichRecordsEndWithTheirQueue(t *testing.T) {
 		check(db.ExecContext(t.Context(), insert, j.id, string(j.state), began.Add(-time.Hour).UnixMilli(), began.Add(j.until).UnixMilli()))
 	}
 	for i, stillEmpty := range []bool{false, true} {
-		check(runtime{s}.Emptied(t.Context(), jobrecord.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
+		check(s.Emptied(t.Context(), jobrecord.Emptied{Queue: "q", Certain: began, Possible: began, StillEmpty: stillEmpty}))
 		for queue, want := range map[string]bool{"q": !stillEmpty, "other": false} {
-			if got, err := (runtime{s}).HasContinuations(t.Context(), queue); got != want || err != nil {
+			if got, err := s.HasContinuations(t.Context(), queue); got != want || err != nil {
 				t.Errorf("StillEmpty %v, a resumed job is in %s: got %v, %v, want %v", stillEmpty, queue, got, err, want)
 			}
 		}
@@ -82,7 +82,7 @@ func TestAPurgeReadsAQueueWhoseJobWaitsForMembers(t *testing.T) {
 		check(db.ExecContext(t.Context(), record, queue, suspendedFor.Milliseconds()))
 		check(db.ExecContext(t.Context(), suspended, queue))
 		check(db.ExecContext(t.Context(), step, queue, StepKey{"a/1", c.kind}.column(), c.value))
-		if got, err := (runtime{s}).HasContinuations(t.Context(), queue); got != c.want || err != nil {
+		if got, err := s.HasContinuations(t.Context(), queue); got != c.want || err != nil {
 			t.Errorf("%s: got %v, %v, want %v", queue, got, err, c.want)
 		}
 	}

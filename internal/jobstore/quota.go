@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -26,7 +26,7 @@ func quotaScope(q jobrecord.Quota) string { return jobrecord.LimitHash(q.Throttl
 
 // CountStart counts a start, or else returns how long the quota is used up. A failure begins an [Outage]. If the answer
 // to its INSERT is lost, that start counts although no job gets it.
-func (s runtime) CountStart(ctx context.Context, q jobrecord.Quota) (start jobrecord.Start, wait time.Duration, err error) {
+func (s *Store) CountStart(ctx context.Context, q jobrecord.Quota) (start jobrecord.Start, wait time.Duration, err error) {
 	args := []any{quotaScope(q), q.Starts, q.Period.Milliseconds()}
 	var millis int64
 	for err == nil && start.Number == 0 && millis <= 0 {
@@ -54,7 +54,7 @@ func (r refund) identity() (string, int) { return fmt.Sprint(r.scope, " ", r.Num
 
 // RefundStart takes back a start whose job did not run. It blocks for at most one statement. If that fails, an [Outage]
 // begins, and [Store.Run] writes the refund before the outage ends.
-func (s runtime) RefundStart(ctx context.Context, q jobrecord.Quota, start jobrecord.Start) {
+func (s *Store) RefundStart(ctx context.Context, q jobrecord.Quota, start jobrecord.Start) {
 	r := refund{quotaScope(q), start}
 	var err error
 	if s.Outage() == nil {
@@ -92,7 +92,7 @@ func (s *Store) flushRefunds(ctx context.Context) (err error) {
 }
 
 // ResetQuota forgets the starts of a throttle, and returns their number.
-func (s runtime) ResetQuota(ctx context.Context, throttle string) (starts int, err error) {
+func (s *Store) ResetQuota(ctx context.Context, throttle string) (starts int, err error) {
 	now, err := s.now(ctx)
 	for before := -1; err == nil && starts > before; {
 		before = starts

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -7,8 +7,6 @@ import (
 )
 
 // Now returns the time by the database's clock. It blocks until the database has answered or ctx ends.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) Now(ctx context.Context) (time.Time, error) {
 	now, err := s.now(ctx)
 	if err != nil {
@@ -18,8 +16,6 @@ func (s *Store) Now(ctx context.Context) (time.Time, error) {
 }
 
 // Replay names dead letters that have been published to a queue again.
-//
-// It serves magne-actors itself; applications do not need it.
 type Replay struct {
 	Queue string   `json:"queue"`
 	IDs   []string `json:"ids"`
@@ -33,8 +29,6 @@ type Replay struct {
 // Replayed changes the failed and cancelled records of replayed jobs to Waiting. It ignores a record
 // in another queue, because the new queue's pool may keep no records. It blocks until the change is
 // committed, the database has failed, or ctx ends.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) Replayed(ctx context.Context, replay Replay) error {
 	var ids, keys []string
 	for _, id := range replay.IDs {

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"path/filepath"
@@ -30,7 +30,7 @@ func TestReschedulingARetryWaitsForItsRecord(t *testing.T) {
 				retry.Retry = true
 				began := time.Now()
 				due := began.Add(24 * time.Hour)
-				if err := (runtime{s}).Rescheduled(t.Context(), []jobrecord.Message{retry}, due); err != nil {
+				if err := s.Rescheduled(t.Context(), []jobrecord.Message{retry}, due); err != nil {
 					t.Fatal(err)
 				}
 				if waited := time.Since(began); waited >= slowRecordLag {
@@ -81,7 +81,7 @@ func TestOnlyTheUnrecordedFailureOfARetryStopsACommand(t *testing.T) {
 		"a replacement runs":    {recordIn(Running, ofTheReplacement), false},
 		"another job runs":      {recordIn(Running, func(r *row) { r.digest = otherDigest }), false},
 	} {
-		err := runtime{new(Store)}.requireRecordedFailures(snapshot{"a": {c.record}}, []jobrecord.Message{retry})
+		err := new(Store).requireRecordedFailures(snapshot{"a": {c.record}}, []jobrecord.Message{retry})
 		if c.fails != (err != nil) {
 			t.Errorf("%s: got %v, want an error: %v", name, err, c.fails)
 		}
@@ -98,7 +98,7 @@ func TestALateReportLeavesTheDueTimeOfALaterSnooze(t *testing.T) {
 		}
 		retry := jobrecord.Message{ID: "a", Queue: "q", Task: "t", Digest: ownDigest, Attempt: 2}
 		retry.Retry = true
-		if err := (runtime{s}).Rescheduled(t.Context(), []jobrecord.Message{retry}, now.Add(-time.Second)); err != nil {
+		if err := s.Rescheduled(t.Context(), []jobrecord.Message{retry}, now.Add(-time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := s.Get(t.Context(), "a"); err != nil || !got.Due.Equal(snoozedUntil) {

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -44,7 +44,7 @@ func noteRow(found *bool) func(*sql.Rows) error {
 func newScheduleRevision() int64 { return 1 + rand.Int64N(1<<62) }
 
 // Schedule returns the row of a name. If there is none, only Name and Now are set.
-func (s runtime) Schedule(ctx context.Context, name string) (jobrecord.Schedule, error) {
+func (s *Store) Schedule(ctx context.Context, name string) (jobrecord.Schedule, error) {
 	var found []jobrecord.Schedule
 	err := s.readSingle(ctx, statement{"SELECT " + scheduleColumns + " FROM magne_schedule WHERE name = $1", []any{name}, intoSchedules(&found)})
 	if err == nil && len(found) > 0 {
@@ -58,7 +58,7 @@ func (s runtime) Schedule(ctx context.Context, name string) (jobrecord.Schedule,
 }
 
 // Schedules returns the schedules whose names have a prefix and follow after, sorted by name.
-func (s runtime) Schedules(ctx context.Context, prefix, after string, onlyFailing bool, limit int) (found []jobrecord.Schedule, err error) {
+func (s *Store) Schedules(ctx context.Context, prefix, after string, onlyFailing bool, limit int) (found []jobrecord.Schedule, err error) {
 	for _, text := range []string{prefix, after} {
 		if clean(text, MaxID) != text {
 			return nil, fmt.Errorf("%w: %.40q cannot be the beginning of a schedule's name", ErrInvalid, text)
@@ -78,7 +78,7 @@ func (s runtime) Schedules(ctx context.Context, prefix, after string, onlyFailin
 }
 
 // FailingSchedules counts the schedules whose next run cannot be sent.
-func (s runtime) FailingSchedules(ctx context.Context) (f jobrecord.FailingSchedules, err error) {
+func (s *Store) FailingSchedules(ctx context.Context) (f jobrecord.FailingSchedules, err error) {
 	err = s.poll(ctx, statement{
 		sql: "SELECT (SELECT COUNT(*) FROM magne_schedule WHERE error <> ''), name, error FROM magne_schedule WHERE error <> '' ORDER BY name LIMIT 1",
 		row: func(rows *sql.Rows) error { return rows.Scan(&f.Count, &f.Name, &f.Error) },
@@ -87,7 +87,7 @@ func (s runtime) FailingSchedules(ctx context.Context) (f jobrecord.FailingSched
 }
 
 // WriteSchedule writes r durably with a new revision, unless its row has changed since it was read.
-func (s runtime) WriteSchedule(ctx context.Context, r jobrecord.Schedule) (written bool, err error) {
+func (s *Store) WriteSchedule(ctx context.Context, r jobrecord.Schedule) (written bool, err error) {
 	st := statement{
 		sql: fmt.Sprintf(`UPDATE magne_schedule SET definition = $2, queue = $3, revision = $4, version = $4, done = $5, last = $6, due = $7,
 		pause = $8, error = $9 WHERE name = $1 AND revision = %d AND version = %d RETURNING 1`, r.Revision, r.Version),
@@ -104,7 +104,7 @@ func (s runtime) WriteSchedule(ctx context.Context, r jobrecord.Schedule) (writt
 
 // RenewSchedule gives the row of r a new revision if it still has that definition. It does not disturb an instance
 // that is sending a run.
-func (s runtime) RenewSchedule(ctx context.Context, r jobrecord.Schedule) (written bool, err error) {
+func (s *Store) RenewSchedule(ctx context.Context, r jobrecord.Schedule) (written bool, err error) {
 	err = s.writeSingle(ctx, true, statement{
 		sql: `UPDATE magne_schedule SET revision = $3, done = CASE WHEN definition = '' THEN {now} ELSE done END
 		WHERE name = $1 AND definition = $2 RETURNING 1`,
@@ -115,7 +115,7 @@ func (s runtime) RenewSchedule(ctx context.Context, r jobrecord.Schedule) (writt
 }
 
 // ReserveSchedules reserves and returns a batch of the rows that are due, except those of some queues.
-func (s runtime) ReserveSchedules(ctx context.Context, except []string) (due []jobrecord.Schedule, err error) {
+func (s *Store) ReserveSchedules(ctx context.Context, except []string) (due []jobrecord.Schedule, err error) {
 	selection := "SELECT name FROM magne_schedule WHERE due <= {now}"
 	var args []any
 	poll := s.pollRow
@@ -142,7 +142,7 @@ func (s runtime) ReserveSchedules(ctx context.Context, except []string) (due []j
 
 // ReserveSchedule reserves a row that has not changed since it was read, even if another instance had reserved it
 // before. Its version is then one higher.
-func (s runtime) ReserveSchedule(ctx context.Context, r jobrecord.Schedule) (reserved bool, err error) {
+func (s *Store) ReserveSchedule(ctx context.Context, r jobrecord.Schedule) (reserved bool, err error) {
 	err = s.writeSingle(ctx, false, statement{
 		sql:  reserveSchedule + " WHERE name = $1 AND version = $2 AND {unsynced} RETURNING 1",
 		args: []any{r.Name, r.Version},
@@ -152,7 +152,7 @@ func (s runtime) ReserveSchedule(ctx context.Context, r jobrecord.Schedule) (res
 }
 
 // AdvanceSchedules writes the progress of reserved rows. It skips a row that has been changed or reserved again.
-func (s runtime) AdvanceSchedules(ctx context.Context, all []jobrecord.Schedule) error {
+func (s *Store) AdvanceSchedules(ctx context.Context, all []jobrecord.Schedule) error {
 	rows := make([][]any, len(all))
 	for i, r := range all {
 		rows[i] = []any{r.Name, r.Version, r.Done, r.Last, null(r.Due), r.Pause, clean(r.Error, maxScheduleError)}
@@ -170,7 +170,7 @@ func (s runtime) AdvanceSchedules(ctx context.Context, all []jobrecord.Schedule)
 
 // SweepSchedules removes the rows of the schedules that were deleted long ago. It also makes the rows due whose progress
 // is more than limit ahead of the clock, because the clock has been set back.
-func (s runtime) SweepSchedules(ctx context.Context, limit time.Duration) error {
+func (s *Store) SweepSchedules(ctx context.Context, limit time.Duration) error {
 	ahead := fmt.Sprintf(" WHERE done > {now} + %d AND definition <> ''", limit.Milliseconds())
 	old := fmt.Sprintf(" WHERE definition = '' AND done < {now} - %d", deletedScheduleKeep.Milliseconds())
 	for condition, change := range map[string]string{

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -72,7 +72,7 @@ func (s *Store) prepare(ctx context.Context) error {
 	}
 	id, err := s.ensureTables(ctx, d)
 	if err == nil && d.postgres && id != s.ID() {
-		_, err = runtime{s}.MeasureClock(ctx)
+		_, err = s.MeasureClock(ctx)
 	}
 	if err == nil && id != s.ID() { // last, because the pools begin to consume when the store has an id
 		s.id.Store(&id)

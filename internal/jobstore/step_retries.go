@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -30,14 +30,14 @@ FROM magne_suspended u WHERE u.job > $2 %s AND u.due + 0 > {now}
   AND (SELECT 1 FROM magne_step w WHERE ` + isOpenRetry + ` AND w.at < %d LIMIT 1) IS NOT NULL ORDER BY u.job LIMIT $1`
 
 // AnyStepRetry reports whether a job of the queues waits for the retry of a step. No queues stand for all.
-func (s runtime) AnyStepRetry(ctx context.Context, queues ...string) (bool, error) {
+func (s *Store) AnyStepRetry(ctx context.Context, queues ...string) (bool, error) {
 	jobs, err := s.readStepRetries(ctx, &jobrecord.BacklogQuery{Queues: queues}, 1)
 	return len(jobs) > 0, err
 }
 
 // ListStepRetries returns the next page of the jobs that wait for the retry of a step. It uses the cursor of the
 // query, and its ids or else its queues.
-func (s runtime) ListStepRetries(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
+func (s *Store) ListStepRetries(ctx context.Context, q jobrecord.BacklogQuery) (page jobrecord.BacklogListing, err error) {
 	rows, err := s.readStepRetries(ctx, &q, jobrecord.BacklogBatch)
 	if err != nil || len(rows) == 0 {
 		return page, err
@@ -130,7 +130,7 @@ WHERE job {among} AND due + 0 > {now}`
 
 // RescheduleStepRetries gives the retries of the listed jobs a new time, and returns the keys of those that were still
 // waiting. The other waits of a job keep their times.
-func (s runtime) RescheduleStepRetries(ctx context.Context, keys []string, due time.Time) (moved []string, err error) {
+func (s *Store) RescheduleStepRetries(ctx context.Context, keys []string, due time.Time) (moved []string, err error) {
 	var retries [][]any
 	err = s.read(ctx, statement{
 		"SELECT w.job, w.name, w.due FROM magne_suspended u CROSS JOIN magne_step w WHERE u.job {among} AND u.due + 0 > {now} AND " + isOpenRetry + " ORDER BY w.job",

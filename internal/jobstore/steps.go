@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -74,8 +74,6 @@ var ErrTooManySteps = fmt.Errorf("a job may have %d steps with %d MiB of values 
 	"keep large data elsewhere, or call restart (task.Restart in Go) to continue without the recorded steps", MaxJobSteps, MaxStepBytes>>20)
 
 // CheckStepName returns an error that wraps ErrInvalid if no step or signal can have this name.
-//
-// It serves magne-actors itself; applications do not need it.
 func CheckStepName(name string) error {
 	if name == "" || len(name) > MaxStepName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return fmt.Errorf("%w: the name %.40q must have 1 to %d bytes of UTF-8, without control characters", ErrInvalid, name, MaxStepName)
@@ -84,8 +82,6 @@ func CheckStepName(name string) error {
 }
 
 // CheckStepValue returns an error that wraps ErrInvalid if the store cannot record this value.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) CheckStepValue(value json.RawMessage) error {
 	switch {
 	case len(value) > MaxStepBytes:
@@ -97,16 +93,12 @@ func (s *Store) CheckStepValue(value json.RawMessage) error {
 }
 
 // Key returns the key of the job's record. It is the job's id, unless several queues have run that id.
-//
-// It serves magne-actors itself; applications do not need it.
 func (c *Claim) Key() string { return c.key }
 
 // LoadSteps returns the steps of a claimed job, after it has recorded the timeouts that are due. It
 // blocks until the database has answered or ctx ends.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) LoadSteps(ctx context.Context, c *Claim) ([]Step, error) {
-	rows, now, err := runtime{s}.LoadRows(ctx, c)
+	rows, now, err := s.LoadRows(ctx, c)
 	return stepsOf(rows, now), err
 }
 
@@ -116,11 +108,9 @@ var ErrClaimLost = errors.New("another worker has claimed the job")
 // RecordStep records the value of a step unless it has one, and returns the value that it has now. The
 // value must have passed [Store.CheckStepValue]. number orders steps that end in the same millisecond.
 // RecordStep blocks until the value is on disk or ctx ends. In that case [Store.Run] still writes it.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) RecordStep(ctx context.Context, c *Claim, k StepKey, number int, value json.RawMessage) (json.RawMessage, error) {
 	rows := []durable.Row{{Kind: string(k.Kind), Name: k.Name, Number: number, Value: value}}
-	if err := (runtime{s}).RecordRows(ctx, c, rows); err != nil {
+	if err := s.RecordRows(ctx, c, rows); err != nil {
 		return nil, err
 	}
 	return rows[0].Value, nil
@@ -143,8 +133,6 @@ func (s *Store) putAndWait(ctx context.Context, values ...*stepValue) error {
 }
 
 // Membership says which job gathers a job. It is zero for a job that is not a member.
-//
-// It serves magne-actors itself; applications do not need it.
 type Membership struct {
 	Parent string // the parent's Claim.Key
 	Name   string // the name of the parent's step
@@ -153,14 +141,12 @@ type Membership struct {
 // ReportMember gives the record of a member that has ended to its parent. [Store.Finish] does that for
 // each outcome, so this is needed only for a member that has no outcome to write. It blocks until the
 // record is on disk or ctx ends.
-//
-// It serves magne-actors itself; applications do not need it.
 func (s *Store) ReportMember(ctx context.Context, m Membership, r Record) error {
-	return runtime{s}.ReportUnclaimed(ctx, &Job{ID: r.ID, Member: m}, r)
+	return s.ReportUnclaimed(ctx, &Job{ID: r.ID, Member: m}, r)
 }
 
 // ReportUnclaimed is like [Store.ReportMember] for the job j.
-func (s runtime) ReportUnclaimed(ctx context.Context, j *Job, r Record) error {
+func (s *Store) ReportUnclaimed(ctx context.Context, j *Job, r Record) error {
 	if v := s.reportOf(j, &r); v != nil {
 		return s.putAndWait(ctx, v)
 	}

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -123,7 +123,7 @@ func memberKey(parent, member string) string {
 
 // ForgetMembers deletes the outcomes of members of a claimed job, except of those that were cancelled by themselves.
 // It returns the rows that say so, which it writes first, because they keep an earlier cancellation from being reported.
-func (s runtime) ForgetMembers(ctx context.Context, c *Claim, members []string, retrySteps bool) (resends []durable.Row, err error) {
+func (s *Store) ForgetMembers(ctx context.Context, c *Claim, members []string, retrySteps bool) (resends []durable.Row, err error) {
 	alone, err := s.cancelledAlone(ctx, []string{c.key})
 	if err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (s runtime) ForgetMembers(ctx context.Context, c *Claim, members []string, 
 
 // RestartMembers prepares the records of members that a claimed job is about to send again, as of a time by the
 // database's clock. It returns the members that have succeeded meanwhile, whose results it has reported instead.
-func (s runtime) RestartMembers(ctx context.Context, c *Claim, members []string, at int64) (succeeded []string, err error) {
+func (s *Store) RestartMembers(ctx context.Context, c *Claim, members []string, at int64) (succeeded []string, err error) {
 	keys := make([]string, len(members))
 	for i, name := range members {
 		keys[i] = memberKey(c.key, name)
@@ -201,7 +201,7 @@ func (s *Store) reportOf(j *Job, r *Record) *stepValue {
 func (j *Job) replayedInDatabaseTime() int64 { return max(j.replayedAt()+j.origin.ReplayOffset, 0) }
 
 // ReplayedAt returns when the claimed job was last replayed, by the database's clock, or 0.
-func (runtime) ReplayedAt(c *Claim) int64 { return c.job.replayedInDatabaseTime() }
+func (*Store) ReplayedAt(c *Claim) int64 { return c.job.replayedInDatabaseTime() }
 
 // mayBeSentAgain reports whether a replay may send a member again although it has succeeded. Its record must then be
 // kept as long as a dead letter's. That is so if the member has a dead letter, or its parent has another outcome of

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"cmp"
@@ -63,14 +63,14 @@ const notAmongBranches = `(name NOT LIKE 'sleep:%' OR NOT EXISTS (SELECT 1 FROM 
   (o.value IS NULL OR o.name LIKE 'member:%' AND o.claim = magne_step.claim OR o.number > magne_step.number AND o.name NOT LIKE 'sent:%')))`
 
 // LoadRows is LoadForRun without an order.
-func (s runtime) LoadRows(ctx context.Context, c *Claim) (all []durable.Row, now int64, err error) {
+func (s *Store) LoadRows(ctx context.Context, c *Claim) (all []durable.Row, now int64, err error) {
 	return s.LoadForRun(ctx, c, false)
 }
 
 // LoadForRun returns the rows of a claimed job and the database's time, after it has recorded the timeouts
 // that are due. Whether a wait for a queue of signals has timed out is left to the caller. With ordered, so is
 // a sleep whose place among the job's outcomes has to be recorded. The time is 0 if there are no rows.
-func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []durable.Row, now int64, err error) {
+func (s *Store) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []durable.Row, now int64, err error) {
 	if c.version == 1 && c.job.Previous == "" { // the claim has created the record
 		return nil, 0, nil
 	}
@@ -101,7 +101,7 @@ func (s runtime) LoadForRun(ctx context.Context, c *Claim, ordered bool) (all []
 }
 
 // CheckClaim returns [ErrClaimLost] if the job's record no longer has the claim.
-func (s runtime) CheckClaim(ctx context.Context, c *Claim) error {
+func (s *Store) CheckClaim(ctx context.Context, c *Claim) error {
 	lost := ErrClaimLost
 	err := s.readSingle(ctx, statement{
 		"SELECT 1 FROM magne_job WHERE id = $1 AND claim = $2",
@@ -113,7 +113,7 @@ func (s runtime) CheckClaim(ctx context.Context, c *Claim) error {
 
 // Arrivals returns the database's time, and rows that include the signals which MarkSignals has not marked for c,
 // and those of these members that have ended.
-func (s runtime) Arrivals(ctx context.Context, c *Claim, members []durable.Row) (all []durable.Row, now int64, err error) {
+func (s *Store) Arrivals(ctx context.Context, c *Claim, members []durable.Row) (all []durable.Row, now int64, err error) {
 	// With OR, the planners would read all rows of the job.
 	const where = `job = $2 AND name IN (
 	  SELECT name FROM magne_step WHERE job = $2 AND name > 'round:' AND name < 'round;' UNION ALL
@@ -123,7 +123,7 @@ func (s runtime) Arrivals(ctx context.Context, c *Claim, members []durable.Row) 
 }
 
 // RecordRows is like [Store.RecordStep] for several rows, and replaces their values with those that count.
-func (s runtime) RecordRows(ctx context.Context, c *Claim, rows []durable.Row) error {
+func (s *Store) RecordRows(ctx context.Context, c *Claim, rows []durable.Row) error {
 	values := make([]*stepValue, len(rows))
 	for i, r := range rows {
 		values[i] = &stepValue{key: c.key, claim: c.id, name: columnOf(r), number: r.Number, checksum: r.Checksum, value: string(r.Value)}
@@ -151,7 +151,7 @@ const hasClaim = "(SELECT claim FROM magne_job WHERE id = $2) = $3"
 
 // DeleteRows deletes rows of a claimed job in one transaction. It spares rows that are newer than all of these, because
 // after a restart or a replay the run writes rows with the same names.
-func (s runtime) DeleteRows(ctx context.Context, c *Claim, rows []durable.Row) error {
+func (s *Store) DeleteRows(ctx context.Context, c *Claim, rows []durable.Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -170,10 +170,10 @@ func newestOf(rows []durable.Row) (newest int64) {
 }
 
 // SentAgain reports whether the claim has taken over the record of a dead letter.
-func (runtime) SentAgain(c *Claim) bool { return c.wasFailed }
+func (*Store) SentAgain(c *Claim) bool { return c.wasFailed }
 
 // SuspendWith is like [Store.Suspend], and first records the values of some rows. failure may be nil.
-func (s runtime) SuspendWith(c *Claim, u Suspension, rows []durable.Row, failure *Failure, done func(written bool)) {
+func (s *Store) SuspendWith(c *Claim, u Suspension, rows []durable.Row, failure *Failure, done func(written bool)) {
 	var left atomic.Int64
 	left.Store(int64(len(rows)) + 1)
 	written := func() {

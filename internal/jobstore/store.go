@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"cmp"
@@ -14,17 +14,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
-// Options configures a Store. The zero value works.
+// Options configures a Store. store.Options describes the fields.
 type Options struct {
-	// Keep is how long a record is kept after its job has ended; 24 hours by default. KeepFailed is
-	// the same for failed and cancelled jobs; 30 days by default.
 	Keep, KeepFailed time.Duration
-	// Lease is how long a claim lasts unless it is renewed, and so how long the jobs of a crashed
-	// instance wait before they run elsewhere; 15 s by default.
-	Lease time.Duration
-
-	Name   string       // names the database in warnings, so it must not contain a password
-	Logger *slog.Logger // nil: silent
+	Lease            time.Duration
+	Name             string
+	Logger           *slog.Logger
 }
 
 // Store holds the records of jobs. It is safe for concurrent use.
@@ -90,15 +85,6 @@ func New(db *sql.DB, o Options) (*Store, error) {
 
 // Open returns a Store on an SQLite or PostgreSQL database, and creates its tables if necessary. It
 // blocks until the database has answered or ctx ends.
-//
-// Give the store its own sql.DB, even if the application uses the same database. While the application's
-// queries hold all connections of a shared one, no job starts.
-//
-//	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
-//	db, err := sql.Open("sqlite", "jobs.db?_pragma=journal_mode(WAL)")
-//
-// An SQLite database should be a file, and is much faster with write-ahead logging. The store sets a busy
-// timeout of 5 s on each connection that it uses and that has none.
 func Open(ctx context.Context, db *sql.DB, o Options) (*Store, error) {
 	s, err := New(db, o)
 	if err == nil {
@@ -133,7 +119,7 @@ type Outage struct {
 func (s *Store) Outage() *Outage { return s.outage.Load() }
 
 // Changed returns a channel that receives a value when the outage, the damage, the id or the applied migrations have changed.
-func (s runtime) Changed() <-chan struct{} { return s.changed }
+func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 func (s *Store) noteChange() {
 	select {

@@ -1,4 +1,4 @@
-package store_test
+package jobstore_test
 
 import (
 	"database/sql"

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"context"
@@ -31,7 +31,7 @@ FROM keys WHERE name > '' ORDER BY 2 DESC`
 
 // TaskNames returns the tasks that have unfinished jobs, or records that have changed since the given time. The
 // most recently changed come first.
-func (s runtime) TaskNames(ctx context.Context, since time.Time) (names []string, err error) {
+func (s *Store) TaskNames(ctx context.Context, since time.Time) (names []string, err error) {
 	seen := map[string]bool{}
 	err = s.read(ctx, statement{sql: fmt.Sprintf(taskKeys, maxTaskKeys), row: func(r *sql.Rows) error {
 		var key string
@@ -57,12 +57,12 @@ func ofTask(state State) string {
 }
 
 // ShortestKeep returns the time for which the records of all ended jobs are kept.
-func (s runtime) ShortestKeep() time.Duration { return min(s.options.Keep, s.options.KeepFailed) }
+func (s *Store) ShortestKeep() time.Duration { return min(s.options.Keep, s.options.KeepFailed) }
 
 // CountHour counts the records of each task in one state, for the hour that begins at from. It leaves out those
 // older than ShortestKeep, so that the numbers of all states can be compared. One query has all tasks and not all
 // hours, because PostgreSQL reads the table too, and keeps the pages of one hour in its cache.
-func (s runtime) CountHour(ctx context.Context, tasks []string, state State, from time.Time) (map[string]int64, error) {
+func (s *Store) CountHour(ctx context.Context, tasks []string, state State, from time.Time) (map[string]int64, error) {
 	counts := map[string]int64{}
 	start := max(from.UnixMilli(), time.Now().Add(-s.ShortestKeep()).UnixMilli())
 	end := from.Add(time.Hour).UnixMilli()
@@ -91,7 +91,7 @@ func (s runtime) CountHour(ctx context.Context, tasks []string, state State, fro
 }
 
 // SummarizeTask reads the successes and failures of a task, for the period that begins at since.
-func (s runtime) SummarizeTask(ctx context.Context, task string, since time.Time) (t jobrecord.TaskSummary, err error) {
+func (s *Store) SummarizeTask(ctx context.Context, task string, since time.Time) (t jobrecord.TaskSummary, err error) {
 	successes, err := s.addSuccesses(ctx, &t, task, since)
 	var failedKey string
 	if err == nil {

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"cmp"
@@ -17,16 +17,12 @@ import (
 
 // TimelineEntry is a step, or all members of a gather. Such an entry has the kind StepGather. It is
 // waiting while a member is, and has timed out if a member has.
-//
-// It serves magne-actors itself; applications do not need it.
 type TimelineEntry struct {
 	Step
 	Members, Ended int
 }
 
 // Timeline returns the steps of a Record with one entry for each gather, in the place of its first member.
-//
-// It serves magne-actors itself; applications do not need it.
 func Timeline(steps []Step) (entries []TimelineEntry) {
 	gathers := map[string]int{}
 	for _, s := range steps {

@@ -1,4 +1,4 @@
-package store_test
+package jobstore_test
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // `restart broker` stops the writer before the pools, so their claims are still waiting.
@@ -21,7 +21,7 @@ func TestOnlyAFailedWriteOfAClaimIsAnOutage(t *testing.T) {
 			r := &recorder{driver: storetest.Open(t, "sqlite:"+source).Driver(), source: source + "?_pragma=busy_timeout(10000)"}
 			db := sql.OpenDB(r)
 			t.Cleanup(func() { db.Close() })
-			s := storetest.Must(store.Open(t.Context(), db, store.Options{}))(t)
+			s := storetest.Must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 			running, stop := context.WithCancel(t.Context())
 			defer stop()
 			r.failWith(func(text string) error {
@@ -40,7 +40,7 @@ func TestOnlyAFailedWriteOfAClaimIsAnOutage(t *testing.T) {
 			writer.Go(func() { _ = s.Run(running) })
 			t.Cleanup(writer.Wait)
 
-			claim, _, err := s.Claim(storetest.Context(t), store.Job{ID: "1", Queue: "q", Task: "t", Attempt: 1})
+			claim, _, err := s.Claim(storetest.Context(t), jobstore.Job{ID: "1", Queue: "q", Task: "t", Attempt: 1})
 			if (claim != nil) != writerStops || (err == nil) != writerStops {
 				t.Errorf("got the claim %v and the error %v", claim, err)
 			}

@@ -1,4 +1,4 @@
-package store
+package jobstore
 
 import (
 	"sync"
@@ -18,7 +18,7 @@ const (
 )
 
 // SetUrgency applies to the next [Store.Finish] of the claim, on the same goroutine.
-func (runtime) SetUrgency(c *Claim, u jobrecord.Urgency) {
+func (*Store) SetUrgency(c *Claim, u jobrecord.Urgency) {
 	holdsUpAnother := c.job.Key != "" || c.job.Member.Parent != "" // the next job with that key, or the parent
 	if u == jobrecord.Batched && holdsUpAnother {
 		u = jobrecord.Immediate

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 )
 
-// Store has the job store's methods that a Service uses. Package store documents them.
+// Store has the job store's methods that a Service uses. Package jobstore documents them.
 type Store interface {
 	UntilPoll(interval time.Duration) time.Duration
 	Schedule(ctx context.Context, name string) (jobrecord.Schedule, error)

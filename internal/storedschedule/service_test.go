@@ -21,8 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -62,13 +61,13 @@ func newRig(t *testing.T) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() })
-	records, err := store.Open(t.Context(), db, store.Options{})
+	records, err := jobstore.Open(t.Context(), db, jobstore.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &rig{t: t, queues: map[string]func(context.Context) error{}}
 	r.Service = &Service{
-		Store: records.Runtime(private.Access{}), Publish: r.confirm, Sends: func() bool { return !r.offline.Load() },
+		Store: records, Publish: r.confirm, Sends: func() bool { return !r.offline.Load() },
 		Go: func(f func(), _ func(error)) { go f() }, Log: slog.New(slog.DiscardHandler),
 	}
 	return r

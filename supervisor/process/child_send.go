@@ -47,7 +47,7 @@ func (c *call) succeeded() error {
 
 // LimitObserver may be implemented by the context of a task.
 //
-// It serves magne-actors itself; applications do not need it.
+// It is for internal use, and may change in any release.
 type LimitObserver interface {
 	// Limited is called when the worker declares the task's own time limit, counted from now. It must
 	// not block.

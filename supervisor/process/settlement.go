@@ -2,7 +2,7 @@ package process
 
 // Settlement holds the parts of a worker's reply that concern the task's message and not its outcome.
 //
-// It serves magne-actors itself; applications do not need it.
+// It is for internal use, and may change in any release.
 type Settlement uint8
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // SettlementObserver may be implemented by the context of a task.
 //
-// It serves magne-actors itself; applications do not need it.
+// It is for internal use, and may change in any release.
 type SettlementObserver interface {
 	// Settlement is called before Run returns, unless s is zero. It must not block.
 	Settlement(s Settlement)

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestQueuedJobsInPython(t *testing.T) {
@@ -64,7 +64,7 @@ func queuedJobs(t *testing.T, r *instance.Queues, env []string, program ...strin
 		list := a.Look(0, "job", "list", "--state", "waiting", "--grep", "offline", "-o", "json")
 		return strings.Count(list, `"waiting"`) == 3, list
 	})
-	if n := r.Ready(instance.Dead(store.Queue)); n > 0 {
+	if n := r.Ready(instance.Dead(jobstore.Queue)); n > 0 {
 		t.Errorf("got %d requests as dead letters, want none", n)
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // A wait fails if its first connection takes longer than the timeout of 1 s, so these clients connect first.
@@ -62,7 +62,7 @@ func TestWaitThroughARestart(t *testing.T) {
 	go func() { inGo <- fmt.Sprint(magne.Wait[[]int](ctx, m, "a")) }()
 	testenv.Eventually(t, "all clients are waiting", func() (bool, any) {
 		tasks, err := control.Client{Socket: a.Socket}.Tasks(t.Context())
-		waits := slices.DeleteFunc(tasks, func(task control.Task) bool { return task.Name != store.TaskWait })
+		waits := slices.DeleteFunc(tasks, func(task control.Task) bool { return task.Name != jobstore.TaskWait })
 		return len(waits) == 3, err
 	})
 	a.Stop()

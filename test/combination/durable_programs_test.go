@@ -11,10 +11,10 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/sdk/child"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 
 	rules "github.com/magne-actors/magne-actors/internal/durable"
@@ -92,7 +92,9 @@ func (o *orders) signalPrograms() (left int) {
 			s := j.signals[0]
 			ctx := rules.WithSignalOptions(o.t.Context(), rules.SignalOptions{Key: fmt.Sprint(len(j.signals))})
 			for i := range 2 {
-				o.ask(n+i, func(jobs control.Jobs) (store.Record, error) { return jobs.Signal(ctx, j.id, s.name, marshal(s.value)) })
+				o.ask(n+i, func(jobs control.Jobs) (jobstore.Record, error) {
+					return jobs.Signal(ctx, j.id, s.name, marshal(s.value))
+				})
 			}
 			j.signals = j.signals[1:]
 		}
@@ -107,16 +109,16 @@ func (o *orders) finishPrograms() (failed []string) {
 		testenv.Eventually(o.t, "another signal is due", func() bool { return o.signalPrograms() < left })
 	}
 	for n, j := range o.programJobs {
-		var r store.Record
+		var r jobstore.Record
 		testenv.Eventually(o.t, j.id+" has ended", func() (bool, any) {
-			r = o.ask(n, func(jobs control.Jobs) (store.Record, error) { return jobs.Get(o.t.Context(), j.id) })
+			r = o.ask(n, func(jobs control.Jobs) (jobstore.Record, error) { return jobs.Get(o.t.Context(), j.id) })
 			return r.State.Final(), r
 		})
 		made := slices.Compact(calls(o.stepJournal(), j.id))
 		got := fmt.Sprint(r.State, " ", string(r.Result))
 		want := "done " + j.want
 		switch {
-		case j.task == "purchase" && r.State == store.Failed && j.args[0] == 3:
+		case j.task == "purchase" && r.State == jobstore.Failed && j.args[0] == 3:
 			failed = append(failed, j.id)
 			got = fmt.Sprint(r.Error.Kind, made)
 			want = "OutOfStock[charge refund]"

@@ -17,11 +17,11 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/magnetest"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -210,12 +210,12 @@ func (d *deployment) runCase(c *testCase) {
 		ids = append(ids, m.ID)
 	}
 	for _, id := range ids {
-		var r store.Record
+		var r jobstore.Record
 		until(ctx, func() bool {
 			r, _ = control.Client{Socket: d.Socket}.Jobs().Get(ctx, id) // the instance may be restarting
 			return r.State != "" && r.State.Final()
 		})
-		if r.State == store.Done || r.State == store.Dropped {
+		if r.State == jobstore.Done || r.State == jobstore.Dropped {
 			c.logOutcome(r.Result, nil)
 		} else {
 			c.logOutcome(nil, fmt.Errorf("%s %v %v", r.State, r.Error, r.WaitsFor))

@@ -9,10 +9,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // TestJobCommands uses an instance with two replicas, through its socket and its TCP address.
@@ -35,7 +35,7 @@ func TestJobCommands(t *testing.T) {
 		instance.Contains(t, remote(token, args...).Want(t, code).Stderr, want)
 	}
 	list := func(args ...string) (ids []string, next string) {
-		page := instance.Decode[store.Page](t, a.Look(0, append([]string{"job", "list", "-o", "json"}, args...)...))
+		page := instance.Decode[jobstore.Page](t, a.Look(0, append([]string{"job", "list", "-o", "json"}, args...)...))
 		for _, r := range page.Jobs {
 			ids = append(ids, r.ID)
 		}

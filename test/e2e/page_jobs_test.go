@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // TestPageJobs uses the views of jobs and schedules in a browser, with a Python worker and the job store.
@@ -31,8 +31,8 @@ func TestPageJobs(t *testing.T) {
 	v := visit{Browser: browser.Start(t), t: t, app: a}
 	ui := v.openUI()
 	v.Sees("The pool shop is healthy")
-	v.lacks(store.Queue)
-	if out := a.Look(0, "status"); strings.Contains(out, store.Queue) || !strings.Contains(out, "shop: ") {
+	v.lacks(jobstore.Queue)
+	if out := a.Look(0, "status"); strings.Contains(out, jobstore.Queue) || !strings.Contains(out, "shop: ") {
 		t.Errorf("status: got %s, want the pool shop without the built-in pool", out)
 	}
 
@@ -108,7 +108,7 @@ func TestPageRetries(t *testing.T) {
 	v.Click("Start them early")
 	v.does("Start all 3 retries", "Start 3 retries", "Started 3 retries.")
 	for _, id := range ids[1:] {
-		v.await(id, store.Done)
+		v.await(id, jobstore.Done)
 	}
 	ui.Stop()
 }
@@ -121,9 +121,9 @@ func TestPageDoesNotCancelSnoozedJobsAsRetries(t *testing.T) {
 			testenv.Program(t, "python3"), testenv.File(t, "test/e2e/testdata/page_worker.py"), testenv.File(t, "sdk/python")),
 	})
 	v := visit{t: t, app: a}
-	v.sendAndAwait("snoozed", store.Waiting, "poll")
-	v.sendAndAwait("retried", store.Waiting, "recover")
-	v.sendAndAwait("recovered", store.Waiting, "recover")
+	v.sendAndAwait("snoozed", jobstore.Waiting, "poll")
+	v.sendAndAwait("retried", jobstore.Waiting, "recover")
+	v.sendAndAwait("recovered", jobstore.Waiting, "recover")
 	a.Settled("shop", 3)
 	a.Look(0, "delayed", "reschedule", "recovered", "--in", "0s")
 	v.prints("not ready", "job", "list", "--id", "recovered", "-o", "json")
@@ -131,7 +131,7 @@ func TestPageDoesNotCancelSnoozedJobsAsRetries(t *testing.T) {
 	v.request(http.MethodGet, "jobs?state=scheduled", "", "Cancel 2 scheduled jobs")
 	v.request(http.MethodGet, "job?id=recovered", "", "Why it runs later")
 	v.confirms("jobs?state=retrying", "jobs/cancel", "Cancelled 1 job.")
-	v.await("retried", store.Cancelled)
+	v.await("retried", jobstore.Cancelled)
 }
 
 // openUI starts `magne-actors ui`, and opens the address that it prints.
@@ -152,13 +152,13 @@ func (v visit) lacks(texts ...string) {
 }
 
 // sendAndAwait publishes a job, and waits until its record has the state.
-func (v visit) sendAndAwait(id string, state store.State, task ...string) {
+func (v visit) sendAndAwait(id string, state jobstore.State, task ...string) {
 	v.t.Helper()
 	v.app.Look(0, append([]string{"publish", "--id", id}, task...)...)
 	v.await(id, state)
 }
 
-func (v visit) await(id string, state store.State) {
+func (v visit) await(id string, state jobstore.State) {
 	v.t.Helper()
 	testenv.Eventually(v.t, fmt.Sprint(id, " is ", state), func() (bool, any) {
 		r, err := control.Client{Socket: v.app.Socket}.Jobs().Get(v.t.Context(), id)
@@ -174,8 +174,8 @@ func (v visit) touch(file string) {
 
 func (v visit) failedJob() {
 	stock := filepath.Join(v.t.TempDir(), "stock")
-	v.sendAndAwait("order-1", store.Done, "report")
-	v.sendAndAwait("order-2", store.Failed, "reserve", `"sku-18"`, strconv.Quote(stock), strconv.Quote(markup))
+	v.sendAndAwait("order-1", jobstore.Done, "report")
+	v.sendAndAwait("order-2", jobstore.Failed, "reserve", `"sku-18"`, strconv.Quote(stock), strconv.Quote(markup))
 	v.Click("Jobs")
 	v.Sees("Done\n1", "Failed\n1", `reserve "sku-18", `, "KeyError: 'sku-18'")
 	v.wants(`/^[\d.]+ m?s$/.test(document.querySelector("#job-order-1 .figure").innerText.trim())`, "true")
@@ -194,21 +194,21 @@ func (v visit) failedJob() {
 
 func (v visit) unfinishedJobs() {
 	gate := filepath.Join(v.t.TempDir(), "gate-file")
-	v.sendAndAwait("running", store.Running, "export", strconv.Quote(gate))
-	v.sendAndAwait("waiting", store.Waiting, "poll")
+	v.sendAndAwait("running", jobstore.Running, "export", strconv.Quote(gate))
+	v.sendAndAwait("waiting", jobstore.Waiting, "poll")
 	v.Click("Jobs")
 	v.Sees("40% page 4", "continues in")
 	for task, id := range map[string]string{"export": "running", "poll": "waiting"} {
 		v.Click(task)
 		v.does("Cancel job", "Cancel the job")
-		v.await(id, store.Cancelled)
+		v.await(id, jobstore.Cancelled)
 		v.glance()
 		v.Sees("Cancelled.")
 		v.Click("All jobs")
 	}
 
 	// The traceback appears without a reload if the job fails while its view is open.
-	v.sendAndAwait("watched", store.Running, "export", strconv.Quote(gate))
+	v.sendAndAwait("watched", jobstore.Running, "export", strconv.Quote(gate))
 	v.Eval(`document.querySelector("[type=search]").focus()`)
 	v.Press("watched" + browser.Enter)
 	v.Sees("Running.", "Cancel job")
@@ -231,7 +231,7 @@ func (v visit) schedules() {
 
 func (v visit) jobWithSteps() {
 	const signal = "<img src=x>approved"
-	v.sendAndAwait("steps", store.Waiting, "order", strconv.Quote(signal))
+	v.sendAndAwait("steps", jobstore.Waiting, "order", strconv.Quote(signal))
 	v.Click("Jobs")
 	v.Click("order")
 	v.Sees("Suspended. It waits for the signal "+signal+", until", `"payment-17"`, "cooling-off", "Times out in")
@@ -249,9 +249,9 @@ func (v visit) jobWithSteps() {
 }
 
 func (v visit) pausedBuiltInPool() {
-	v.app.Look(0, "pause", store.Queue)
+	v.app.Look(0, "pause", jobstore.Queue)
 	v.Click("Pools")
-	v.Sees(store.Queue, "Paused.")
-	instance.Contains(v.t, v.app.Look(0, "status"), store.Queue+": Paused.")
-	v.app.Look(0, "resume", store.Queue)
+	v.Sees(jobstore.Queue, "Paused.")
+	instance.Contains(v.t, v.app.Look(0, "status"), jobstore.Queue+": Paused.")
+	v.app.Look(0, "resume", jobstore.Queue)
 }

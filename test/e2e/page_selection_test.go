@@ -17,11 +17,11 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // TestAConfirmationChangesOnlyWhatItHasShown changes each list while its confirmation is open. One instance shows the
@@ -147,7 +147,7 @@ func (v visit) changingDeadLetters() {
 func (v visit) changingRunningJobs() {
 	for _, id := range []string{"nap-ends", "nap-stays"} {
 		v.sends(id, "nap", "600")
-		v.await(id, store.Running)
+		v.await(id, jobstore.Running)
 	}
 	v.openView("job?id=nap-st")
 	v.Sees("Jobs whose ids start this way", "nap-stays")
@@ -159,26 +159,26 @@ func (v visit) changingRunningJobs() {
 	v.Sees("Filters: state “running”.")
 	v.request(http.MethodPost, "job/cancel", "job=nap-ends", "told to stop")
 	v.sends("nap-unseen", "nap", "600")
-	v.await("nap-unseen", store.Running)
+	v.await("nap-unseen", jobstore.Running)
 	v.Click("Cancel 2 jobs")
 	v.Sees("Cancelled 1 of 2 jobs. 1 had changed or gone in the meantime.")
-	v.await("nap-stays", store.Cancelled)
+	v.await("nap-stays", jobstore.Cancelled)
 	v.isRunning("nap-unseen")
 
 	// A job that only starts is still the job that was shown.
 	v.app.Look(0, "pause", "mail")
-	v.sendAndAwait("nap-starts", store.Waiting, "--record-queued", "nap", "600")
+	v.sendAndAwait("nap-starts", jobstore.Waiting, "--record-queued", "nap", "600")
 	v.openView("jobs?task=nap")
 	v.Click("Cancel 2 unfinished jobs")
 	v.app.Look(0, "resume", "mail")
-	v.await("nap-starts", store.Running)
+	v.await("nap-starts", jobstore.Running)
 	v.Click("Cancel 2 jobs")
 	v.Sees("Cancelled 2 jobs.")
 	v.queues.Holds(instance.Dead("mail"), 3+4)
 	v.app.Look(0, "dlq", "drop", "mail", "--all", "--yes")
 }
 
-func (v visit) record(id string) store.Record {
+func (v visit) record(id string) jobstore.Record {
 	v.t.Helper()
 	r, err := control.Client{Socket: v.app.Socket}.Jobs().Get(v.t.Context(), id)
 	if err != nil {
@@ -189,7 +189,7 @@ func (v visit) record(id string) store.Record {
 
 func (v visit) isRunning(id string) {
 	v.t.Helper()
-	if r := v.record(id); r.State != store.Running || r.CancelRequested {
+	if r := v.record(id); r.State != jobstore.Running || r.CancelRequested {
 		v.t.Errorf("got %+v, want a job that keeps running", r)
 	}
 }
@@ -209,7 +209,7 @@ func (v visit) changingFailedJobs() {
 	v.app.Look(0, "dlq", "replay", "mail", "--id", "many-7")
 	testenv.Eventually(v.t, "the job has failed again", func() (bool, any) {
 		r := v.record("many-7")
-		return r.State == store.Failed && r.Updated.After(failed), r
+		return r.State == jobstore.Failed && r.Updated.After(failed), r
 	})
 	v.fails("outage", n+1, "many-unseen")
 	v.app.Look(0, "dlq", "drop", "mail", "--id", "many-8", "--yes")
@@ -247,7 +247,7 @@ func (v visit) jobsThatShareTheirIDs() {
 			}
 			dead++
 			v.queues.Holds(instance.Dead("mail"), dead)
-			v.await(id, store.Failed)
+			v.await(id, jobstore.Failed)
 		}
 	}
 	v.app.Look(0, "pause", "mail")
@@ -294,7 +294,7 @@ func (v visit) changingDelayedJobs() {
 	later("job-4")
 	v.Click("Start 2 jobs")
 	v.Sees("Started 1 of 2 jobs sent for later. 1 had changed or gone in the meantime.")
-	v.await("job-3", store.Done)
+	v.await("job-3", jobstore.Done)
 	isDelayed("job-1", "job-4")
 
 	v.reload("2 delayed jobs")

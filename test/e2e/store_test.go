@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // TestStoreWithAWorkerProcess follows a Python task through the default store. The instance has two
@@ -27,14 +27,14 @@ func TestStoreWithAWorkerProcess(t *testing.T) {
 	publish("export", strconv.Quote(gate)).Want(t, 0)
 	testenv.Eventually(t, "the record has the progress", func() (bool, any) {
 		r, err := jobs.Get(t.Context(), "export-1")
-		return r.Progress != nil && *r.Progress == store.Progress{Percent: 40, Message: "page 4"}, fmt.Sprint(r, err)
+		return r.Progress != nil && *r.Progress == jobstore.Progress{Percent: 40, Message: "page 4"}, fmt.Sprint(r, err)
 	})
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "the record has the result", func() (bool, any) {
 		r, err := jobs.Get(t.Context(), "export-1")
-		return r.State == store.Done && len(r.Result) > 0, fmt.Sprint(r, err)
+		return r.State == jobstore.Done && len(r.Result) > 0, fmt.Sprint(r, err)
 	})
 	if err := os.Remove(gate); err != nil { // a second run would now hang
 		t.Fatal(err)

@@ -10,9 +10,9 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file tests jobs with steps that get other arguments, or are replayed after their steps have expired.
@@ -95,9 +95,9 @@ func (r *rounds) setBroken(broken bool) {
 }
 
 // await waits until a job has a state, with text in its error, its result or the names of its waits.
-func (r *rounds) await(id string, state store.State, text string) {
+func (r *rounds) await(id string, state jobstore.State, text string) {
 	r.t.Helper()
-	awaitStatus(r.t, r.App, id, func(found store.Record) bool {
+	awaitStatus(r.t, r.App, id, func(found jobstore.Record) bool {
 		return found.State == state && strings.Contains(fmt.Sprint(found.Error, string(found.Result), found.WaitsFor), text)
 	})
 }
@@ -119,14 +119,14 @@ func TestEditedJobContinuesInItsRound(t *testing.T) {
 	r := startRounds(t, "")
 	r.setBroken(true)
 	r.send("bill", "billing", "typo")
-	r.await("bill", store.Failed, refused)
+	r.await("bill", jobstore.Failed, refused)
 	r.edit("bill", "s/typo/ann/")
-	awaitStatus(t, r.App, "bill", func(found store.Record) bool {
-		return found.State == store.Failed && strings.Contains(r.effects("bill"), ":3")
+	awaitStatus(t, r.App, "bill", func(found jobstore.Record) bool {
+		return found.State == jobstore.Failed && strings.Contains(r.effects("bill"), ":3")
 	})
 	r.setBroken(false)
 	r.send("bill", "billing", "typo") // its very first arguments make it the same job
-	r.await("bill", store.Done, "ann")
+	r.await("bill", jobstore.Done, "ann")
 	r.wantEffects("bill", "typo:1 typo:2 ann:3")
 }
 
@@ -134,13 +134,13 @@ func TestEditOfAnEarlierRoundIsRefused(t *testing.T) {
 	t.Parallel()
 	r := startRounds(t, "")
 	r.send("bill", "billing", "ann-waits")
-	r.await("bill", store.Waiting, "continue")
+	r.await("bill", jobstore.Waiting, "continue")
 	r.command(0, nil, "job", "cancel", "bill")
 	testenv.Eventually(t, "the job is a dead letter", func() bool { return strings.Contains(r.command(0, nil, "dlq", "show", "work"), "bill") })
 	r.edit("bill", "s/ann-waits/bob/")
-	r.await("bill", store.Failed, "edit it again")
+	r.await("bill", jobstore.Failed, "edit it again")
 	r.edit("bill", "s/ann-waits/bob/")
-	r.await("bill", store.Done, "bob")
+	r.await("bill", jobstore.Done, "bob")
 	r.wantEffects("bill", "ann-waits:1 ann-waits:2 bob:3")
 }
 
@@ -151,19 +151,19 @@ func TestCorrectedJobDoesAllItsWorkOrIsRefused(t *testing.T) {
 	r.send("invalid", "pay", "invalid")
 	r.send("gathered", "thumbnails", "100", "typo")
 	for _, id := range []string{"restarted", "invalid", "gathered"} {
-		r.await(id, store.Failed, refused)
+		r.await(id, jobstore.Failed, refused)
 	}
 	r.send("restarted", "billing", "ann")
-	r.await("restarted", store.Done, "ann")
+	r.await("restarted", jobstore.Done, "ann")
 	r.wantEffects("restarted", "typo:1 typo:2 ann:1 ann:2 ann:3")
 
 	r.send("invalid", "pay", "ann") // the first job has only a failed step
-	r.await("invalid", store.Done, "ann")
+	r.await("invalid", jobstore.Done, "ann")
 
 	r.sendUnchecked("gathered", `{"task": "thumbnails", "args": [300, "ann"]}`)
-	r.await("gathered", store.Failed, "a job with other arguments")
+	r.await("gathered", jobstore.Failed, "a job with other arguments")
 	r.replay("--all", "--force")
-	r.await("gathered", store.Failed, "members had other arguments")
+	r.await("gathered", jobstore.Failed, "members had other arguments")
 	r.wantEffects("gathered", "resize:100")
 }
 
@@ -173,7 +173,7 @@ func TestStatusFollowsAJobWithStepsThatIsSentAgain(t *testing.T) {
 	fail := func(id string) {
 		r.setBroken(true)
 		r.send(id, "pay", "ann")
-		r.await(id, store.Failed, refused)
+		r.await(id, jobstore.Failed, refused)
 		r.setBroken(false)
 	}
 	byDefault(t, "the job is waiting when its send returns", func(id string) (bool, any) {
@@ -182,9 +182,9 @@ func TestStatusFollowsAJobWithStepsThatIsSentAgain(t *testing.T) {
 		r.send(id, "pay", "ann")
 		found := must(jobsOf(r.App).Get(t.Context(), id))(t)
 		r.command(0, nil, "resume", "work")
-		r.await(id, store.Done, "ann")
+		r.await(id, jobstore.Done, "ann")
 		r.wantEffects(id, "ann")
-		return found.State == store.Waiting, found
+		return found.State == jobstore.Waiting, found
 	})
 	byDefault(t, "a corrected job is not sent", func(id string) (bool, any) {
 		fail(id)
@@ -197,9 +197,9 @@ func TestEditedJobKeepsAGatherWithTheSameMembers(t *testing.T) {
 	t.Parallel()
 	r := startRounds(t, "")
 	r.send("a", "thumbnails", "100", "typo")
-	r.await("a", store.Failed, refused)
+	r.await("a", jobstore.Failed, refused)
 	r.edit("a", "s/typo/ann/")
-	r.await("a", store.Done, "[100]")
+	r.await("a", jobstore.Done, "[100]")
 	r.wantEffects("a", "resize:100")
 }
 
@@ -214,14 +214,14 @@ func TestCorrectedJobGetsNoResultOfAPlainStepWithoutForce(t *testing.T) {
 			r := &rounds{a, t, instance.Program(t)}
 			r.send("a", "order", "500")
 			r.command(0, nil, "job", "signal", "a", "approved", `"ada"`)
-			r.await("a", store.Failed, "the warehouse is closed")
+			r.await("a", jobstore.Failed, "the warehouse is closed")
 			want(t, "the error of Remove", os.Remove(charges+".fail"), nil)
 			r.sendUnchecked("a", `{"task": "order", "args": [5]}`)
-			r.await("a", store.Failed, "a job with other arguments")
+			r.await("a", jobstore.Failed, "a job with other arguments")
 			r.replay("--reason", "discarded")
-			r.await("a", store.Failed, "a job with other arguments")
+			r.await("a", jobstore.Failed, "a job with other arguments")
 			r.replay("--reason", "discarded", "--force")
-			r.await("a", store.Done, "500 ada")
+			r.await("a", jobstore.Done, "500 ada")
 			want(t, "charges", string(must(os.ReadFile(charges))(t)), "a\n")
 		})
 	}
@@ -235,8 +235,8 @@ func TestReplayAfterTheStepsHaveExpiredNeedsForce(t *testing.T) {
 	r.send("invalid", "pay", "invalid")
 	dead := instance.Dial(t, "amqp://guest:guest@"+r.Listen+"/")
 	dead.Holds(instance.Dead("work"), 2)
-	r.await("charged", store.Unknown, "")
-	r.await("invalid", store.Unknown, "")
+	r.await("charged", jobstore.Unknown, "")
+	r.await("invalid", jobstore.Unknown, "")
 	r.setBroken(false)
 
 	r.replay("--id", "invalid") // it has recorded no step
@@ -244,7 +244,7 @@ func TestReplayAfterTheStepsHaveExpiredNeedsForce(t *testing.T) {
 	instance.Contains(t, r.command(1, nil, "dlq", "replay", "work", "--id", "charged"), "no longer stored", "--force")
 	r.wantEffects("charged", "ann")
 	r.replay("--id", "charged", "--force")
-	r.await("charged", store.Done, "ann")
+	r.await("charged", jobstore.Done, "ann")
 	r.wantEffects("charged", "ann ann")
 }
 
@@ -254,9 +254,9 @@ func TestForcedReplayOfAnExpiredJobRepeatsNoLaterRound(t *testing.T) {
 	r := startRounds(t, "keep_failed: 1s")
 	r.send("bill", "billing", "typo")
 	instance.Dial(t, "amqp://guest:guest@"+r.Listen+"/").Holds(instance.Dead("work"), 1)
-	r.await("bill", store.Unknown, "")
+	r.await("bill", jobstore.Unknown, "")
 	r.command(0, []string{"VISUAL=", "EDITOR=sed -i s/typo/ann/", "TMPDIR=" + r.Dir}, "dlq", "edit", "work", "bill")
 	r.replay("--id", "bill", "--force")
-	r.await("bill", store.Done, "ann")
+	r.await("bill", jobstore.Done, "ann")
 	r.wantEffects("bill", "typo:1 typo:2 ann:2 ann:3")
 }

@@ -10,12 +10,12 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const hourlyHello = "\nthrottles: {'task:hello': {rate: 1/h}}"
@@ -46,11 +46,11 @@ func TestCommandsOnAStoredBacklog(t *testing.T) {
 			out := instance.Command(t, nil, append(args, "-c", a.Config)...).Want(t, code)
 			return out.Stdout + out.Stderr
 		}
-		record := func(id string) store.Record { return must(jobsOf(a).Get(t.Context(), id))(t) }
+		record := func(id string) jobstore.Record { return must(jobsOf(a).Get(t.Context(), id))(t) }
 		sendHellos(r, "first", 1)
-		awaitRecords(t, a, store.Filter{State: store.Done}, 1)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Done}, 1)
 		sendHellos(r, "j", 20)
-		awaitRecords(t, a, store.Filter{State: store.Waiting}, 20)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Waiting}, 20)
 
 		a.Stop()
 		instance.Contains(t, command(0, "delayed", "list"), "the result is incomplete")
@@ -69,19 +69,19 @@ func TestCommandsOnAStoredBacklog(t *testing.T) {
 		instance.Contains(t, command(0, "delayed", "show", "j3"), "waits in the job store", "newsletter")
 		instance.Contains(t, command(0, "delayed", "cancel", "--task", "hello", "--dry-run"), "would cancel 20 deferred jobs")
 		instance.Contains(t, command(0, "delayed", "cancel", "j3"), "cancelled 1 deferred job")
-		want(t, "a cancelled job", record("j3").State, store.Cancelled)
+		want(t, "a cancelled job", record("j3").State, jobstore.Cancelled)
 		instance.Contains(t, command(0, "delayed", "reschedule", "j4", "--in", "8m"), "rescheduled 1 of 1")
 		want(t, "a rescheduled job is due later", record("j4").Due.Sub(record("j5").Updated).Minutes() > 7, true)
 		want(t, "the jobs that the web UI deletes", cancelLikeTheWebUI(t, r, "j5"), 1)
 
 		instance.Contains(t, command(1, "queue", "delete", "work", "--yes", "--if-empty"), "is not empty")
 		instance.Contains(t, command(0, "queue", "purge", "work", "--yes"), "also removed 18 messages", "keep the jobs that they have prefetched")
-		awaitRecords(t, a, store.Filter{State: store.Cancelled}, 20)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Cancelled}, 20)
 
 		sendHellos(r, "k", 3)
-		awaitRecords(t, a, store.Filter{State: store.Waiting}, 3)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Waiting}, 3)
 		instance.Contains(t, command(0, "queue", "delete", "work", "--yes"), "also removed 3 messages")
-		awaitRecords(t, a, store.Filter{State: store.Cancelled}, 23)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Cancelled}, 23)
 	})
 }
 
@@ -96,10 +96,10 @@ func TestAPurgeOfStoredJobsWaitsForADelayedCommand(t *testing.T) {
 	must(r.Ch.QueueDeclare(lock, false, false, true, false, nil))(t)
 	purge := instance.Spawn(t, t.TempDir(), nil, nil, "queue", "purge", "work", "--yes", "-c", a.Config)
 	purge.Says("waiting for another command")
-	awaitRecords(t, a, store.Filter{State: store.Waiting}, 20)
+	awaitRecords(t, a, jobstore.Filter{State: jobstore.Waiting}, 20)
 	must(r.Ch.QueueDelete(lock, false, false, false))(t)
 	want(t, "the exit status", purge.Wait(), 0)
-	awaitRecords(t, a, store.Filter{State: store.Cancelled}, 20)
+	awaitRecords(t, a, jobstore.Filter{State: jobstore.Cancelled}, 20)
 }
 
 func cancelLikeTheWebUI(t *testing.T, r *instance.Queues, id string) int {
@@ -146,9 +146,9 @@ func TestPermissionsForAStoredBacklog(t *testing.T) {
 	r := instance.Dial(t, addUser(topology.Permission{Identity: "all", Configure: ".*", Write: ".*", Read: ".*"}))
 	a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, "") + hourlyHello, Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}"})
 	sendHellos(r, "first", 1)
-	awaitRecords(t, a, store.Filter{State: store.Done}, 1)
+	awaitRecords(t, a, jobstore.Filter{State: jobstore.Done}, 1)
 	sendHellos(r, "j", 3)
-	awaitRecords(t, a, store.Filter{State: store.Waiting}, 3)
+	awaitRecords(t, a, jobstore.Filter{State: jobstore.Waiting}, 3)
 
 	sender := addUser(topology.Permission{Identity: "sender", Configure: "reply", Write: ".*", Read: "reply|delay"})
 	refused := instance.Command(t, nil, "delayed", "cancel", "--all", "--yes", "--url", sender).Want(t, 1)

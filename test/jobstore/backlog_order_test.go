@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // orderedApp runs testdata/ordered.py.
@@ -94,11 +94,11 @@ func (o *orderedApp) startHangingJobs() {
 	o.send("whole_task", "whole", "hangs", "", "")
 	o.send("per_key", "stored", "hangs", "", "")
 	o.send("per_key", "leased", "waits", "hangs", "")
-	awaitRecords(o.t, o.App, store.Filter{State: store.Waiting}, 6)
+	awaitRecords(o.t, o.App, jobstore.Filter{State: jobstore.Waiting}, 6)
 	if err := os.WriteFile(filepath.Join(o.Dir, "continue"), nil, 0o600); err != nil {
 		o.t.Fatal(err)
 	}
-	awaitRecords(o.t, o.App, store.Filter{State: store.Done}, 1)
+	awaitRecords(o.t, o.App, jobstore.Filter{State: jobstore.Done}, 1)
 	o.send("per_key", "prefetched", "hangs", "", "")
 	o.wantStarts(map[string]string{"whole": "0", "stored": "0", "leased": "01", "prefetched": "0"})
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestBulkReplaysLeaveCancelledJobsOut(t *testing.T) {
@@ -51,15 +51,15 @@ func TestBulkReplaysLeaveCancelledJobsOut(t *testing.T) {
 		want(t, "--id", replayed(0, "--id", "bill-0"), "1 replayed, 0 skipped")
 		r.Holds(instance.Dead("work"), 3)
 		want(t, "--reason", replayed(0, "--reason", "cancelled"), "3 replayed, 0 skipped")
-		awaitRecords(t, a, store.Filter{State: store.Done}, 4)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Done}, 4)
 
 		// A cancelled job whose retry has expired is a dead letter with the reason expired.
 		send("expired", amqp091.Table{"x-attempt": 2, "x-error": "no", "x-magne-expires": "2001-01-01T00:00:00Z"})
 		a.Settled("work", 9)
 		r.Holds(instance.Dead("work"), 1)
-		awaitStatus(t, a, "expired", func(r store.Record) bool { return r.Task != "" })
+		awaitStatus(t, a, "expired", func(r jobstore.Record) bool { return r.Task != "" })
 		want(t, "--all with an expired job", replayed(0, "--all"), "0 replayed, 1 skipped")
-		want(t, "its state", must(jobsOf(a).Get(t.Context(), "expired"))(t).State, store.Cancelled)
+		want(t, "its state", must(jobsOf(a).Get(t.Context(), "expired"))(t).State, jobstore.Cancelled)
 		r.Holds(instance.Dead("work"), 1)
 		want(t, "--id of the expired job", replayed(0, "--id", "expired"), "1 replayed, 0 skipped")
 		a.Look(0, "job", "wait", "expired")

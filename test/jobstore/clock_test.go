@@ -12,11 +12,10 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const (
@@ -59,21 +58,21 @@ func TestDatabaseClock(t *testing.T) {
 }
 
 // loggingStore returns a running store and its log.
-func loggingStore(t *testing.T, db *sql.DB) (*store.Store, *instance.Output) {
+func loggingStore(t *testing.T, db *sql.DB) (*jobstore.Store, *instance.Output) {
 	log := new(instance.Output)
-	return storetest.Start(t, db, store.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}), log
+	return storetest.Start(t, db, jobstore.Options{Logger: slog.New(slog.NewTextHandler(log, nil))}), log
 }
 
 func testSlowDatabaseWithEqualClock(t *testing.T, url string) {
 	db := storetest.Open(t, url)
 	setClock(t, db, 0, 0)
 	s, log := loggingStore(t, db)
-	storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: "a", Key: "k"}, store.Run), store.Outcome{State: store.Done})
+	storetest.Finish(s, storetest.Claim(t, s, jobstore.Job{ID: "a", Key: "k"}, jobstore.Run), jobstore.Outcome{State: jobstore.Done})
 	limit := must(s.Get(t.Context(), "a"))(t).Started.Add(-2 * time.Second)
 	setClock(t, db, 0, 1200*time.Millisecond)
-	want(t, "the offset", must(s.Runtime(private.Access{}).MeasureClock(t.Context()))(t), 0)
-	storetest.Claim(t, s, store.Job{ID: "b", Key: "k", Sent: limit.Add(-time.Millisecond)}, store.Covered)
-	storetest.Claim(t, s, store.Job{ID: "c", Key: "k", Sent: limit}, store.Run)
+	want(t, "the offset", must(s.MeasureClock(t.Context()))(t), 0)
+	storetest.Claim(t, s, jobstore.Job{ID: "b", Key: "k", Sent: limit.Add(-time.Millisecond)}, jobstore.Covered)
+	storetest.Claim(t, s, jobstore.Job{ID: "c", Key: "k", Sent: limit}, jobstore.Run)
 	want(t, "the log reports a difference", strings.Contains(log.String(), clocksDiffer), false)
 }
 
@@ -83,12 +82,12 @@ func testCorrectedClock(t *testing.T, url string) {
 	s, log := loggingStore(t, db)
 	instance.Contains(t, log.String(), clocksDiffer)
 	for _, id := range []string{"a", "b"} {
-		storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: id, Key: "k", Sent: time.Now()}, store.Run), store.Outcome{State: store.Done})
+		storetest.Finish(s, storetest.Claim(t, s, jobstore.Job{ID: id, Key: "k", Sent: time.Now()}, jobstore.Run), jobstore.Outcome{State: jobstore.Done})
 	}
-	storetest.Claim(t, s, store.Job{ID: "redundant", Key: "k", Sent: time.Now().Add(-10 * time.Minute)}, store.Covered)
+	storetest.Claim(t, s, jobstore.Job{ID: "redundant", Key: "k", Sent: time.Now().Add(-10 * time.Minute)}, jobstore.Covered)
 	setClock(t, db, 0, 0)
 	testenv.Eventually(t, "the store notices the correction", func() bool { return strings.Contains(log.String(), clocksAgree) })
-	storetest.Claim(t, s, store.Job{ID: "c", Key: "k", Sent: time.Now()}, store.Run)
+	storetest.Claim(t, s, jobstore.Job{ID: "c", Key: "k", Sent: time.Now()}, jobstore.Run)
 }
 
 const clockTasks = `
@@ -135,7 +134,7 @@ func testJobsWithClock(t *testing.T, url string, ahead time.Duration, other, sdk
 	for i, a := range apps {
 		a.Look(0, "resume", "work")
 		a.Look(0, "publish", "--id", fmt.Sprint("unique", i), "reindex", "17")
-		awaitRecords(t, a, store.Filter{Task: "reindex", State: store.Done}, i+1)
+		awaitRecords(t, a, jobstore.Filter{Task: "reindex", State: jobstore.Done}, i+1)
 
 		id := fmt.Sprint("again", i)
 		send := instance.Prepare(a.Dir, python, "-c", sendUnlessPending, r.URL, id)
@@ -155,11 +154,11 @@ func testJobsWithClock(t *testing.T, url string, ahead time.Duration, other, sdk
 }
 
 func testPlainSendAfterFailure(t *testing.T, a *instance.App, r *instance.Queues, id string) {
-	awaitRecords(t, a, store.Filter{IDPrefix: id, State: store.Failed}, 1)
+	awaitRecords(t, a, jobstore.Filter{IDPrefix: id, State: jobstore.Failed}, 1)
 	r.Take(instance.Dead("work"), 1)
 	later := time.Now().Add(4 * time.Second)
 	r.Publish("work", amqp091.Publishing{MessageId: id, Timestamp: later, Body: []byte(`{"task": "need", "args": ["/"]}`)})
-	awaitRecords(t, a, store.Filter{IDPrefix: id, State: store.Done}, 1)
+	awaitRecords(t, a, jobstore.Filter{IDPrefix: id, State: jobstore.Done}, 1)
 }
 
 func testOrderOfReplayAndCancel(t *testing.T, a *instance.App, r *instance.Queues, id string) {
@@ -171,8 +170,8 @@ func testOrderOfReplayAndCancel(t *testing.T, a *instance.App, r *instance.Queue
 	a.Look(0, "job", "cancel", id)
 	a.Look(0, "resume", "work")
 	r.Holds(instance.Dead("work"), 1)
-	awaitRecords(t, a, store.Filter{IDPrefix: id, State: store.Cancelled}, 1)
+	awaitRecords(t, a, jobstore.Filter{IDPrefix: id, State: jobstore.Cancelled}, 1)
 
 	a.Look(0, "dlq", "replay", "work", "--id", id, "--yes")
-	awaitRecords(t, a, store.Filter{IDPrefix: id, State: store.Done}, 1)
+	awaitRecords(t, a, jobstore.Filter{IDPrefix: id, State: jobstore.Done}, 1)
 }

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
@@ -30,7 +30,7 @@ func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
 		testOutbox(t, storetest.Open(t, url+storetest.NewSchema(t, admin)+"&pool_max_conns=1"), outbox.PostgresSchema)
 	})
 	t.Run("the server allows no connection", func(t *testing.T) {
-		_, err := store.Open(t.Context(), storetest.Open(t, limitedTo(t, "zero", 0)), store.Options{})
+		_, err := jobstore.Open(t.Context(), storetest.Open(t, limitedTo(t, "zero", 0)), jobstore.Options{})
 		storetest.WantError(t, err, "too many connections")
 		instance.Contains(t, dbfault.StoreRemedy(err), "max_connections")
 		_, remedy := outbox.Explain(err)
@@ -39,21 +39,21 @@ func testConnectionLimits(t *testing.T, url string, admin *sql.DB) {
 }
 
 func testJobsOnOneConnection(t *testing.T, db *sql.DB) {
-	s := storetest.Start(t, db, store.Options{})
+	s := storetest.Start(t, db, jobstore.Options{})
 	var jobs sync.WaitGroup
 	for i := range 20 {
 		jobs.Go(func() {
-			c, _, err := s.Claim(t.Context(), store.Job{ID: fmt.Sprint(i), Key: fmt.Sprint(i)})
+			c, _, err := s.Claim(t.Context(), jobstore.Job{ID: fmt.Sprint(i), Key: fmt.Sprint(i)})
 			if err != nil {
 				t.Error(err)
 				return
 			}
-			_, err = s.RecordStep(t.Context(), c, store.StepKey{Name: "pay", Kind: store.StepFunction}, 1, []byte("1"))
+			_, err = s.RecordStep(t.Context(), c, jobstore.StepKey{Name: "pay", Kind: jobstore.StepFunction}, 1, []byte("1"))
 			want(t, "the step's error", err, nil)
-			want(t, "the outcome is written", storetest.Finish(s, c, store.Outcome{State: store.Done}), true)
+			want(t, "the outcome is written", storetest.Finish(s, c, jobstore.Outcome{State: jobstore.Done}), true)
 		})
 	}
 	jobs.Wait()
 	want(t, "the outage", s.Outage(), nil)
-	want(t, "finished jobs", must(s.Count(t.Context(), store.Filter{}))(t)[store.Done], 20)
+	want(t, "finished jobs", must(s.Count(t.Context(), jobstore.Filter{}))(t)[jobstore.Done], 20)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // Another AMQP client may have sent a job with such an id.
@@ -31,8 +31,8 @@ func TestControlCharactersNeverReachTheTerminal(t *testing.T) {
 		}
 		send("dead"+odd, "fail", "error"+odd, "discard")
 		send("running"+odd, "nap", 600)
-		awaitRecords(t, a, store.Filter{State: store.Failed}, 1)
-		awaitRecords(t, a, store.Filter{State: store.Running}, 1)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Failed}, 1)
+		awaitRecords(t, a, jobstore.Filter{State: jobstore.Running}, 1)
 
 		instance.Contains(t, command("publish", "--wait", "fail", "error\n"+odd, "discard").Want(t, 4).Stderr, `error\n\x1b]0;title`)
 		instance.Contains(t, command("publish", "--id", "new\r", "nap", "0").Want(t, 2).Stderr, "contains a control character")

@@ -12,11 +12,10 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file tests that an instance does not forget the damage that SQLite reports.
@@ -33,29 +32,29 @@ func clearRootPage(t *testing.T, path, name string) {
 	want(t, "damage "+name, os.WriteFile(path, data, 0o600), nil)
 }
 
-func damageOf(s *store.Store) error { return s.Runtime(private.Access{}).Damage() }
+func damageOf(s *jobstore.Store) error { return s.Damage() }
 
 func TestEachKindOfStatementNotesDamage(t *testing.T) {
 	t.Parallel()
-	for name, use := range map[string]func(*testing.T, *store.Store){
-		"read":   func(t *testing.T, s *store.Store) { _, _ = s.Get(t.Context(), "a") },
-		"list":   func(t *testing.T, s *store.Store) { _, _ = s.List(t.Context(), store.Filter{}) },
-		"signal": func(t *testing.T, s *store.Store) { _, _ = s.Signal(t.Context(), "a", "paid", []byte("1")) },
-		"cancel": func(t *testing.T, s *store.Store) { _, _ = s.Cancel(t.Context(), "a") },
-		"claim": func(t *testing.T, s *store.Store) {
+	for name, use := range map[string]func(*testing.T, *jobstore.Store){
+		"read":   func(t *testing.T, s *jobstore.Store) { _, _ = s.Get(t.Context(), "a") },
+		"list":   func(t *testing.T, s *jobstore.Store) { _, _ = s.List(t.Context(), jobstore.Filter{}) },
+		"signal": func(t *testing.T, s *jobstore.Store) { _, _ = s.Signal(t.Context(), "a", "paid", []byte("1")) },
+		"cancel": func(t *testing.T, s *jobstore.Store) { _, _ = s.Cancel(t.Context(), "a") },
+		"claim": func(t *testing.T, s *jobstore.Store) {
 			var writer sync.WaitGroup
 			writer.Go(func() { _ = s.Run(t.Context()) })
 			t.Cleanup(writer.Wait)
-			_, _, _ = s.Claim(t.Context(), store.Job{ID: "a", Queue: "q"})
+			_, _, _ = s.Claim(t.Context(), jobstore.Job{ID: "a", Queue: "q"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "jobs.db")
 			db := storetest.Open(t, "sqlite:"+path)
-			must(must(store.Open(t.Context(), db, store.Options{}))(t).Cancel(t.Context(), "a"))(t)
+			must(must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t).Cancel(t.Context(), "a"))(t)
 			want(t, "close", db.Close(), nil)
 			clearRootPage(t, path, "magne_job")
-			s := must(store.Open(t.Context(), storetest.Open(t, "sqlite:"+path), store.Options{}))(t)
+			s := must(jobstore.Open(t.Context(), storetest.Open(t, "sqlite:"+path), jobstore.Options{}))(t)
 			want(t, "damage before the use", damageOf(s), nil)
 			use(t, s)
 			testenv.Eventually(t, "the damage is noted", func() bool { return dbfault.IsDamaged(damageOf(s)) })
@@ -67,7 +66,7 @@ func TestALockedFileIsNotDamaged(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	url := "sqlite:" + filepath.Join(t.TempDir(), "jobs.db")
-	s := must(store.Open(t.Context(), storetest.Open(t, url), store.Options{}))(t)
+	s := must(jobstore.Open(t.Context(), storetest.Open(t, url), jobstore.Options{}))(t)
 	tx := must(storetest.Open(t, url).BeginTx(t.Context(), nil))(t)
 	if _, err := s.Cancel(t.Context(), "a"); err == nil {
 		t.Error("got no error, want a locked database")

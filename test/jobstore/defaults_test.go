@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file tests databases, URLs and handles that were set up for an application and not for the store.
@@ -29,7 +29,7 @@ func testPostgresDefaults(t *testing.T, url string, admin *sql.DB) {
 	}
 	t.Run("the schema is applied again", func(t *testing.T) {
 		db := storetest.Open(t, url+storetest.NewSchema(t, admin))
-		script := store.Schema(true) + instance.Command(t, nil, "outbox", "schema", "postgres").Want(t, 0).Stdout
+		script := jobstore.Schema(true) + instance.Command(t, nil, "outbox", "schema", "postgres").Want(t, 0).Stdout
 		storetest.Exec(t, db, script)
 		vacuum := must(db.BeginTx(t.Context(), nil))(t)
 		defer func() { _ = vacuum.Rollback() }()
@@ -39,11 +39,11 @@ func testPostgresDefaults(t *testing.T, url string, admin *sql.DB) {
 	})
 	t.Run("the parameters of other clients", func(t *testing.T) {
 		storetest.Exec(t, admin, `CREATE SCHEMA "Shop"`)
-		must(store.Open(t.Context(), storetest.Open(t, url+"&schema=Shop&pgbouncer=true&connection_limit=1&pool_timeout=5&pool_max_conns=4"), store.Options{}))(t)
+		must(jobstore.Open(t.Context(), storetest.Open(t, url+"&schema=Shop&pgbouncer=true&connection_limit=1&pool_timeout=5&pool_max_conns=4"), jobstore.Options{}))(t)
 		want(t, "rows", storetest.CountRows(t, admin, `"Shop".magne_meta`), 1)
 		storetest.Exec(t, storetest.Open(t, url+"&schema=public"), "SELECT 1")
 
-		_, err := store.Open(t.Context(), storetest.Open(t, url+"&colour=red"), store.Options{})
+		_, err := jobstore.Open(t.Context(), storetest.Open(t, url+"&colour=red"), jobstore.Options{})
 		storetest.WantError(t, err, "colour")
 		want(t, "the store's remedy", dbfault.StoreRemedy(err), dbfault.RemedyParameter)
 		_, remedy := outbox.Explain(err)
@@ -54,7 +54,7 @@ func testPostgresDefaults(t *testing.T, url string, admin *sql.DB) {
 		defer pool.Close()
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
-		s := must(store.Open(t.Context(), db, store.Options{}))(t)
+		s := must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 		defer must(pool.Acquire(t.Context()))(t).Release()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -78,9 +78,9 @@ func testSerializable(t *testing.T, db *sql.DB) {
 func TestSQLiteWithoutSettings(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "jobs.db")
-	var stores []*store.Store
+	var stores []*jobstore.Store
 	for range 2 {
-		stores = append(stores, storetest.Start(t, openWith(t, "sqlite", path), store.Options{}))
+		stores = append(stores, storetest.Start(t, openWith(t, "sqlite", path), jobstore.Options{}))
 	}
 	var all sync.WaitGroup
 	for worker, s := range stores {

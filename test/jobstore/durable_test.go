@@ -10,10 +10,10 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -64,7 +64,7 @@ func testDurableCancellation(t *testing.T, db *sql.DB) {
 	testenv.Eventually(t, "both jobs wait", func() bool { return storetest.CountRows(t, db, "magne_suspended") == 2 })
 	want(t, "waits", fmt.Sprint(must(magne.Status(ctx, m, "a"))(t).WaitsFor), "[{g gather}]")
 	must(magne.Cancel(ctx, m, "a"))(t)
-	want(t, "state of the member", must(magne.Status(ctx, m, "a/g/1"))(t).State, store.Cancelled)
+	want(t, "state of the member", must(magne.Status(ctx, m, "a/g/1"))(t).State, jobstore.Cancelled)
 	testenv.Eventually(t, "the hook has run", func() bool { return len(refunds) == 1 })
 	want(t, "refund", <-refunds, "payment")
 }
@@ -78,7 +78,7 @@ func TestBranchesOfADurableTask(t *testing.T) {
 			charges := filepath.Join(t.TempDir(), "charges")
 			a := instance.Start(t, instance.Setup{Top: sqliteStore(t, ""), Pools: stepsPool(t, "work", language, 1, charges, "store: true")})
 			a.Look(0, "publish", "--queue", "work", "--id", "a", "branches")
-			awaitStatus(t, a, "a", func(r store.Record) bool { return fmt.Sprint(r.WaitsFor) == "[{approved signal} {printed signal}]" })
+			awaitStatus(t, a, "a", func(r jobstore.Record) bool { return fmt.Sprint(r.WaitsFor) == "[{approved signal} {printed signal}]" })
 			for range 2 {
 				a.Look(0, "job", "signal", "a", "spare", "1", "--key", "once", "--expires", "1h")
 			}

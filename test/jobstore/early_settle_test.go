@@ -8,31 +8,32 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // withTwoStores runs test in virtual time. The stores share a database.
 func withTwoStores(t *testing.T, test func(holder, other claimStore)) {
 	synctest.Test(t, func(t *testing.T) {
 		db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
-		start := func() claimStore { return claimStore{storetest.Start(t, db, store.Options{Lease: time.Hour}), t, db} }
+		start := func() claimStore {
+			return claimStore{storetest.Start(t, db, jobstore.Options{Lease: time.Hour}), t, db}
+		}
 		test(start(), start())
 	})
 }
 
-func (s claimStore) claimPipelined(id string) *store.Claim {
+func (s claimStore) claimPipelined(id string) *jobstore.Claim {
 	j := scanJob(id)
-	s.Runtime(private.Access{}).NotePipelined(&j)
-	return s.claim(j, store.Run)
+	s.NotePipelined(&j)
+	return s.claim(j, jobstore.Run)
 }
 
 // stopRequests are the requests that must keep the job "a" from starting after their answer.
 var stopRequests = map[string]func(claimStore){
 	"cancel": func(s claimStore) { s.cancel("a") },
 	"cancel all": func(s claimStore) {
-		must(s.Runtime(private.Access{}).CancelAll(s.t.Context(), []string{"a", "b"}))(s.t)
+		must(s.CancelAll(s.t.Context(), []string{"a", "b"}))(s.t)
 	},
 	"replace": func(s claimStore) { storetest.Replacement(s.t, s.Store, "a") },
 }
@@ -53,7 +54,7 @@ func TestARequestWaitsForAPipelinedJob(t *testing.T) {
 						if byHolder {
 							asked = holder
 						}
-						runtime := holder.Runtime(private.Access{})
+						runtime := holder
 						c := holder.claimPipelined("a")
 						time.AfterFunc(atWorker, func() {
 							if starts {
@@ -100,7 +101,7 @@ func TestARequestPausesEarlyClaimsAndOnlyACancellationPausesPipelining(t *testin
 	for name, request := range stopRequests {
 		t.Run(name, func(t *testing.T) {
 			withTwoStores(t, func(holder, _ claimStore) {
-				runtime := holder.Runtime(private.Access{})
+				runtime := holder
 				holder.succeed(holder.claimPipelined("undisturbed"))
 				want(t, "pipelining pauses without a request", runtime.PausesPipelining(), false)
 				c := holder.claimPipelined("a")
@@ -121,7 +122,7 @@ func TestARequestForALongJobPausesNothing(t *testing.T) {
 	for name, request := range stopRequests {
 		t.Run(name, func(t *testing.T) {
 			withTwoStores(t, func(holder, other claimStore) {
-				runtime := holder.Runtime(private.Access{})
+				runtime := holder
 				c := holder.claimPipelined("a")
 				runtime.NoteStarted(c)
 				<-time.After(2 * time.Second)

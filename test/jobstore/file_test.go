@@ -12,10 +12,10 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -71,7 +71,7 @@ func TestDeletedFile(t *testing.T) {
 func TestNoDurableWriteSucceedsInAMovedFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "jobs.db")
-	s := must(store.Open(t.Context(), storetest.Open(t, "sqlite:"+path), store.Options{}))(t)
+	s := must(jobstore.Open(t.Context(), storetest.Open(t, "sqlite:"+path), jobstore.Options{}))(t)
 	cancel := func(id string, expected error) {
 		t.Helper()
 		if _, err := s.Cancel(t.Context(), id); !errors.Is(err, expected) {

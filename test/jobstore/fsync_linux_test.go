@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // thinVolume is ext4 on a loop device whose file is on a tmpfs. While that is full, an fsync of new blocks fails.
@@ -77,23 +77,23 @@ func (v thinVolume) afterPowerFailure() string {
 }
 
 // Each case leaves claims in SQLite's log whose write has failed, and returns the store that continues.
-var failedSyncs = map[string]func(t *testing.T, s *store.Store, db *sql.DB, v thinVolume) *store.Store{
-	"commit": func(t *testing.T, s *store.Store, _ *sql.DB, v thinVolume) *store.Store {
+var failedSyncs = map[string]func(t *testing.T, s *jobstore.Store, db *sql.DB, v thinVolume) *jobstore.Store{
+	"commit": func(t *testing.T, s *jobstore.Store, _ *sql.DB, v thinVolume) *jobstore.Store {
 		_, err := s.Cancel(t.Context(), "during")
 		storetest.WantError(t, err, "disk I/O error")
 		v.repair()
 		return s
 	},
-	"checkpoint": func(t *testing.T, s *store.Store, db *sql.DB, v thinVolume) *store.Store {
+	"checkpoint": func(t *testing.T, s *jobstore.Store, db *sql.DB, v thinVolume) *jobstore.Store {
 		_, _ = db.ExecContext(t.Context(), "PRAGMA wal_checkpoint(PASSIVE)")
 		v.repair()
 		return s
 	},
-	"restart": func(t *testing.T, s *store.Store, _ *sql.DB, v thinVolume) *store.Store {
+	"restart": func(t *testing.T, s *jobstore.Store, _ *sql.DB, v thinVolume) *jobstore.Store {
 		_, err := s.Cancel(t.Context(), "during")
 		storetest.WantError(t, err, "disk I/O error")
 		v.repair()
-		return storetest.Start(t, storetest.Open(t, "sqlite:"+filepath.Join(v.dir, "jobs.db")), store.Options{})
+		return storetest.Start(t, storetest.Open(t, "sqlite:"+filepath.Join(v.dir, "jobs.db")), jobstore.Options{})
 	},
 }
 
@@ -120,14 +120,14 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-func testFailedSync(t *testing.T, v thinVolume, failSync func(*testing.T, *store.Store, *sql.DB, thinVolume) *store.Store) {
+func testFailedSync(t *testing.T, v thinVolume, failSync func(*testing.T, *jobstore.Store, *sql.DB, thinVolume) *jobstore.Store) {
 	db := storetest.Open(t, "sqlite:"+filepath.Join(v.dir, "jobs.db"))
 	db.SetMaxOpenConns(2) // the reader's, and one for all else: Linux reports a failure once to each
-	s := storetest.Start(t, db, store.Options{})
+	s := storetest.Start(t, db, jobstore.Options{})
 	suspend := func(id string) {
 		testenv.Eventually(t, "the job is claimed", func() bool {
-			c, decision, _ := s.Claim(t.Context(), store.Job{ID: id, Queue: "q"})
-			return c != nil && decision == store.Run && storetest.Suspend(s, c, store.StepSleep, "pause", time.Hour)
+			c, decision, _ := s.Claim(t.Context(), jobstore.Job{ID: id, Queue: "q"})
+			return c != nil && decision == jobstore.Run && storetest.Suspend(s, c, jobstore.StepSleep, "pause", time.Hour)
 		})
 	}
 	suspend("before")
@@ -136,7 +136,7 @@ func testFailedSync(t *testing.T, v thinVolume, failSync func(*testing.T, *store
 	want(t, "read", reader.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM magne_job").Scan(new(int)), nil)
 	v.fail()
 	for i := range 10 {
-		_, _, _ = s.Claim(t.Context(), store.Job{ID: "claim-" + strconv.Itoa(i), Queue: "q", Args: strings.Repeat("x", 4000)})
+		_, _, _ = s.Claim(t.Context(), jobstore.Job{ID: "claim-" + strconv.Itoa(i), Queue: "q", Args: strings.Repeat("x", 4000)})
 	}
 	s = failSync(t, s, db, v)
 	for i := range 19 {

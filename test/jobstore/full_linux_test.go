@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // TestFullDisk runs itself again in a mount namespace, where it can mount a small disk.
@@ -36,11 +36,11 @@ func TestFullDisk(t *testing.T) {
 	want(t, "mount", syscall.Mount("small", dir, "tmpfs", 0, "size=16m"), nil)
 	path := filepath.Join(dir, "jobs.db")
 	db := storetest.Open(t, "sqlite:"+path)
-	s := storetest.Start(t, db, store.Options{})
+	s := storetest.Start(t, db, jobstore.Options{})
 	result := []byte(strconv.Quote(strings.Repeat("x", 60_000)))
 	for i := 0; s.Outage() == nil; i++ {
-		if c, _, err := s.Claim(t.Context(), store.Job{ID: strconv.Itoa(i), Queue: "q"}); err == nil {
-			s.Finish(c, store.Outcome{State: store.Done, Result: result}, func(bool) {})
+		if c, _, err := s.Claim(t.Context(), jobstore.Job{ID: strconv.Itoa(i), Queue: "q"}); err == nil {
+			s.Finish(c, jobstore.Outcome{State: jobstore.Done, Result: result}, func(bool) {})
 		}
 	}
 	testenv.Eventually(t, "the store is full", func() bool {
@@ -51,7 +51,7 @@ func TestFullDisk(t *testing.T) {
 		return o != nil
 	})
 
-	storetest.Start(t, db, store.Options{Keep: time.Millisecond})
+	storetest.Start(t, db, jobstore.Options{Keep: time.Millisecond})
 	testenv.Eventually(t, "the store works and has freed disk space", func() (bool, any) {
 		size := must(os.Stat(path))(t).Size()
 		return s.Outage() == nil && size < 6<<20, size

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // heldApp has a task that runs the jobs of each key in order. They take a key and a number.
@@ -42,7 +42,7 @@ func (h *heldApp) wantHeld(a *instance.App, key string) {
 	h.put(a, key, 4)
 	other := fmt.Sprintf(`"other%d"`, len(h.jobs))
 	h.put(a, other, 4)
-	awaitRecords(h.t, a, store.Filter{State: store.Done, IDPrefix: strings.Trim(other, `"`)}, 4)
+	awaitRecords(h.t, a, jobstore.Filter{State: jobstore.Done, IDPrefix: strings.Trim(other, `"`)}, 4)
 	h.awaitStored(h.jobs[key], h.jobs[key])
 	want(h.t, "the runs of the held key", len(h.endpoint.Seen(key)), 0)
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file tests the repair commands on ids that have several messages.
@@ -69,9 +69,9 @@ func (s *repairScene) send(task, id string, amount int, options ...magne.Option)
 }
 
 // await waits until an id has a job with an amount in a state.
-func (s *repairScene) await(id string, amount int, state store.State) {
+func (s *repairScene) await(id string, amount int, state jobstore.State) {
 	s.t.Helper()
-	awaitStatus(s.t, s.App, id, func(r store.Record) bool {
+	awaitStatus(s.t, s.App, id, func(r jobstore.Record) bool {
 		return r.State == state && strings.Contains(r.Args, fmt.Sprintf("[%d]", amount))
 	})
 }
@@ -81,7 +81,7 @@ func (s *repairScene) fail(id string, amounts ...int) {
 	s.t.Helper()
 	for _, amount := range amounts {
 		s.send("charge", id, amount)
-		s.await(id, amount, store.Failed)
+		s.await(id, amount, jobstore.Failed)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestAnIDMeansTheDeadLetterOfItsJob(t *testing.T) {
 			s.fail(id, 50000)
 		}
 		must(magne.Then(inWork("charge").With(0, magne.ID("chain")), inWork("charge").With(8)).Send(t.Context(), s.sender))(t)
-		s.await("chain", 8, store.Failed)
+		s.await("chain", 8, jobstore.Failed)
 		s.setFailing(false)
 
 		shown := s.letters("replayed")
@@ -141,8 +141,8 @@ func TestAnIDMeansTheDeadLetterOfItsJob(t *testing.T) {
 		instance.Contains(t, string(exported.Body), "[500]")
 		instance.Contains(t, s.run(0, "dlq", "replay", "work", "--id", "replayed", "--dry-run"), "would replay 1 of", "left 1 other")
 		instance.Contains(t, s.run(0, "dlq", "replay", "work", "--id", "replayed", "--id", "chain"), "replayed 2 of", "left 1 other")
-		s.await("replayed", 500, store.Done)
-		s.await("chain", 8, store.Done)
+		s.await("replayed", 500, jobstore.Done)
+		s.await("chain", 8, jobstore.Done)
 		instance.Contains(t, s.run(0, "dlq", "drop", "work", "--id", "replayed", "--yes"), "dropped 1 of", "1 obsolete")
 		s.hasCharged("replayed", "500")
 
@@ -152,24 +152,24 @@ func TestAnIDMeansTheDeadLetterOfItsJob(t *testing.T) {
 		instance.CommandIn(t, s.Dir, []string{`VISUAL=sed -i.old s/\\[500\\]/[600]/`, "TMPDIR=" + t.TempDir()}, nil, "dlq", "edit", "work", "edited", "-c", s.Config).Want(t, 0)
 		s.run(0, "dlq", "drop", "work", "--id", s.letters("edited")[1].Key, "--yes")
 		s.run(0, "dlq", "replay", "work", "--id", "edited")
-		s.await("edited", 600, store.Done)
+		s.await("edited", 600, jobstore.Done)
 
 		s.send("charge", "succeeded", 500)
-		s.await("succeeded", 500, store.Done)
+		s.await("succeeded", 500, jobstore.Done)
 		instance.Contains(t, s.run(1, "dlq", "replay", "work", "--id", "succeeded", "--dry-run"), "would replay 0", "--force")
 		instance.Contains(t, s.run(1, "dlq", "replay", "work", "--id", "succeeded"), "replayed 0", "job succeeded is done", "--force")
 		s.run(0, "dlq", "replay", "work", "--id", "succeeded", "--force")
-		s.await("succeeded", 50000, store.Done)
+		s.await("succeeded", 50000, jobstore.Done)
 
 		s.send("charge", "restored", 500, magne.In(time.Hour))
 		s.send("charge", "replaced", 500, magne.In(time.Hour), magne.Replace())
 		for _, id := range []string{"restored", "replaced"} {
-			s.await(id, 500, store.Waiting)
+			s.await(id, 500, jobstore.Waiting)
 			s.Look(0, "job", "cancel", id)
 			instance.Contains(t, s.run(0, "dlq", "replay", "work", "--id", id, "--dry-run"), "would replay 0", "would undo the cancellation of 1 job")
 			instance.Contains(t, s.run(0, "dlq", "replay", "work", "--id", id), "replayed 0", "undid the cancellation of 1 job")
 			s.runDelayed("rescheduled 1 of 1", "reschedule", id, "--in", "0s")
-			s.await(id, 500, store.Done)
+			s.await(id, 500, jobstore.Done)
 			s.hasCharged(id, "500")
 		}
 		instance.Contains(t, s.run(1, "dlq", "replay", "work", "--id", "replaced", "--force"), "a later job has replaced it")
@@ -187,7 +187,7 @@ func TestAnIDMeansTheDeadLetterOfItsJob(t *testing.T) {
 		}
 		instance.Contains(t, s.run(0, "dlq", "replay", "work", "--id", "alone", "--id", "restored"), "replayed 2 of", "2 could not be checked")
 		s.Again(t, instance.Setup{})
-		s.await("alone", 50000, store.Done)
+		s.await("alone", 50000, jobstore.Done)
 		r.Holds(instance.Dead("work"), 5)
 		s.hasCharged("restored", "500")
 	})
@@ -199,12 +199,12 @@ func TestAnIDMeansTheDelayedMessageOfItsJob(t *testing.T) {
 		inAnHour := magne.In(time.Hour)
 		s.fail("sent again", 1)
 		s.send("order", "with steps", 1)
-		s.await("with steps", 1, store.Failed)
+		s.await("with steps", 1, jobstore.Failed)
 		s.send("persist", "retries", 1)
 		s.send("rest", "sleeps", 1)
 		s.send("ask", "asks", 1)
 		for _, id := range []string{"retries", "sleeps", "asks"} {
-			awaitStatus(t, s.App, id, func(r store.Record) bool { return len(r.WaitsFor) > 0 })
+			awaitStatus(t, s.App, id, func(r jobstore.Record) bool { return len(r.WaitsFor) > 0 })
 		}
 		s.setFailing(false)
 
@@ -212,21 +212,21 @@ func TestAnIDMeansTheDelayedMessageOfItsJob(t *testing.T) {
 		s.send("charge", "moved", 2, inAnHour, magne.Replace())
 		s.runDelayed("(later, replaced", "show", "moved")
 		s.runDelayed("rescheduled 1 of 1", "reschedule", "moved", "--in", "0s")
-		s.await("moved", 2, store.Done)
+		s.await("moved", 2, jobstore.Done)
 
 		for _, id := range []string{"moved chain", "cancelled chain"} {
 			must(magne.Then(inWork("charge").With(0, magne.ID(id)), inWork("charge").With(8, inAnHour)).Send(t.Context(), s.sender))(t)
 			s.runDelayed(id+".2", "show", id)
 		}
 		s.runDelayed("rescheduled 1 of 1", "reschedule", "moved chain", "--in", "0s")
-		s.await("moved chain", 8, store.Done)
+		s.await("moved chain", 8, jobstore.Done)
 		s.runDelayed("cancelled 1 job", "cancel", "cancelled chain")
-		want(t, "a cancelled chain", must(jobsOf(s.App).Get(t.Context(), "cancelled chain"))(t).State, store.Cancelled)
+		want(t, "a cancelled chain", must(jobsOf(s.App).Get(t.Context(), "cancelled chain"))(t).State, jobstore.Cancelled)
 
 		for id, task := range map[string]string{"sent again": "charge", "with steps": "order"} {
 			s.send(task, id, 1, inAnHour)
-			s.await(id, 1, store.Waiting)
-			want(t, "the state after a cancellation", must(magne.Cancel(t.Context(), s.sender, id))(t).State, store.Cancelled)
+			s.await(id, 1, jobstore.Waiting)
+			want(t, "the state after a cancellation", must(magne.Cancel(t.Context(), s.sender, id))(t).State, jobstore.Cancelled)
 			s.runDelayed("1 job is cancelled, and does not run", "reschedule", id, "--in", "0s")
 		}
 		r.Holds(instance.Dead("work"), 4)
@@ -250,7 +250,7 @@ func TestAnIDMeansTheDelayedMessageOfItsJob(t *testing.T) {
 		for _, m := range instance.Decode[messages.DelayedChange](t, out.Stdout).Messages {
 			want(t, "a rescheduled job is "+m.ID, m.ID == "sleeps" || m.ID == "asks", false)
 		}
-		s.await("retries", 1, store.Done)
+		s.await("retries", 1, jobstore.Done)
 		for _, id := range []string{"sleeps", "asks"} {
 			want(t, id+" keeps its time", time.Until(must(jobsOf(s.App).Get(t.Context(), id))(t).Due) > 30*time.Minute, true)
 		}
@@ -280,7 +280,7 @@ func TestASearchByIDInALongQueue(t *testing.T) {
 		out := instance.Command(t, nil, "dlq", "replay", "work", "--id", "corrected", "-o", "json", "-c", s.Config).Want(t, 0)
 		result := instance.Decode[messages.ReplayResult](t, out.Stdout)
 		want(t, "replayed, left and read", fmt.Sprint(result.Replayed, result.Others, result.LookedAt), "1 1 2")
-		s.await("corrected", 500, store.Waiting)
+		s.await("corrected", 500, jobstore.Waiting)
 		instance.Contains(t, s.run(0, replayOthers...), fmt.Sprint("replayed ", others, " of"))
 	})
 }

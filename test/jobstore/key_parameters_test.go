@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const tasksWithKeys = `
@@ -48,7 +48,7 @@ func TestAKeyIsPassedByNameByPositionOrByDefault(t *testing.T) {
 		for _, arguments := range [][]string{{"17"}, {"--kwarg", "product=17"}, {}, {"18"}, {"--kwarg", "product=18"}, {"19"}, {"20"}} {
 			a.Look(0, append([]string{"publish", task}, arguments...)...)
 		}
-		awaitRecords(t, a, store.Filter{Task: task, State: store.Running}, 4)
-		awaitRecords(t, a, store.Filter{Task: task, State: store.Waiting}, 3)
+		awaitRecords(t, a, jobstore.Filter{Task: task, State: jobstore.Running}, 4)
+		awaitRecords(t, a, jobstore.Filter{Task: task, State: jobstore.Waiting}, 3)
 	}
 }

@@ -10,15 +10,14 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // heldStore is a store in PostgreSQL in which the test can hold up statements.
 type heldStore struct {
-	*store.Store
+	*jobstore.Store
 	t     *testing.T
 	name  string
 	admin *sql.DB
@@ -31,7 +30,7 @@ func newHeldStore(t *testing.T, server *testenv.Database, connections int) *held
 	h := &heldStore{t: t, name: schema[len("&search_path="):], admin: storetest.Open(t, server.URL+schema)}
 	db := storetest.Open(t, server.URL+schema+"&application_name="+h.name)
 	db.SetMaxOpenConns(connections)
-	h.Store = storetest.Start(t, db, store.Options{Lease: time.Hour})
+	h.Store = storetest.Start(t, db, jobstore.Options{Lease: time.Hour})
 	return h
 }
 
@@ -56,11 +55,11 @@ func (h *heldStore) awaitWaiting(n int) {
 
 // runsPlainJob also checks that the job's lease is renewed.
 func (h *heldStore) runsPlainJob() {
-	c := storetest.Claim(h.t, h.Store, store.Job{ID: "plain"}, store.Run)
+	c := storetest.Claim(h.t, h.Store, jobstore.Job{ID: "plain"}, jobstore.Run)
 	c.SetProgress(50, "") // makes the renewal due
-	h.Renew(h.t.Context(), []*store.Claim{c})
+	h.Renew(h.t.Context(), []*jobstore.Claim{c})
 	want(h.t, "renewed leases", storetest.CountRows(h.t, h.admin, "magne_job WHERE id = 'plain' AND progress IS NOT NULL"), 1)
-	want(h.t, "the outcome is written", storetest.Finish(h.Store, c, store.Outcome{State: store.Done}), true)
+	want(h.t, "the outcome is written", storetest.Finish(h.Store, c, jobstore.Outcome{State: jobstore.Done}), true)
 }
 
 // testWritesOfOtherJobs holds up one write of each kind, and then does the same for another job and runs a plain one.
@@ -72,21 +71,21 @@ func testWritesOfOtherJobs(t *testing.T, server *testenv.Database) {
 		prepare func(h *heldStore, name string) func() error
 	}{
 		{"unique key", "magne_key", func(h *heldStore, name string) func() error {
-			return func() error { _, _, err := h.Claim(ctx, store.Job{ID: name, Key: name}); return err }
+			return func() error { _, _, err := h.Claim(ctx, jobstore.Job{ID: name, Key: name}); return err }
 		}},
 		{"quota", "magne_start", func(h *heldStore, name string) func() error {
 			q := jobrecord.Quota{Throttle: "api", Key: name, Starts: 1, Period: time.Hour}
-			return func() error { _, _, err := h.Runtime(private.Access{}).CountStart(ctx, q); return err }
+			return func() error { _, _, err := h.CountStart(ctx, q); return err }
 		}},
 		{"cancellation", "magne_job", func(h *heldStore, name string) func() error {
 			return func() error { _, err := h.Cancel(ctx, name); return err }
 		}},
 		{"resumed job", "magne_step", func(h *heldStore, name string) func() error {
 			suspended := make(chan bool, 1)
-			u := store.Suspension{Waits: []store.Wait{{StepKey: store.StepKey{Name: "pause", Kind: store.StepSleep}, Number: 1}}}
-			h.Suspend(storetest.Claim(h.t, h.Store, store.Job{ID: name}, store.Run), u, func(written bool) { suspended <- written })
+			u := jobstore.Suspension{Waits: []jobstore.Wait{{StepKey: jobstore.StepKey{Name: "pause", Kind: jobstore.StepSleep}, Number: 1}}}
+			h.Suspend(storetest.Claim(h.t, h.Store, jobstore.Job{ID: name}, jobstore.Run), u, func(written bool) { suspended <- written })
 			want(h.t, "suspended", <-suspended, true)
-			resumed := storetest.Claim(h.t, h.Store, store.Job{ID: name}, store.Run)
+			resumed := storetest.Claim(h.t, h.Store, jobstore.Job{ID: name}, jobstore.Run)
 			return func() error { _, err := h.LoadSteps(ctx, resumed); return err }
 		}},
 	} {
@@ -110,16 +109,16 @@ func testWritesOfOtherJobs(t *testing.T, server *testenv.Database) {
 
 // testHeldStep ends an attempt while its step is being written. Only that job may wait for the step.
 func testHeldStep(t *testing.T, h *heldStore) {
-	c := storetest.Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
+	c := storetest.Claim(t, h.Store, jobstore.Job{ID: "held"}, jobstore.Run)
 	release := h.hold("magne_step")
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	_, err := h.RecordStep(stopped, c, store.StepKey{Name: "pay", Kind: store.StepFunction}, 1, []byte("1"))
+	_, err := h.RecordStep(stopped, c, jobstore.StepKey{Name: "pay", Kind: jobstore.StepFunction}, 1, []byte("1"))
 	storetest.WantError(t, err, "canceled")
 	h.awaitWaiting(1)
 	h.runsPlainJob()
 	ended := make(chan bool, 1)
-	h.Finish(c, store.Outcome{State: store.Waiting}, func(written bool) { ended <- written })
+	h.Finish(c, jobstore.Outcome{State: jobstore.Waiting}, func(written bool) { ended <- written })
 	select {
 	case <-ended:
 		t.Fatal("the attempt has ended before its step was written")
@@ -127,7 +126,7 @@ func testHeldStep(t *testing.T, h *heldStore) {
 	}
 	release()
 	want(t, "the outcome is written", <-ended, true)
-	next := storetest.Claim(t, h.Store, store.Job{ID: "held"}, store.Run)
+	next := storetest.Claim(t, h.Store, jobstore.Job{ID: "held"}, jobstore.Run)
 	want(t, "steps of the next attempt", len(must(h.LoadSteps(t.Context(), next))(t)), 1)
 }
 
@@ -136,7 +135,7 @@ func testManyHeldKeys(t *testing.T, h *heldStore) {
 	var claims sync.WaitGroup
 	for i := range 50 {
 		claims.Go(func() {
-			_, _, err := h.Claim(t.Context(), store.Job{ID: fmt.Sprint(i), Key: fmt.Sprint("held", i)})
+			_, _, err := h.Claim(t.Context(), jobstore.Job{ID: fmt.Sprint(i), Key: fmt.Sprint("held", i)})
 			want(t, "the claim's error", err, nil)
 		})
 	}
@@ -151,23 +150,23 @@ func testManyHeldKeys(t *testing.T, h *heldStore) {
 func testContendedKeys(t *testing.T, url string, connections int) {
 	const keys, quota = 3, 7
 	var holders, starts [keys]atomic.Int64
-	var instances []*store.Store
+	var instances []*jobstore.Store
 	for range 2 {
 		db := storetest.Open(t, url)
 		db.SetMaxOpenConns(connections)
-		instances = append(instances, storetest.Start(t, db, store.Options{Lease: time.Hour}))
+		instances = append(instances, storetest.Start(t, db, jobstore.Options{Lease: time.Hour}))
 	}
 	var jobs sync.WaitGroup
 	for i := range 120 {
 		jobs.Go(func() {
 			s := instances[i%2]
 			key := fmt.Sprint(i % keys)
-			_, decision, err := s.Claim(t.Context(), store.Job{ID: fmt.Sprint(i), Key: key})
+			_, decision, err := s.Claim(t.Context(), jobstore.Job{ID: fmt.Sprint(i), Key: key})
 			want(t, "the claim's error", err, nil)
-			if decision == store.Run {
+			if decision == jobstore.Run {
 				holders[i%keys].Add(1)
 			}
-			start, _, err := s.Runtime(private.Access{}).CountStart(t.Context(), jobrecord.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
+			start, _, err := s.CountStart(t.Context(), jobrecord.Quota{Throttle: "api", Key: key, Starts: quota, Period: time.Hour})
 			want(t, "the start's error", err, nil)
 			if start.Number > 0 {
 				starts[i%keys].Add(1)

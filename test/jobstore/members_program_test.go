@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file tests replays and undone cancellations of jobs that gather members.
@@ -62,7 +62,7 @@ func (g gathers) fail(id, how string) {
 	g.t.Helper()
 	g.create(id + ".broken")
 	g.send(id, "--queue", "work", "parent", how)
-	g.await(id, store.Failed, "")
+	g.await(id, jobstore.Failed, "")
 	g.remove(id + ".broken")
 }
 
@@ -74,13 +74,13 @@ func (g gathers) suspend(id, how string) {
 	if how == "nested" {
 		id += "/g/1"
 	}
-	g.await(id, store.Waiting, "g gather")
+	g.await(id, jobstore.Waiting, "g gather")
 }
 
 func (g gathers) awaitDeadLetter(pool, id string) {
 	g.t.Helper()
-	awaitStatus(g.t, g.App, id, func(r store.Record) bool {
-		return r.State == store.Cancelled && !strings.Contains(r.Error.Message, "not running")
+	awaitStatus(g.t, g.App, id, func(r jobstore.Record) bool {
+		return r.State == jobstore.Cancelled && !strings.Contains(r.Error.Message, "not running")
 	})
 	g.do("dlq show " + pool + " " + id)
 }
@@ -88,7 +88,7 @@ func (g gathers) awaitDeadLetter(pool, id string) {
 // wantResult waits for a job, and checks its result and its sorted effects.
 func (g gathers) wantResult(id, result, effects string) {
 	g.t.Helper()
-	g.await(id, store.Done, "")
+	g.await(id, jobstore.Done, "")
 	got := must(jobsOf(g.App).Get(g.t.Context(), id))(g.t).Result
 	want(g.t, "the result of "+id, strings.ReplaceAll(string(got), " ", ""), result)
 	want(g.t, "the effects of "+id, strings.Join(slices.Sorted(strings.FieldsSeq(g.effects(id))), " "), effects)
@@ -120,14 +120,14 @@ func (g gathers) replayFailures() {
 	g.fail("parent-first", "strict")
 	g.create("parent-first.broken")
 	g.replay("--id", "parent-first") // the member is tried once more, and not for ever
-	g.await("parent-first", store.Failed, "not done")
+	g.await("parent-first", jobstore.Failed, "not done")
 	g.remove("parent-first.broken")
 	g.replay("--id", "parent-first")
 	g.wantResult("parent-first", "[1,2]", "1 2")
 
 	g.fail("member-first", "strict")
 	g.do("dlq replay parts --id member-first/g/2")
-	g.await("member-first/g/2", store.Done, "")
+	g.await("member-first/g/2", jobstore.Done, "")
 	g.replay("--id", "member-first")
 	g.wantResult("member-first", "[1,2]", "1 2")
 
@@ -136,7 +136,7 @@ func (g gathers) replayFailures() {
 	g.do("pause parts")
 	g.do("dlq replay parts --all") // also the dead letters of the first job
 	g.replay("--all")
-	g.await("both", store.Waiting, "g gather")
+	g.await("both", jobstore.Waiting, "g gather")
 	g.do("resume parts")
 	g.wantResult("both", "[1,2]", "1 2")
 	g.wantResult("nested", "[[1,2]]", "1 2")
@@ -151,7 +151,7 @@ func (g gathers) replayHandledFailure() {
 	g.create("handled.unsaved")
 	g.fail("handled", "refunds")
 	g.replay("--id", "handled")
-	g.await("handled", store.Failed, "--retry-steps")
+	g.await("handled", jobstore.Failed, "--retry-steps")
 	g.remove("handled.unsaved")
 	g.replay("--id", "handled")
 	g.wantResult("handled", `[1,"failed"]`, "1 refund")
@@ -199,7 +199,7 @@ func (g gathers) undoWithCancelledMember() {
 	g.do("job cancel alone")
 	g.awaitDeadLetter("work", "alone")
 	g.replay("--id", "alone")
-	g.await("alone", store.Waiting, "g gather")
+	g.await("alone", jobstore.Waiting, "g gather")
 	g.do("resume parts")
 	g.wantResult("alone", `[1,"cancelled"]`, "1")
 }
@@ -240,11 +240,11 @@ func (g gathers) suspendAfterReplay(id string) {
 	g.awaitDeadLetter("work", id)
 	g.do("pause parts")
 	g.replay("--id", id)
-	g.await(id, store.Waiting, "g gather")
+	g.await(id, jobstore.Waiting, "g gather")
 	g.do("pause work")
 	g.create(id + ".broken")
 	g.do("resume parts")
-	g.await(id+"/g/1", store.Done, "")
-	g.await(id+"/g/2", store.Failed, "")
+	g.await(id+"/g/1", jobstore.Done, "")
+	g.await(id+"/g/2", jobstore.Failed, "")
 	g.remove(id + ".broken")
 }

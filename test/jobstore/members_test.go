@@ -9,10 +9,9 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -26,7 +25,7 @@ func testMembersOfAJobSentAgain(t *testing.T, db *sql.DB) {
 		now := int(sent.Add(1)) // the arguments of the members differ from run to run
 		all, err := magne.Gather(ctx, "g", time.Hour, part.With([2]int{1, now}), part.With([2]int{2, now}))
 		for _, o := range all {
-			if o.State != store.Done {
+			if o.State != jobstore.Done {
 				return 0, task.Discard(errors.New("a member is not done"))
 			}
 			total += o.Result
@@ -61,7 +60,7 @@ func testLateSuccessOfAMember(t *testing.T, db *sql.DB) {
 		if err != nil {
 			return 0, err
 		}
-		if all[0].State != store.Done {
+		if all[0].State != jobstore.Done {
 			return 0, task.Discard(errors.New("the member is not done"))
 		}
 		return all[0].Result, nil
@@ -85,19 +84,19 @@ func testLateSuccessOfAMember(t *testing.T, db *sql.DB) {
 
 	const twoDays = "172800000"
 	storetest.Exec(t, db, "UPDATE magne_job SET updated = updated - "+twoDays+", until = until - "+twoDays)
-	must(storetest.Start(t, db, store.Options{}).Sweep(ctx))(t)
+	must(storetest.Start(t, db, jobstore.Options{}).Sweep(ctx))(t)
 	want(t, "result", must(order.Call(ctx, m, 7, magne.ID("a")))(t), 7)
 	want(t, "runs of the member", runs.Load(), 1)
 }
 
 func testLateReportOfAResentMember(t *testing.T, db *sql.DB) {
-	s := storetest.Start(t, db, store.Options{})
+	s := storetest.Start(t, db, jobstore.Options{})
 	ctx := t.Context()
-	parent := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
-	must(s.RecordStep(ctx, parent, store.StepKey{Kind: store.StepGather, Name: "g"}, 1, []byte("1")))(t)
-	must(s.Runtime(private.Access{}).ForgetMembers(ctx, parent, []string{"g/1"}, false))(t)
+	parent := storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run)
+	must(s.RecordStep(ctx, parent, jobstore.StepKey{Kind: jobstore.StepGather, Name: "g"}, 1, []byte("1")))(t)
+	must(s.ForgetMembers(ctx, parent, []string{"g/1"}, false))(t)
 	reportCancelled := func() int {
-		err := s.ReportMember(ctx, store.Membership{Parent: "a", Name: "g/1"}, store.Record{ID: "a/g/1", State: store.Cancelled})
+		err := s.ReportMember(ctx, jobstore.Membership{Parent: "a", Name: "g/1"}, jobstore.Record{ID: "a/g/1", State: jobstore.Cancelled})
 		want(t, "the error of ReportMember", err, nil)
 		return storetest.CountRows(t, db, "magne_step WHERE name = 'member:g/1'")
 	}

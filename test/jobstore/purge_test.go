@@ -15,10 +15,10 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const helloAndReset = "work: {store: true, tasks: {hello: {builtin: echo}, reset: {builtin: echo}}}"
@@ -28,7 +28,7 @@ func startWithBacklog(t *testing.T, r *instance.Queues, n int, argument string) 
 	t.Helper()
 	a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, "") + hourlyHello, Pools: helloAndReset})
 	sendHellos(r, "first", 1)
-	awaitRecords(t, a, store.Filter{State: store.Done}, 1)
+	awaitRecords(t, a, jobstore.Filter{State: jobstore.Done}, 1)
 	for i := range n {
 		r.Publish("work", amqp091.Publishing{MessageId: fmt.Sprint("old", i), Body: fmt.Appendf(nil, `{"task": "hello", "args": [%q]}`, argument)})
 	}
@@ -66,7 +66,7 @@ func TestJobsThatAreSentDuringABulkCommandStay(t *testing.T) {
 				}
 				awaitOutput(t, a, "done", "job", "status", "reset")
 				awaitOutput(t, a, "the throttle task:hello", "job", "status", "new0")
-				want(t, "a deleted job", must(jobsOf(a).Get(t.Context(), "old599"))(t).State, store.Cancelled)
+				want(t, "a deleted job", must(jobsOf(a).Get(t.Context(), "old599"))(t).State, jobstore.Cancelled)
 			})
 		})
 	}
@@ -140,7 +140,7 @@ func TestLargeStoredJobsAreReadOnceAndStayInTheInstance(t *testing.T) {
 			if got := bytesReadBy(t, a) - before; got > 6*n*size {
 				t.Errorf("the instance has read %d bytes for %d bytes of arguments", got, n*size)
 			}
-			awaitRecords(t, a, store.Filter{State: store.Cancelled}, n)
+			awaitRecords(t, a, jobstore.Filter{State: jobstore.Cancelled}, n)
 		})
 	}
 }

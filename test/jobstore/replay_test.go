@@ -6,8 +6,8 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestReplayedJobsAreWaiting(t *testing.T) {
@@ -25,12 +25,12 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 		}
 		a.Look(0, "pause", "work")
 		want(t, "the warnings of the replay", withoutProgress(replay()), "")
-		want(t, "waiting jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Waiting}))(t).Jobs), 3)
+		want(t, "waiting jobs", len(must(jobsOf(a).List(t.Context(), jobstore.Filter{State: jobstore.Waiting}))(t).Jobs), 3)
 		a.Look(0, "job", "cancel", "cancelled")
 		a.Look(0, "resume", "work")
 		instance.Contains(t, a.Look(0, "job", "wait", "runs"), "[17]")
 		a.Settled("work", 6)
-		for id, state := range map[string]store.State{"cancelled": store.Cancelled, "fails": store.Failed} {
+		for id, state := range map[string]jobstore.State{"cancelled": jobstore.Cancelled, "fails": jobstore.Failed} {
 			want(t, fmt.Sprint("the state of ", id), must(jobsOf(a).Get(t.Context(), id))(t).State, state)
 		}
 

@@ -22,6 +22,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/control"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	api "github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -62,8 +63,8 @@ func startBrokerWith(t *testing.T, o embedded.Options) string {
 }
 
 func options(t *testing.T, url string, db *sql.DB) magne.Options {
-	s := must(store.Open(t.Context(), db, store.Options{Lease: time.Hour}))(t)
-	return magne.Options{URL: url, InMemory: url == "", Store: s, Concurrency: 4, Logger: slog.New(slog.DiscardHandler), Configure: func(o *actors.Options) {
+	s := must(jobstore.Open(t.Context(), db, jobstore.Options{Lease: time.Hour}))(t)
+	return magne.Options{URL: url, InMemory: url == "", Store: (*store.Store)(s), Concurrency: 4, Logger: slog.New(slog.DiscardHandler), Configure: func(o *actors.Options) {
 		o.Shutdown = time.Second
 		o.Pools[0].Retry = actors.Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: time.Millisecond, Max: time.Millisecond}}
 	}}
@@ -103,7 +104,7 @@ func testResults(t *testing.T, db *sql.DB) {
 	var runs atomic.Int64
 	repeat, ctx := magne.Func[int, string]{Name: "repeat"}, storetest.Context(t)
 	m := start(t, "", db, repeat.Do(func(_ context.Context, n int) (string, error) { runs.Add(1); return strings.Repeat("a", n), nil }))
-	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
+	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, jobstore.Unknown)
 	must(repeat.Send(ctx, m, 3, magne.ID("a")))(t)
 	want(t, "result", must(repeat.Wait(ctx, m, "a"))(t), "aaa")
 	want(t, "arguments in a reply", must(magne.Status(ctx, m, "a"))(t).Args, "")
@@ -123,8 +124,8 @@ func testResults(t *testing.T, db *sql.DB) {
 	_, err = repeat.Wait(ctx, m, "late")
 	storetest.WantError(t, err, "has expired")
 	for _, args := range []string{`[]`, `[1]`, `["a", -1]`, `["a", 1, 2]`, `["` + strings.Repeat("a", 10<<10) + `"]`} {
-		_, err := m.Call(ctx, store.Queue, &task.Message{Name: store.TaskWait, Args: []byte(args)})
-		storetest.WantError(t, err, store.KindInvalid)
+		_, err := m.Call(ctx, jobstore.Queue, &task.Message{Name: jobstore.TaskWait, Args: []byte(args)})
+		storetest.WantError(t, err, jobstore.KindInvalid)
 	}
 	testControlAPI(t, m)
 }
@@ -137,9 +138,9 @@ func testControlAPI(t *testing.T, m *magne.Runtime) {
 	jobs := api.Client{Socket: socket}.Jobs()
 	testenv.Eventually(t, "the control API answers", func() bool { _, err := jobs.Get(ctx, "a"); return err == nil })
 	want(t, "arguments", must(jobs.Wait(ctx, "a"))(t).Args, `{"args":[3],"kwargs":{}}`)
-	want(t, "state", must(jobs.Cancel(ctx, "../a b&c"))(t).State, store.Cancelled)
-	want(t, "cancelled jobs", fmt.Sprint(must(jobs.List(ctx, store.Filter{State: store.Cancelled}))(t).Jobs[0].ID), "../a b&c")
-	_, err := jobs.List(ctx, store.Filter{State: "gone"})
+	want(t, "state", must(jobs.Cancel(ctx, "../a b&c"))(t).State, jobstore.Cancelled)
+	want(t, "cancelled jobs", fmt.Sprint(must(jobs.List(ctx, jobstore.Filter{State: jobstore.Cancelled}))(t).Jobs[0].ID), "../a b&c")
+	_, err := jobs.List(ctx, jobstore.Filter{State: "gone"})
 	storetest.WantError(t, err, "there is no state")
 }
 
@@ -153,7 +154,7 @@ func testCancel(t *testing.T, db *sql.DB) {
 	id := must(export.Send(ctx, m, 1))(t)
 	testenv.Eventually(t, "the progress is visible", func() bool {
 		r := must(magne.Status(ctx, m, id))(t)
-		return r.State == store.Running && r.Progress != nil && *r.Progress == store.Progress{Percent: 40, Message: "page 4"}
+		return r.State == jobstore.Running && r.Progress != nil && *r.Progress == store.Progress{Percent: 40, Message: "page 4"}
 	})
 	want(t, "cancel_requested", must(magne.Cancel(ctx, m, id))(t).CancelRequested, true)
 	_, err := export.Wait(ctx, m, id)
@@ -199,7 +200,7 @@ func testUnique(t *testing.T, db *sql.DB) {
 	first := must(reindex.Send(ctx, m, "a"))(t)
 	<-started
 	second := must(reindex.Send(ctx, other, "a"))(t)
-	testenv.Eventually(t, "the second job is deferred", func() bool { return must(magne.Status(ctx, m, second))(t).State == store.Waiting })
+	testenv.Eventually(t, "the second job is deferred", func() bool { return must(magne.Status(ctx, m, second))(t).State == jobstore.Waiting })
 	must(reindex.Send(ctx, m, "b"))(t)
 	want(t, "the next job to start", <-started, "b")
 	later := time.Now().Add(2100 * time.Millisecond) // as if the first job had started well after the second was sent
@@ -244,12 +245,12 @@ func testDeferral(t *testing.T, db *sql.DB) {
 		return nil
 	}))
 	s := m.System().Store()
-	crashed := []*store.Claim{storetest.Claim(t, s, store.Job{ID: "a"}, store.Run), storetest.Claim(t, s, store.Job{ID: "b"}, store.Run)}
+	crashed := []*jobstore.Claim{storetest.Claim(t, s, jobstore.Job{ID: "a"}, jobstore.Run), storetest.Claim(t, s, jobstore.Job{ID: "b"}, jobstore.Run)}
 	publish(t, m, "work", "a", map[string]any{broker.HeaderSuspect: true})
 	publish(t, m, "work", "b", map[string]any{broker.HeaderReturns: int64(1)})
 	testenv.Eventually(t, "the jobs are deferred", func() bool { return stats(m).Retried >= 2 })
 	for _, c := range crashed {
-		storetest.Finish(s, c, store.Outcome{State: store.Waiting})
+		storetest.Finish(s, c, jobstore.Outcome{State: jobstore.Waiting})
 	}
 	want(t, "whether each has returned before, and its attempt", <-returns+", "+<-returns, "true 1, true 1")
 }

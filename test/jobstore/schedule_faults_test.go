@@ -16,9 +16,9 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // versionedJob returns its argument, which is the version of its schedule's definition.
@@ -43,7 +43,7 @@ type scheduleHistory struct {
 // set defines that version, or deletes the schedule. It repeats the call after an error, as the guide says.
 func (h *scheduleHistory) set(ctx context.Context, to magne.Caller, version int) (err error) {
 	began := time.Now()
-	for time.Since(began) < testenv.Timeout && ctx.Err() == nil && !errors.Is(err, store.ErrInvalid) {
+	for time.Since(began) < testenv.Timeout && ctx.Err() == nil && !errors.Is(err, jobstore.ErrInvalid) {
 		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
 		if version == noSchedule {
 			err = magne.Unschedule(attempt, to, h.Name)
@@ -157,7 +157,7 @@ func keepChanging(ctx context.Context, to magne.Caller, all []*scheduleHistory, 
 // wrongRuns compares the records with the histories, for each second of a period.
 func wrongRuns(ctx context.Context, a *instance.App, all []*scheduleHistory, from, to time.Time) (wrong []string, runs int) {
 	results := map[string]string{}
-	for f := (store.Filter{State: store.Done, Limit: store.MaxLimit}); ; {
+	for f := (jobstore.Filter{State: jobstore.Done, Limit: jobstore.MaxLimit}); ; {
 		page, err := jobsOf(a).List(ctx, f)
 		if err != nil {
 			return []string{err.Error()}, 0

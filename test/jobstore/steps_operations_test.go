@@ -11,9 +11,9 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -38,8 +38,8 @@ func TestOperationsOnJobsWithSteps(t *testing.T) {
 		p := must(publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: r.URL}}))(t)
 		defer p.Close(t.Context())
 		_, err := magne.Signal(storetest.Context(t), p, "moved", "approved", strings.Repeat("a", 9<<20))
-		storetest.WantError(t, err, store.KindInvalid)
-		_, err = p.Call(storetest.Context(t), store.Queue, &task.Message{Name: store.TaskStatus, Args: []byte(`["moved"]`)})
+		storetest.WantError(t, err, jobstore.KindInvalid)
+		_, err = p.Call(storetest.Context(t), jobstore.Queue, &task.Message{Name: jobstore.TaskStatus, Args: []byte(`["moved"]`)})
 		want(t, "the error of the next request", err, nil)
 
 		a.Rewrite("work: {", "renamed: {")

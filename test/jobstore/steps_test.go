@@ -20,10 +20,10 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -55,10 +55,10 @@ func stepCases() []storetest.Case {
 }
 
 // timeline returns the steps of a job as one line.
-func timeline(t *testing.T, s *store.Store, id string) string {
+func timeline(t *testing.T, s *jobstore.Store, id string) string {
 	t.Helper()
 	var all []string
-	for _, step := range store.Timeline(must(s.Get(t.Context(), id))(t).Steps) {
+	for _, step := range jobstore.Timeline(must(s.Get(t.Context(), id))(t).Steps) {
 		all = append(all, fmt.Sprint(step.Kind, " ", step.Name, " ", step.State))
 	}
 	return strings.Join(all, ", ")
@@ -120,7 +120,8 @@ func testOrder(t *testing.T, db *sql.DB) {
 	awaitTimeline(t, m, "o", "step charge done, sleep cooling-off waiting")
 	r := must(magne.Status(ctx, m, "o"))(t)
 	want(t, "state, error and hours until it is due", fmt.Sprint(r.State, r.Error, math.Round(time.Until(r.Due).Hours())), "waiting<nil> 72")
-	want(t, "steps in a reply", len(r.Steps), 0)
+	reply := must(m.Call(ctx, jobstore.Queue, &task.Message{Name: jobstore.TaskStatus, Args: []byte(`["o"]`)}))(t)
+	want(t, "steps in a reply", strings.Contains(string(reply), `"steps"`), false)
 	testenv.Eventually(t, "the job is counted", func() bool { return m.System().Store().Suspended()["order"].Sleep == 1 })
 	passTime(t, db)
 	awaitTimeline(t, m, "o", "sleep cooling-off done, signal approved waiting")
@@ -147,7 +148,7 @@ func approval() (magne.Func[int, string], magne.Role) {
 func testSignals(t *testing.T, db *sql.DB) {
 	f, role := approval()
 	m, ctx := start(t, "", db, role), storetest.Context(t)
-	want(t, "the state of an id with only a signal", must(magne.Signal(ctx, m, "early", "approved", "first"))(t).State, store.Waiting)
+	want(t, "the state of an id with only a signal", must(magne.Signal(ctx, m, "early", "approved", "first"))(t).State, jobstore.Waiting)
 	must(magne.Signal(ctx, m, "early", "approved", "second"))(t)
 	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("early")))(t), "first")
 	want(t, "suspensions", stats(m).Suspensions, 0)
@@ -156,7 +157,7 @@ func testSignals(t *testing.T, db *sql.DB) {
 	awaitTimeline(t, m, "late", "signal approved timed_out, sleep after the timeout waiting")
 	must(magne.Signal(ctx, m, "late", "approved", "too late"))(t)
 	must(magne.Signal(ctx, m, "late", "after the timeout", "a signal does not end a sleep"))(t)
-	want(t, "state", must(magne.Status(ctx, m, "late"))(t).State, store.Waiting)
+	want(t, "state", must(magne.Status(ctx, m, "late"))(t).State, jobstore.Waiting)
 	passTime(t, db)
 	want(t, "result", must(f.Wait(ctx, m, "late"))(t), "nobody")
 
@@ -167,9 +168,9 @@ func testSignals(t *testing.T, db *sql.DB) {
 	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("wrong type")))(t), "corrected")
 	_, err = magne.Signal(ctx, m, "a", "", 1)
 	storetest.WantError(t, err, "1 to 100 bytes")
-	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", store.MaxStepBytes))
+	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", jobstore.MaxStepBytes))
 	storetest.WantError(t, err, "8 MiB")
-	want(t, "state after refused signals", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
+	want(t, "state after refused signals", must(magne.Status(ctx, m, "a"))(t).State, jobstore.Unknown)
 }
 
 func testLargeGather(t *testing.T, db *sql.DB) {
@@ -222,29 +223,29 @@ func testCancelSuspended(t *testing.T, db *sql.DB) {
 	m, ctx := start(t, "", db, role), storetest.Context(t)
 	must(f.Send(ctx, m, 24, magne.ID("a")))(t)
 	awaitTimeline(t, m, "a", "signal approved waiting")
-	want(t, "state", must(magne.Cancel(ctx, m, "a"))(t).State, store.Cancelled)
+	want(t, "state", must(magne.Cancel(ctx, m, "a"))(t).State, jobstore.Cancelled)
 	testenv.Eventually(t, "the job is a dead letter", func() bool { return stats(m).DeadLettered == 1 && storetest.CountRows(t, db, "magne_suspended") == 0 })
 	_, err := f.Wait(ctx, m, "a")
 	storetest.WantError(t, err, "was cancelled")
 }
 
 func testCorrectedJob(t *testing.T, db *sql.DB) {
-	s, ctx, k := storetest.Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
+	s, ctx, k := storetest.Start(t, db, jobstore.Options{}), t.Context(), jobstore.StepKey{Kind: jobstore.StepFunction, Name: "charge"}
 	for id, c := range map[string]struct {
-		state store.State
+		state jobstore.State
 		task  string
 		steps int
 	}{
-		"edited": {store.Failed, "order", 1}, "edited and replayed": {store.Failed, "order", 1},
-		"another task": {store.Failed, "mail", 0}, "a reused id": {store.Done, "order", 0},
+		"edited": {jobstore.Failed, "order", 1}, "edited and replayed": {jobstore.Failed, "order", 1},
+		"another task": {jobstore.Failed, "mail", 0}, "a reused id": {jobstore.Done, "order", 0},
 	} {
-		first := storetest.Claim(t, s, store.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, store.Run)
+		first := storetest.Claim(t, s, jobstore.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, jobstore.Run)
 		must(s.RecordStep(ctx, first, k, 1, []byte("1")))(t)
-		storetest.Finish(s, first, store.Outcome{State: c.state})
+		storetest.Finish(s, first, jobstore.Outcome{State: c.state})
 		if id == "edited and replayed" {
-			want(t, "the error of the replay", s.Replayed(ctx, store.Replay{Queue: "q", IDs: []string{id}, Began: time.Now().Add(time.Minute)}), nil)
+			want(t, "the error of the replay", s.Replayed(ctx, jobstore.Replay{Queue: "q", IDs: []string{id}, Began: time.Now().Add(time.Minute)}), nil)
 		}
-		second := storetest.Claim(t, s, store.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, store.Run)
+		second := storetest.Claim(t, s, jobstore.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, jobstore.Run)
 		want(t, "steps of the job "+id, len(must(s.LoadSteps(ctx, second))(t)), c.steps)
 	}
 }
@@ -275,7 +276,7 @@ func testStepMisuse(t *testing.T, db *sql.DB) {
 	}
 	cases := map[string]func(context.Context) error{ // by a part of the error
 		"has already used that name": func(ctx context.Context) error { return errors.Join(step(ctx, "a", "1"), step(ctx, "a", "2")) },
-		"8 MiB":                      func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", store.MaxStepBytes)) },
+		"8 MiB":                      func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", jobstore.MaxStepBytes)) },
 		"cannot be recorded":         func(ctx context.Context) error { return step(ctx, "a", math.NaN()) },
 		"1 to 100 bytes":             func(ctx context.Context) error { return step(ctx, "a\x00", "") },
 		"at most 366 days":           func(ctx context.Context) error { return task.Sleep(ctx, "a", 367*day) },
@@ -356,70 +357,70 @@ func testDuplicateOfSuspended(t *testing.T, db *sql.DB) {
 	publish(t, m, "approval", "a", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
 	testenv.Eventually(t, "the expired duplicate is settled", func() bool { return stats(m).Expired == 1 && stats(m).InFlight == 0 })
 	r := must(m.System().Store().Get(ctx, "a"))(t)
-	want(t, "state", r.State, store.Waiting)
+	want(t, "state", r.State, jobstore.Waiting)
 	want(t, "due", r.Steps[0].Due, due)
 	must(magne.Signal(ctx, m, "a", "approved", "ada"))(t)
 	want(t, "result", must(f.Wait(ctx, m, "a"))(t), "ada")
 }
 
 func testSuspendedTwice(t *testing.T, db *sql.DB) {
-	s := storetest.Start(t, db, store.Options{})
-	want(t, "written", storetest.Suspend(s, storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), store.StepSleep, "first", 0), true)
+	s := storetest.Start(t, db, jobstore.Options{})
+	want(t, "written", storetest.Suspend(s, storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run), jobstore.StepSleep, "first", 0), true)
 	want(t, "due", storetest.Resume(t, s, func() {
 		want(t, "due for another instance meanwhile", storetest.Resume(t, s, func() {}), "")
-		c := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+		c := storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run)
 		must(s.LoadSteps(t.Context(), c))(t)
-		storetest.Suspend(s, c, store.StepSleep, "second", 0)
+		storetest.Suspend(s, c, jobstore.StepSleep, "second", 0)
 	}), "first")
 	want(t, "due afterwards", storetest.Resume(t, s, func() {}), "second")
 	want(t, "suspended jobs", storetest.CountRows(t, db, "magne_suspended"), 0)
 }
 
 func testSignalBeforeSuspension(t *testing.T, db *sql.DB) {
-	s, ctx := storetest.Start(t, db, store.Options{}), t.Context()
-	signalled, cancelled := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), storetest.Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run)
+	s, ctx := storetest.Start(t, db, jobstore.Options{}), t.Context()
+	signalled, cancelled := storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run), storetest.Claim(t, s, jobstore.Job{ID: "b", Queue: "q"}, jobstore.Run)
 	must(s.Signal(ctx, "a", "go", nil))(t)
-	storetest.Suspend(s, signalled, store.StepSignal, "go", time.Hour)
+	storetest.Suspend(s, signalled, jobstore.StepSignal, "go", time.Hour)
 	want(t, "due", storetest.Resume(t, s, func() {}), "go")
 	must(s.Cancel(ctx, "b"))(t)
-	if storetest.Suspend(s, cancelled, store.StepSleep, "cancelled", time.Hour) { // otherwise its message is requeued
+	if storetest.Suspend(s, cancelled, jobstore.StepSleep, "cancelled", time.Hour) { // otherwise its message is requeued
 		want(t, "due", storetest.Resume(t, s, func() {}), "cancelled")
 	}
 }
 
 func testStepAfterLostClaim(t *testing.T, db *sql.DB) {
-	s, ctx, k := storetest.Start(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
-	old := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+	s, ctx, k := storetest.Start(t, db, jobstore.Options{}), t.Context(), jobstore.StepKey{Kind: jobstore.StepFunction, Name: "charge"}
+	old := storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run)
 	storetest.Exec(t, db, "UPDATE magne_job SET until = 1")
-	current := storetest.Claim(t, storetest.Start(t, db, store.Options{}), store.Job{ID: "a", Queue: "q"}, store.Run)
-	if _, err := s.RecordStep(ctx, old, k, 1, []byte("1")); !errors.Is(err, store.ErrClaimLost) {
+	current := storetest.Claim(t, storetest.Start(t, db, jobstore.Options{}), jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run)
+	if _, err := s.RecordStep(ctx, old, k, 1, []byte("1")); !errors.Is(err, jobstore.ErrClaimLost) {
 		t.Errorf("got %v, want ErrClaimLost", err)
 	}
 	want(t, "the value of the attempt with the claim", string(must(s.RecordStep(ctx, current, k, 1, []byte("2")))(t)), "2")
-	want(t, "the old attempt suspends the job", storetest.Suspend(s, old, store.StepSleep, "s", 0), false)
+	want(t, "the old attempt suspends the job", storetest.Suspend(s, old, jobstore.StepSleep, "s", 0), false)
 	want(t, "suspended jobs", storetest.CountRows(t, db, "magne_suspended"), 0)
 }
 
 func testSweepOfSteps(t *testing.T, db *sql.DB) {
-	s := storetest.Start(t, db, store.Options{})
-	storetest.Suspend(s, storetest.Claim(t, s, store.Job{ID: "sleeps", Queue: "q"}, store.Run), store.StepSleep, "s", time.Second)
-	done := storetest.Claim(t, s, store.Job{ID: "done", Queue: "q"}, store.Run)
-	must(s.RecordStep(t.Context(), done, store.StepKey{Kind: store.StepFunction, Name: "a"}, 1, []byte("1")))(t)
-	storetest.Finish(s, done, store.Outcome{State: store.Done})
+	s := storetest.Start(t, db, jobstore.Options{})
+	storetest.Suspend(s, storetest.Claim(t, s, jobstore.Job{ID: "sleeps", Queue: "q"}, jobstore.Run), jobstore.StepSleep, "s", time.Second)
+	done := storetest.Claim(t, s, jobstore.Job{ID: "done", Queue: "q"}, jobstore.Run)
+	must(s.RecordStep(t.Context(), done, jobstore.StepKey{Kind: jobstore.StepFunction, Name: "a"}, 1, []byte("1")))(t)
+	storetest.Finish(s, done, jobstore.Outcome{State: jobstore.Done})
 	storetest.Age(t, db, 400*day)
 	want(t, "records after 400 days without an instance", storetest.Remaining(t, s), "sleeps")
 	want(t, "steps", storetest.CountRows(t, db, "magne_step"), 1)
 }
 
 func testAddStepTables(t *testing.T, db *sql.DB) {
-	must(store.Open(t.Context(), db, store.Options{}))(t)
+	must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 	for _, table := range []string{"magne_start", "magne_backlog", "magne_step", "magne_suspended"} {
 		storetest.Exec(t, db, "DROP TABLE "+table)
 	}
 	var all sync.WaitGroup
 	for range 3 {
 		all.Go(func() {
-			if _, err := store.Open(t.Context(), db, store.Options{}); err != nil {
+			if _, err := jobstore.Open(t.Context(), db, jobstore.Options{}); err != nil {
 				t.Error(err)
 			}
 		})

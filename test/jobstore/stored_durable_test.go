@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The tests in this file finish the jobs of durable tasks that release 0.5.0 has begun. app.py in their
@@ -89,7 +89,7 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 func wantResults(t *testing.T, a *instance.App, results map[string]string) {
 	t.Helper()
 	for id, result := range results {
-		awaitStatus(t, a, id, func(r store.Record) bool { return r.State.Final() })
+		awaitStatus(t, a, id, func(r jobstore.Record) bool { return r.State.Final() })
 		var got string
 		r := must(jobsOf(a).Get(t.Context(), id))(t)
 		if err := json.Unmarshal(r.Result, &got); err != nil || got != result {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The tests in this file continue from what release 0.11.0 has left: a record with eleven failed attempts, an
@@ -76,7 +76,7 @@ func wantCancellationToOutlastReplay(t *testing.T, a *instance.App, replayed str
 func wantFirstFailureToStay(t *testing.T, a *instance.App, letter string) {
 	importMessages(t, a, letter)
 	a.Look(0, "dlq", "replay", "work", "--id", "invoice-1")
-	awaitStatus(t, a, "invoice-1", func(r store.Record) bool { return r.State == store.Failed && r.Attempt == 1 })
+	awaitStatus(t, a, "invoice-1", func(r jobstore.Record) bool { return r.State == jobstore.Failed && r.Attempt == 1 })
 	failures := must(jobsOf(a).Get(t.Context(), "invoice-1"))(t).Failures
 	var attempts []int
 	for _, f := range failures {
@@ -92,26 +92,26 @@ func wantFirstFailureToStay(t *testing.T, a *instance.App, letter string) {
 func wantAnsweredRequestToChangeNothing(t *testing.T, a *instance.App, db *sql.DB, request string) {
 	storetest.Exec(t, db, "DELETE FROM magne_job WHERE id = 'reused'") // frees the id, and leaves the answer
 	a.Look(0, "publish", "--id", "reused", "nap", "600")
-	awaitStatus(t, a, "reused", func(r store.Record) bool { return r.State == store.Running })
+	awaitStatus(t, a, "reused", func(r jobstore.Record) bool { return r.State == jobstore.Running })
 	lastAnswer := func() (at int64) {
 		err := db.QueryRowContext(t.Context(), "SELECT MAX(updated) FROM magne_key WHERE key LIKE 'request:%'").Scan(&at)
 		want(t, "the error of the query", err, nil)
 		return at
 	}
 	before := lastAnswer()
-	a.Look(0, "pause", store.Queue)
+	a.Look(0, "pause", jobstore.Queue)
 	importMessages(t, a, request)
 	testenv.Eventually(t, "the request has been delivered once", func() (bool, any) {
-		shown := a.Look(0, "queue", "peek", store.Queue, "-o", "json")
+		shown := a.Look(0, "queue", "peek", jobstore.Queue, "-o", "json")
 		return strings.Contains(shown, "request-1"), shown
 	})
-	a.Look(0, "resume", store.Queue)
+	a.Look(0, "resume", jobstore.Queue)
 	testenv.Eventually(t, "the request is answered again", func() bool { return lastAnswer() != before })
 	r := must(jobsOf(a).Get(t.Context(), "reused"))(t)
-	if r.State != store.Running || r.CancelRequested {
+	if r.State != jobstore.Running || r.CancelRequested {
 		t.Errorf("got %+v, want a running job that is not cancelled", r)
 	}
 
 	importMessages(t, a, strings.Replace(request, "request-1", "request-2", 1))
-	awaitStatus(t, a, "reused", func(r store.Record) bool { return r.State == store.Cancelled })
+	awaitStatus(t, a, "reused", func(r jobstore.Record) bool { return r.State == jobstore.Cancelled })
 }

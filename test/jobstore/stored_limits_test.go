@@ -11,10 +11,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The tests in this file finish the jobs that release 0.6.0 has left waiting for limits, for a started job that
@@ -81,11 +81,11 @@ func testStoredLimitedJobs(t *testing.T, url, name string) {
 func testStoredQuotas(t *testing.T, a *instance.App) {
 	for _, id := range []string{"bob-2", "bob-3"} {
 		a.Look(0, "publish", "--queue", "work", "--id", id, "report", "a report", "--kwarg", "customer=bob")
-		awaitStatus(t, a, id, func(r store.Record) bool { return r.State.Final() || len(r.WaitsFor) > 0 })
+		awaitStatus(t, a, id, func(r jobstore.Record) bool { return r.State.Final() || len(r.WaitsFor) > 0 })
 	}
 	wantResults(t, a, map[string]string{"bob-2": "new a report for bob"})
 	for _, id := range []string{"newsletter-3", "newsletter-4", "ada-3", "ada-4", "bob-3"} {
-		want(t, "the state of "+id, must(jobsOf(a).Get(t.Context(), id))(t).State, store.Waiting)
+		want(t, "the state of "+id, must(jobsOf(a).Get(t.Context(), id))(t).State, jobstore.Waiting)
 	}
 	a.Look(0, "throttle", "reset", "task:newsletter")
 	a.Look(0, "throttle", "reset", "task:report")

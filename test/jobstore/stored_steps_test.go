@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -60,7 +60,7 @@ func moveAndCompare(t *testing.T, db *sql.DB, records []byte) time.Duration {
 	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_step SET at = at + %[1]d, due = due + %[1]d", passed.Milliseconds()))
 	storetest.Exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d WHERE due >= 0", passed.Milliseconds()))
 
-	s := must(store.Open(t.Context(), db, store.Options{}))(t)
+	s := must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 	for line := range strings.Lines(string(records)) {
 		var old, got map[string]any
 		_ = json.Unmarshal([]byte(line), &old) // a mistake shows in the comparison

@@ -20,9 +20,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -50,8 +50,8 @@ func testStoredPostgres(t *testing.T, url string) {
 }
 
 func testStored(t *testing.T, db *sql.DB, records string) {
-	s, ctx := must(store.Open(t.Context(), db, store.Options{}))(t), t.Context()
-	var states []store.State
+	s, ctx := must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t), t.Context()
+	var states []jobstore.State
 	for line := range strings.Lines(string(stored(t, records))) {
 		var old, got map[string]any
 		_ = json.Unmarshal([]byte(line), &old) // a mistake shows in the comparison
@@ -62,10 +62,10 @@ func testStored(t *testing.T, db *sql.DB, records string) {
 		}
 		states = append(states, r.State)
 	}
-	for _, state := range store.States() {
+	for _, state := range jobstore.States() {
 		want(t, "there is a record in the state "+string(state), slices.Contains(states, state), true)
 	}
-	want(t, "listed records", len(must(s.List(ctx, store.Filter{}))(t).Jobs), 12)
+	want(t, "listed records", len(must(s.List(ctx, jobstore.Filter{}))(t).Jobs), 12)
 
 	// Move the records to the present, and then 100 days into the past.
 	var newest int64

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // noteCommits records the value that synchronous_commit has when each write is committed.
@@ -27,15 +27,15 @@ func testSynchronousCommit(t *testing.T, url string, admin *sql.DB) {
 		t.Run(setting, func(t *testing.T) {
 			db := storetest.Open(t, url+storetest.NewSchema(t, admin)+"&synchronous_commit="+setting)
 			db.SetMaxOpenConns(1)
-			s := storetest.Start(t, db, store.Options{})
+			s := storetest.Start(t, db, jobstore.Options{})
 			storetest.Exec(t, db, noteCommits)
 			for _, table := range []string{"magne_job", "magne_step", "magne_suspended"} {
 				storetest.Exec(t, db, "CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON "+table+" INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()")
 			}
-			c := storetest.Claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
-			must(s.RecordStep(t.Context(), c, store.StepKey{Kind: store.StepFunction, Name: "charge"}, 1, []byte("1")))(t)
-			storetest.Suspend(s, c, store.StepSleep, "s", time.Hour)
-			storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run), store.Outcome{State: store.Done})
+			c := storetest.Claim(t, s, jobstore.Job{ID: "a", Queue: "q"}, jobstore.Run)
+			must(s.RecordStep(t.Context(), c, jobstore.StepKey{Kind: jobstore.StepFunction, Name: "charge"}, 1, []byte("1")))(t)
+			storetest.Suspend(s, c, jobstore.StepSleep, "s", time.Hour)
+			storetest.Finish(s, storetest.Claim(t, s, jobstore.Job{ID: "b", Queue: "q"}, jobstore.Run), jobstore.Outcome{State: jobstore.Done})
 			must(s.Cancel(t.Context(), "c"))(t)
 
 			for _, what := range []string{"step:charge", "suspended", "done", "cancelled"} {
@@ -50,15 +50,15 @@ func testSynchronousCommit(t *testing.T, url string, admin *sql.DB) {
 func testCrashWithoutSynchronousCommit(t *testing.T, server *testenv.Database) {
 	admin := storetest.Open(t, server.URL)
 	url := server.URL + storetest.NewSchema(t, admin)
-	must(store.Open(t.Context(), storetest.Open(t, url), store.Options{}))(t)
+	must(jobstore.Open(t.Context(), storetest.Open(t, url), jobstore.Options{}))(t)
 	storetest.Exec(t, admin, "ALTER DATABASE postgres SET synchronous_commit = off")
 	server.Restart("-c", "wal_writer_delay=10s") // so that nothing else writes the log before the crash
 
-	s := storetest.Start(t, storetest.Open(t, url), store.Options{})
+	s := storetest.Start(t, storetest.Open(t, url), jobstore.Options{})
 	const jobs = 5
 	for i := range jobs {
-		c := storetest.Claim(t, s, store.Job{ID: strconv.Itoa(i), Queue: "q"}, store.Run)
-		want(t, "suspended", storetest.Suspend(s, c, store.StepSleep, "s", time.Hour), true)
+		c := storetest.Claim(t, s, jobstore.Job{ID: strconv.Itoa(i), Queue: "q"}, jobstore.Run)
+		want(t, "suspended", storetest.Suspend(s, c, jobstore.StepSleep, "s", time.Hour), true)
 	}
 	pid, _, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(server.Dir(), "postmaster.pid")))(t)), "\n")
 	postgres := must(os.FindProcess(must(strconv.Atoi(pid))(t)))(t)

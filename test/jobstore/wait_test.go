@@ -10,9 +10,9 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -42,8 +42,8 @@ func testManyWaitRequests(t *testing.T, db *sql.DB) {
 	}
 	testenv.Eventually(t, "all requests are waiting", func() (bool, any) {
 		s := m.System().Stats()[1]
-		return s.Pool == store.Queue && s.Running == waits, s.Running
+		return s.Pool == jobstore.Queue && s.Running == waits, s.Running
 	})
-	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
+	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, jobstore.Unknown)
 	must(work.Send(ctx, m, 17, magne.ID("a")))(t)
 }

@@ -8,14 +8,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/storetest"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
-func succeed(t *testing.T, s *store.Store, id string) {
+func succeed(t *testing.T, s *jobstore.Store, id string) {
 	t.Helper()
-	want(t, "the outcome of "+id+" is written", storetest.Finish(s, storetest.Claim(t, s, store.Job{ID: id}, store.Run), store.Outcome{State: store.Done}), true)
+	want(t, "the outcome of "+id+" is written", storetest.Finish(s, storetest.Claim(t, s, jobstore.Job{ID: id}, jobstore.Run), jobstore.Outcome{State: jobstore.Done}), true)
 }
 
 // testPreparedStatements uses one connection, because PostgreSQL lists the prepared statements of each.
@@ -27,7 +27,7 @@ func testPreparedStatements(t *testing.T, server *testenv.Database) {
 	const writes = "pg_prepared_statements WHERE statement ~ '^(WITH written AS .)?INSERT INTO magne_job'"
 	for name, db := range map[string]*sql.DB{"program": storetest.Open(t, url), "library": own} {
 		db.SetMaxOpenConns(1)
-		s := storetest.Start(t, db, store.Options{})
+		s := storetest.Start(t, db, jobstore.Options{})
 		succeed(t, s, name+"1")
 		want(t, name+": prepared statements", storetest.CountRows(t, db, writes), 2)
 		storetest.Exec(t, db, "DEALLOCATE ALL") // as a pooler does
@@ -40,7 +40,7 @@ func testPreparedStatements(t *testing.T, server *testenv.Database) {
 	}
 	chosen := storetest.Open(t, url+"&default_query_exec_mode=exec")
 	chosen.SetMaxOpenConns(1)
-	succeed(t, storetest.Start(t, chosen, store.Options{}), "chosen")
+	succeed(t, storetest.Start(t, chosen, jobstore.Options{}), "chosen")
 	want(t, "prepared statements if the URL chooses a mode", storetest.CountRows(t, chosen, writes), 0)
 }
 
@@ -48,21 +48,21 @@ func testPreparedStatements(t *testing.T, server *testenv.Database) {
 func testClaimsBesideOutcomes(t *testing.T, server *testenv.Database) {
 	storetest.Exec(t, storetest.Open(t, server.URL), "CREATE DATABASE beside")
 	db := storetest.Open(t, server.URL+"&dbname=beside")
-	s := storetest.Start(t, db, store.Options{})
-	slow := storetest.Claim(t, s, store.Job{ID: "slow"}, store.Run)
+	s := storetest.Start(t, db, jobstore.Options{})
+	slow := storetest.Claim(t, s, jobstore.Job{ID: "slow"}, jobstore.Run)
 	tx := must(db.BeginTx(t.Context(), nil))(t)
 	must(tx.ExecContext(t.Context(), "SELECT 1 FROM magne_job FOR UPDATE"))(t)
 	var outcomes sync.WaitGroup
-	end := func(c *store.Claim) {
+	end := func(c *jobstore.Claim) {
 		outcomes.Add(1)
-		s.Finish(c, store.Outcome{State: store.Done, Result: []byte(`"a\\b"`)}, func(bool) { outcomes.Done() })
+		s.Finish(c, jobstore.Outcome{State: jobstore.Done, Result: []byte(`"a\\b"`)}, func(bool) { outcomes.Done() })
 	}
 	end(slow)
 	testenv.Eventually(t, "the outcome waits for the lock", func() bool {
 		return storetest.CountRows(t, db, "pg_stat_activity WHERE datname = 'beside' AND wait_event_type = 'Lock'") == 1
 	})
 	for i := range 40 {
-		end(storetest.Claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run))
+		end(storetest.Claim(t, s, jobstore.Job{ID: fmt.Sprint(i)}, jobstore.Run))
 	}
 	if err := tx.Commit(); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func testClaimsBesideOutcomes(t *testing.T, server *testenv.Database) {
 func TestSQLiteSyncsOutcomesAndGetsItsConnectionBack(t *testing.T) {
 	t.Parallel()
 	db := storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
-	s := must(store.Open(t.Context(), db, store.Options{}))(t)
+	s := must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
 	const note = " ON magne_job BEGIN INSERT INTO writes SELECT new.state, synchronous FROM pragma_synchronous; END"
 	storetest.Exec(t, db, "CREATE TABLE writes (state, synchronous); CREATE TRIGGER inserted AFTER INSERT"+note+"; CREATE TRIGGER updated AFTER UPDATE"+note)
 	ctx, stop := context.WithCancel(t.Context())
@@ -83,7 +83,7 @@ func TestSQLiteSyncsOutcomesAndGetsItsConnectionBack(t *testing.T) {
 	for i := range 3 {
 		succeed(t, s, fmt.Sprint(i))
 	}
-	storetest.Claim(t, s, store.Job{ID: "last"}, store.Run)
+	storetest.Claim(t, s, jobstore.Job{ID: "last"}, jobstore.Run)
 	stop()
 	writer.Wait()
 	want(t, "connections in use", db.Stats().InUse, 0)

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file has the fillers: jobs that the model does not check, and that keep the slots busy.
@@ -62,7 +62,7 @@ func (c *cluster) awaitLongFillers(sent time.Duration) {
 // logUndos makes SQLite write the id of each undone claim to the table undone. A pool of Go functions undoes only
 // early claims.
 func (c *cluster) logUndos(ctx context.Context) {
-	must(must(store.Open(ctx, c.db, store.Options{})).Get(ctx, "a")) // creates the tables
+	must(must(jobstore.Open(ctx, c.db, jobstore.Options{})).Get(ctx, "a")) // creates the tables
 	must(c.db.ExecContext(ctx, `CREATE TABLE undone (id TEXT);
 		CREATE TRIGGER log_undo AFTER UPDATE ON magne_job WHEN old.state = 'running' AND new.started IS NULL
 		BEGIN INSERT INTO undone VALUES (new.id); END`))

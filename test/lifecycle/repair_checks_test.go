@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file compares what a step of a repair has done and reported with the model.
@@ -90,14 +90,14 @@ func (r *repair) awaitCalls(n int) {
 	}
 }
 
-func (r *repair) status(ctx context.Context, id string) store.Record {
+func (r *repair) status(ctx context.Context, id string) jobstore.Record {
 	return must(r.instance().System().Store().Get(ctx, r.prefix+id)) // unlike magne.Status, it has the arguments
 }
 
 var jobArgument = regexp.MustCompile(`"Job": ?(\d+)`)
 
 // jobIn returns the number of the job that a record describes, or 0.
-func jobIn(record store.Record) int {
+func jobIn(record jobstore.Record) int {
 	if match := jobArgument.FindStringSubmatch(record.Args); match != nil {
 		return must(strconv.Atoi(match[1]))
 	}

@@ -14,14 +14,13 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
 	"github.com/magne-actors/magne-actors/internal/program/control/operator"
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/program/web"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // compareViews checks that everything which shows jobs agrees. The counts may be a few seconds old.
@@ -67,7 +66,7 @@ func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
 	for _, m := range instances {
 		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))
 	}
-	records := system.Store().Runtime(private.Access{})
+	records := system.Store()
 	v.web = web.New(web.Options{Source: source, Messages: service, WaitingKind: records.WaitingKind, ListJobs: records.ListWithKinds})
 	return v
 }
@@ -92,7 +91,7 @@ var waitingWords = regexp.MustCompile("Queued|Scheduled|Retrying|Throttled|Suspe
 
 func (v *views) compareJob(ctx context.Context, id string) {
 	r := must(magne.Status(ctx, v.m, id))
-	if r.State == store.Unknown {
+	if r.State == jobstore.Unknown {
 		return
 	}
 	briefly, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
@@ -101,8 +100,8 @@ func (v *views) compareJob(ctx context.Context, id string) {
 	waited := must(records.Wait(briefly, id))
 	v.expect(waited.State == r.State, "%s is %s, but %s for wait", id, r.State, waited.State)
 
-	listed := must(records.List(ctx, store.Filter{State: r.State, Queue: r.Queue, IDPrefix: id})).Jobs
-	v.expect(slices.ContainsFunc(listed, func(l store.Record) bool { return l.ID == id && l.State == r.State }), "%s is %s, but not in job list", id, r.State)
+	listed := must(records.List(ctx, jobstore.Filter{State: r.State, Queue: r.Queue, IDPrefix: id})).Jobs
+	v.expect(slices.ContainsFunc(listed, func(l jobstore.Record) bool { return l.ID == id && l.State == r.State }), "%s is %s, but not in job list", id, r.State)
 
 	_, lead, _ := strings.Cut(get(ctx, v.web, control.PagePath+"job?id="+id), `<p class="lead">`)
 	lead, _, _ = strings.Cut(lead, "</p>")
@@ -110,11 +109,11 @@ func (v *views) compareJob(ctx context.Context, id string) {
 	v.expect(strings.Contains(strings.ToLower(lead), string(r.State)), "%s is %s, but the web UI says %q", id, r.State, lead)
 
 	upcoming := filter(v.delayed, func(m message) bool { return m.id == id && m.reason == "" })
-	if r.State == store.Waiting && r.Task != "" { // otherwise only a signal or the undoing of a cancellation has created the record
+	if r.State == jobstore.Waiting && r.Task != "" { // otherwise only a signal or the undoing of a cancellation has created the record
 		isDueThen := func(m message) bool { return m.queue == r.Queue && m.due.Sub(r.Due).Abs() < 5*time.Minute }
 		v.expect(slices.ContainsFunc(upcoming, isDueThen), "%s is due at %v in %q, but delayed list has %v", id, r.Due, r.Queue, upcoming)
 	}
-	if r.State == store.Cancelled && r.CancelRequested {
+	if r.State == jobstore.Cancelled && r.CancelRequested {
 		v.expect(len(upcoming) == 0, "%s is cancelled, but delayed list has %v", id, upcoming)
 	}
 }
@@ -129,7 +128,7 @@ func (v *views) compareCounts(ctx context.Context) {
 		}
 	}
 	for _, p := range v.work.Pools {
-		if p.Queue == store.Queue {
+		if p.Queue == jobstore.Queue {
 			continue
 		}
 		retries := map[string]bool{}

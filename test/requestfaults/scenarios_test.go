@@ -12,9 +12,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -81,7 +81,7 @@ func cancelAndReplace(c *trial) {
 	c.send(billing, "", "v1", 1)
 	c.checkpoint(c.waits("v1", 1)...)
 	c.cancel("")
-	c.checkpoint(c.is("", store.Cancelled))
+	c.checkpoint(c.is("", jobstore.Cancelled))
 	c.send(billing, "", "v2", 1, magne.Replace())
 	c.checkpoint(c.waits("v2", 1)...)
 	c.signal(signalOf("v2", 1))
@@ -93,7 +93,7 @@ func cancelAndReplay(c *trial) {
 	c.send(billing, "", "v1", 1)
 	c.checkpoint(c.waits("v1", 1)...)
 	c.cancel("")
-	c.checkpoint(c.is("", store.Cancelled), c.hasDeadLetter)
+	c.checkpoint(c.is("", jobstore.Cancelled), c.hasDeadLetter)
 	c.replay()
 	c.checkpoint(c.waits("v1", 1)...)
 	c.signal(signalOf("v1", 1))
@@ -106,10 +106,10 @@ func replaceQueued(c *trial) {
 	resume := c.pause(pausedQueue)
 	c.send(queued, "", "v1", 0, magne.Replace())
 	c.cancel("")
-	c.checkpoint(c.is("", store.Cancelled))
+	c.checkpoint(c.is("", jobstore.Cancelled))
 	c.send(queued, "", "v2", 0, magne.Replace())
 	c.send(queued, "", "v3", 0, magne.Replace())
-	c.checkpoint(c.is("", store.Waiting))
+	c.checkpoint(c.is("", jobstore.Waiting))
 	resume()
 	c.finish(c.returned("", "v3"))
 }
@@ -132,14 +132,14 @@ func earlyClaims(c *trial) {
 		}
 		return ""
 	})
-	if r := must(magne.Cancel(c.ctx, c, c.id+"a")); r.State == store.Cancelled && c.count("ran a") == 0 {
+	if r := must(magne.Cancel(c.ctx, c, c.id+"a")); r.State == jobstore.Cancelled && c.count("ran a") == 0 {
 		c.forbid("ran a")
 	}
 	c.send(plain, "b", "b2", 0, magne.Replace())
 	if r := must(c.records.Get(c.ctx, c.id+"b")); !r.ReplacementWaits && c.count("ran b") == 0 {
 		c.forbid("ran b")
 	}
-	hasEnded := func(r store.Record) bool { return r.State == store.Cancelled || r.State == store.Done }
+	hasEnded := func(r jobstore.Record) bool { return r.State == jobstore.Cancelled || r.State == jobstore.Done }
 	c.finish(c.record("a", "cancelled or done", hasEnded), c.returned("b", "b2"), c.returned("c", "c"))
 }
 
@@ -176,7 +176,7 @@ func quota(c *trial) {
 	c.checkpoint(c.waitsFor("c", "limit"))
 	c.cancel("b")
 	c.cancel("c")
-	c.finish(c.is("c", store.Cancelled))
+	c.finish(c.is("c", jobstore.Cancelled))
 }
 
 // hold holds and releases a key twice, so that a late request of each kind could undo a later one.
@@ -195,7 +195,7 @@ func hold(c *trial) {
 		c.checkpoint(hasHolds(1))
 		if len(c.instances) == 1 { // another instance may not have read the hold yet
 			c.send(holdable, name, name, 0)
-			c.checkpoint(c.is(name, store.Waiting), hasHolds(1))
+			c.checkpoint(c.is(name, jobstore.Waiting), hasHolds(1))
 		}
 		check(holdable.Release(c.ctx, c, c.id))
 		c.send(holdable, name, name, 0)
@@ -210,9 +210,9 @@ func purge(c *trial) {
 	resume := c.pause(pausedQueue)
 	c.send(queued, "", "v1", 0, magne.UnlessPending())
 	c.purge()
-	c.checkpoint(c.is("", store.Cancelled))
+	c.checkpoint(c.is("", jobstore.Cancelled))
 	c.send(queued, "", "v2", 0, magne.UnlessPending())
-	c.checkpoint(c.is("", store.Waiting))
+	c.checkpoint(c.is("", jobstore.Waiting))
 	resume()
 	c.finish(c.returned("", "v2"))
 }
@@ -222,7 +222,7 @@ func retryAndReplay(c *trial) {
 	c.forbid("failed attempt 3")
 	must(c.admin.Purge(c.ctx, instance.Dead(workQueue)))
 	c.send(flaky, "", "v1", 0)
-	c.checkpoint(c.is("", store.Failed), c.hasDeadLetter, c.happened("failed attempt 1"), c.happened("failed attempt 2"))
+	c.checkpoint(c.is("", jobstore.Failed), c.hasDeadLetter, c.happened("failed attempt 1"), c.happened("failed attempt 2"))
 	c.note("repaired")
 	c.replay()
 	c.finish(c.returned("", "v1"))
@@ -236,11 +236,11 @@ func celery(c *trial) {
 		kwargs := must(json.Marshal(arguments{Case: c.id, Name: name}))
 		check(p.Send(c.ctx, celeryJob.Queue, &task.Message{ID: c.id + name, Name: celeryJob.Name, Kwargs: kwargs}))
 	}
-	c.checkpoint(c.is("a", store.Running), c.is("b", store.Running))
+	c.checkpoint(c.is("a", jobstore.Running), c.is("b", jobstore.Running))
 	c.note("release a")
-	c.checkpoint(c.is("a", store.Done), c.is("b", store.Running))
+	c.checkpoint(c.is("a", jobstore.Done), c.is("b", jobstore.Running))
 	c.cancel("b")
-	c.finish(c.is("a", store.Done), c.is("b", store.Cancelled))
+	c.finish(c.is("a", jobstore.Done), c.is("b", jobstore.Cancelled))
 }
 
 // The actions of the scenarios.
@@ -323,7 +323,7 @@ func (c *trial) pause(pool string) (resume func()) {
 
 // waits returns the conditions that a billing job waits for the signal of a round.
 func (c *trial) waits(name string, round int) []condition {
-	return []condition{c.happened(waitEvent(name, round)), c.waitsFor("", store.StepSignal)}
+	return []condition{c.happened(waitEvent(name, round)), c.waitsFor("", jobstore.StepSignal)}
 }
 
 func (c *trial) hasDeadLetter() string {

@@ -21,6 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -46,7 +47,7 @@ type site struct {
 	client    *magne.Runtime // only sends
 	dialer    amqp.Dialer    // like the next two, it bypasses the proxies
 	admin     *amqp.Admin
-	records   *store.Store
+	records   *jobstore.Store
 
 	t      *testing.T           // outlasts the cases
 	plan   atomic.Pointer[plan] // of the current case
@@ -98,10 +99,10 @@ func newSite(t *testing.T, server *testenv.Database, with setup) *site {
 var creating sync.Mutex
 
 // createStore creates the tables of one site at a time. On a busy machine, many at once exceed the store's time limit.
-func createStore(ctx context.Context, db *sql.DB) *store.Store {
+func createStore(ctx context.Context, db *sql.DB) *jobstore.Store {
 	creating.Lock()
 	defer creating.Unlock()
-	return must(store.Open(ctx, db, store.Options{}))
+	return must(jobstore.Open(ctx, db, jobstore.Options{}))
 }
 
 // startBroker returns the URL of a new broker or virtual host.
@@ -143,7 +144,7 @@ func (s *site) startInstance(t *testing.T, server *testenv.Database, schema stri
 
 	log := slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})).With("instance", len(s.instances))
 	db := openDatabase(t, "postgres://magne@"+toDatabase.address+"/postgres?sslmode=disable&search_path="+schema)
-	records := must(store.Open(t.Context(), db, store.Options{Lease: lease, Logger: log}))
+	records := must(jobstore.Open(t.Context(), db, jobstore.Options{Lease: lease, Logger: log}))
 	configure := func(o *actors.Options) {
 		o.Dialer = amqp.Dialer{URL: address.String(), Heartbeat: time.Minute, Logger: log}
 		o.CrashDir = ""
@@ -161,7 +162,7 @@ func (s *site) startInstance(t *testing.T, server *testenv.Database, schema stri
 			}
 		}
 	}
-	o := magne.Options{URL: address.String(), Store: records, Concurrency: concurrency, Logger: log, Configure: configure}
+	o := magne.Options{URL: address.String(), Store: (*store.Store)(records), Concurrency: concurrency, Logger: log, Configure: configure}
 	s.instances = append(s.instances, &node{start(t, o, s.handlers()...), toDatabase})
 }
 
@@ -176,7 +177,7 @@ func (s *site) Write(line []byte) (int, error) {
 
 // queuesEmpty is the condition that no message is ready in the queues that the instances consume.
 func (s *site) queuesEmpty(ctx context.Context, except string) string {
-	for _, name := range []string{store.Queue, workQueue, celeryJob.Queue} {
+	for _, name := range []string{jobstore.Queue, workQueue, celeryJob.Queue} {
 		if counts, err := s.admin.Queue(ctx, name); err != nil || counts.Ready > 0 && name != except {
 			return fmt.Sprintf("the queue %s has %d messages (%v)", name, counts.Ready, err)
 		}

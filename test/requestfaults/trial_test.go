@@ -14,8 +14,8 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -207,7 +207,7 @@ func (c *trial) Call(_ context.Context, queue string, m *task.Message, opts ...p
 }
 
 // record returns a condition on the record of the job whose id has that suffix.
-func (c *trial) record(suffix, want string, ok func(store.Record) bool) condition {
+func (c *trial) record(suffix, want string, ok func(jobstore.Record) bool) condition {
 	return func() string {
 		r, err := c.records.Get(c.ctx, c.id+suffix)
 		if err == nil && ok(r) {
@@ -218,19 +218,19 @@ func (c *trial) record(suffix, want string, ok func(store.Record) bool) conditio
 	}
 }
 
-func (c *trial) is(suffix string, state store.State) condition {
-	return c.record(suffix, string(state), func(r store.Record) bool { return r.State == state })
+func (c *trial) is(suffix string, state jobstore.State) condition {
+	return c.record(suffix, string(state), func(r jobstore.Record) bool { return r.State == state })
 }
 
 func (c *trial) returned(suffix, result string) condition {
-	return c.record(suffix, "the result "+result, func(r store.Record) bool {
-		return r.State == store.Done && string(r.Result) == `"`+result+`"`
+	return c.record(suffix, "the result "+result, func(r jobstore.Record) bool {
+		return r.State == jobstore.Done && string(r.Result) == `"`+result+`"`
 	})
 }
 
-func (c *trial) waitsFor(suffix string, kind store.StepKind) condition {
-	return c.record(suffix, "one that waits for a "+string(kind), func(r store.Record) bool {
-		return r.State == store.Waiting && len(r.WaitsFor) == 1 && r.WaitsFor[0].Kind == kind
+func (c *trial) waitsFor(suffix string, kind jobstore.StepKind) condition {
+	return c.record(suffix, "one that waits for a "+string(kind), func(r jobstore.Record) bool {
+		return r.State == jobstore.Waiting && len(r.WaitsFor) == 1 && r.WaitsFor[0].Kind == kind
 	})
 }
 

@@ -1,4 +1,4 @@
-// Package requests answers the requests about jobs that programs and commands send to store.Queue: to read,
+// Package requests answers the requests about jobs that programs and commands send to jobstore.Queue: to read,
 // await, signal, cancel, replace, list and count jobs, and to report what a command has done with messages.
 // docs/reference/store.md describes their format.
 //

@@ -7,8 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -54,7 +53,7 @@ func (h *handlers) changeHold(ctx context.Context, m *task.Message) error {
 		return err
 	}
 	if err := r.Check(); err != nil {
-		return fmt.Errorf("%w: %w", store.ErrInvalid, err)
+		return fmt.Errorf("%w: %w", jobstore.ErrInvalid, err)
 	}
 	name := r.ThrottleName()
 	c := jobrecord.HoldChange{
@@ -70,7 +69,7 @@ func (h *handlers) changeHold(ctx context.Context, m *task.Message) error {
 		if err := h.checkThrottle(ctx, c); err != nil {
 			return err
 		}
-		return h.Store.Runtime(private.Access{}).ChangeHold(ctx, c)
+		return h.Store.ChangeHold(ctx, c)
 	})
 	if err == nil {
 		h.Holds.Apply(ctx)
@@ -100,13 +99,13 @@ func (h *handlers) checkThrottle(ctx context.Context, c jobrecord.HoldChange) er
 		return fmt.Errorf("the instance cannot check the throttle %.100q, because it has not joined the fleet: try again", c.Throttle)
 	}
 	if use.Refusal != nil {
-		return fmt.Errorf("%w: %w", store.ErrInvalid, use.Refusal)
+		return fmt.Errorf("%w: %w", jobstore.ErrInvalid, use.Refusal)
 	}
 	return nil
 }
 
 func (h *handlers) listHolds(ctx context.Context, of job.HoldTarget) (job.HoldList, error) {
-	all, _, err := h.Store.Runtime(private.Access{}).Holds(ctx)
+	all, _, err := h.Store.Holds(ctx)
 	list := job.HoldList{Holds: []job.Hold{}}
 	for _, hold := range all {
 		if name := of.ThrottleName(); name == "" || name == hold.Throttle {

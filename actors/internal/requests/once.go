@@ -7,7 +7,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -32,7 +31,7 @@ func (h *handlers) onceSince(ctx context.Context, m *task.Message, since time.Ti
 	if err := change(jobrecord.WithRequest(ctx, r)); err != nil {
 		return err
 	}
-	return h.Store.Runtime(private.Access{}).NoteAnswered(ctx, r)
+	return h.Store.NoteAnswered(ctx, r)
 }
 
 // timestampMargin allows for a timestamp that is rounded down to seconds, and for a sender's clock that is a second behind.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file records that a task has begun to handle the failure of a step, so that a replay keeps that failure.
@@ -33,7 +33,7 @@ func (s *Run) recordBeginning(name string) (step runningStep, err error) {
 func (s *Run) hasBegun(step string) bool {
 	retries, _ := s.attempts(durable.KindRetry, step)
 	snoozes, _ := s.attempts(durable.KindSnooze, step)
-	_, began := s.known[store.StepKey{Kind: durable.KindBegan, Name: step}]
+	_, began := s.known[jobstore.StepKey{Kind: durable.KindBegan, Name: step}]
 	return began || retries > 0 || snoozes > 0
 }
 

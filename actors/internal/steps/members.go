@@ -7,7 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file sends members again that have not succeeded, after a replay or an undone cancellation.
@@ -35,7 +35,7 @@ func (s *Run) applyReplay(rows []durable.Row) ([]durable.Row, error) {
 			gone = append(gone, r)
 			return true
 		}
-		return resent[r.Name] && (r.Kind == string(store.StepMember) || r.Kind == durable.KindResend)
+		return resent[r.Name] && (r.Kind == string(jobstore.StepMember) || r.Kind == durable.KindResend)
 	})
 	if _, err := s.put(added...); err != nil {
 		return nil, err
@@ -51,11 +51,11 @@ func (s *Run) applyReplay(rows []durable.Row) ([]durable.Row, error) {
 
 // prepareResends makes replays of the members that are to be sent again, which undoes their cancellations. It
 // returns the names of those that have succeeded meanwhile, and so need no message.
-func (s *Run) prepareResends(keys []store.StepKey, members []job.Child) (succeeded []string, err error) {
+func (s *Run) prepareResends(keys []jobstore.StepKey, members []job.Child) (succeeded []string, err error) {
 	byTime := map[int64][]string{}
 	s.mu.Lock()
 	for i, k := range keys {
-		row, found := s.known[store.StepKey{Kind: durable.KindResend, Name: k.Name}]
+		row, found := s.known[jobstore.StepKey{Kind: durable.KindResend, Name: k.Name}]
 		if _, sent := s.known[k]; found && !sent {
 			resend := durable.ResendOf(row)
 			s.markAsReplay(members[i].Headers, resend)
@@ -93,13 +93,13 @@ func (s *Run) markAsReplay(headers map[string]any, resend durable.Resend) {
 
 // noteUnsuccessful records the end of a gather with a member that has not succeeded. From then on that counts like
 // the failure of a step, which the next step may handle.
-func (s *Run) noteUnsuccessful(r request, name string, keys []store.StepKey) error {
+func (s *Run) noteUnsuccessful(r request, name string, keys []jobstore.StepKey) error {
 	s.mu.Lock()
-	if !slices.ContainsFunc(keys, func(k store.StepKey) bool { return !durable.HasSucceeded(s.known[k]) }) {
+	if !slices.ContainsFunc(keys, func(k jobstore.StepKey) bool { return !durable.HasSucceeded(s.known[k]) }) {
 		s.mu.Unlock()
 		return nil
 	}
-	k := store.StepKey{Kind: durable.KindGathered, Name: r.Name}
+	k := jobstore.StepKey{Kind: durable.KindGathered, Name: r.Name}
 	end, known := s.known[k]
 	if !known && s.handledGathers[name] {
 		s.mu.Unlock()

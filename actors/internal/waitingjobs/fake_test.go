@@ -13,13 +13,13 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // state is what a test can set and read.
 type state struct {
-	due       map[jobrecord.DueGroup][]store.DueJob
+	due       map[jobrecord.DueGroup][]jobstore.DueJob
 	dueSince  time.Time
 	woken     map[string]jobrecord.Woken
 	backlogs  map[string]map[string]int64
@@ -71,23 +71,23 @@ func (f *fake) DueGroups(context.Context) (groups []jobrecord.DueGroup, err erro
 }
 
 // ResumeGroup takes a second, instead of reserving the jobs as the store does.
-func (f *fake) ResumeGroup(_ context.Context, g jobrecord.DueGroup, publish func([]store.DueJob) []store.DueJob) (int, error) {
-	due := read(f, func(s *state) []store.DueJob { return slices.Clone(s.due[g]) })
+func (f *fake) ResumeGroup(_ context.Context, g jobrecord.DueGroup, publish func([]jobstore.DueJob) []jobstore.DueJob) (int, error) {
+	due := read(f, func(s *state) []jobstore.DueJob { return slices.Clone(s.due[g]) })
 	for _, confirmed := range publish(due) {
 		f.with(func(s *state) {
-			s.due[g] = slices.DeleteFunc(s.due[g], func(j store.DueJob) bool { return j.ID == confirmed.ID })
+			s.due[g] = slices.DeleteFunc(s.due[g], func(j jobstore.DueJob) bool { return j.ID == confirmed.ID })
 		})
 	}
 	<-time.After(time.Second)
 	return len(due), nil
 }
 
-func (f *fake) Suspended() map[string]store.SuspendedJobs {
-	counts := map[string]store.SuspendedJobs{}
+func (f *fake) Suspended() map[string]jobstore.SuspendedJobs {
+	counts := map[string]jobstore.SuspendedJobs{}
 	f.with(func(s *state) {
 		for g, jobs := range s.due {
 			if len(jobs) > 0 && g.Kind != jobrecord.KindBacklog {
-				counts[g.Queue] = store.SuspendedJobs{Sleep: int64(len(jobs)), Oldest: s.dueSince, Overdue: time.Since(s.dueSince)}
+				counts[g.Queue] = jobstore.SuspendedJobs{Sleep: int64(len(jobs)), Oldest: s.dueSince, Overdue: time.Since(s.dueSince)}
 			}
 		}
 	})
@@ -156,7 +156,7 @@ func (f *fake) Go(work func(), _ func(error))         { go work() }
 // withFake runs a test in a synctest bubble, with a Resumer and a pool for the queue "work".
 func withFake(t *testing.T, test func(*fake)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{t: t, state: state{due: map[jobrecord.DueGroup][]store.DueJob{}, dueSince: time.Now(), pools: []string{"work"}}}
+		f := &fake{t: t, state: state{due: map[jobrecord.DueGroup][]jobstore.DueJob{}, dueSince: time.Now(), pools: []string{"work"}}}
 		f.resumer = NewResumer(f, f, f)
 		f.start(f.resumer.Resume)
 		f.start(f.resumer.Watch)
@@ -186,7 +186,7 @@ func (f *fake) add(kind, queue, id string) {
 
 func (f *fake) addMessage(kind, queue, id string, message []byte) {
 	g := jobrecord.DueGroup{Queue: queue, Kind: kind}
-	f.with(func(s *state) { s.due[g] = append(s.due[g], store.DueJob{ID: id, Queue: queue, Message: message}) })
+	f.with(func(s *state) { s.due[g] = append(s.due[g], jobstore.DueJob{ID: id, Queue: queue, Message: message}) })
 }
 
 func (f *fake) wantPublished(after time.Duration, want string) {

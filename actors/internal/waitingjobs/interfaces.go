@@ -6,22 +6,22 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// ResumerStore has the job store's methods that a Resumer uses. Package store documents them.
+// ResumerStore has the job store's methods that a Resumer uses. Package jobstore documents them.
 type ResumerStore interface {
 	UntilPoll(interval time.Duration) time.Duration
 	DueGroups(context.Context) ([]jobrecord.DueGroup, error)
-	ResumeGroup(context.Context, jobrecord.DueGroup, func([]store.DueJob) []store.DueJob) (int, error)
+	ResumeGroup(context.Context, jobrecord.DueGroup, func([]jobstore.DueJob) []jobstore.DueJob) (int, error)
 	Woken(context.Context) (map[string]jobrecord.Woken, error)
 	CountSuspended(context.Context) error
-	Suspended() map[string]store.SuspendedJobs
+	Suspended() map[string]jobstore.SuspendedJobs
 	SuspendedChanged() <-chan struct{}
 }
 
-// CounterStore has the job store's methods that a Counter uses. Package store documents them.
+// CounterStore has the job store's methods that a Counter uses. Package jobstore documents them.
 type CounterStore interface {
 	ID() string
 	UntilPoll(interval time.Duration) time.Duration

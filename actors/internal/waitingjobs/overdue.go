@@ -9,8 +9,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -42,7 +42,7 @@ func (r *Resumer) Watch(ctx context.Context) {
 	}
 }
 
-func countPause(counts map[string]store.SuspendedJobs) time.Duration {
+func countPause(counts map[string]jobstore.SuspendedJobs) time.Duration {
 	var jobs int64
 	for _, c := range counts {
 		jobs += c.Sleep + c.Signal + c.Gather
@@ -58,7 +58,7 @@ type stuckJob struct {
 
 // stillDue returns the oldest due job of each queue. While a backlog of due jobs is being published, for
 // example after all instances were stopped, the oldest one keeps changing.
-func stillDue(before map[string]stuckJob, counts map[string]store.SuspendedJobs, now time.Time) map[string]stuckJob {
+func stillDue(before map[string]stuckJob, counts map[string]jobstore.SuspendedJobs, now time.Time) map[string]stuckJob {
 	after := map[string]stuckJob{}
 	for queue, c := range counts {
 		if old := before[queue]; c.Overdue > 0 && old.due.Equal(c.Oldest) {

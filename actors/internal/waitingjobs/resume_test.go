@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func TestResumerDeletesOnlyTheJobsThatTheBrokerHasConfirmed(t *testing.T) {
@@ -89,7 +89,7 @@ func TestBacklogReturnsToItsQueueOnlyAfterAMinuteWithoutAPool(t *testing.T) {
 
 func TestCountingBecomesRarerWithMoreSuspendedJobs(t *testing.T) {
 	for jobs, want := range map[int64]time.Duration{0: countEvery, 20_000: 10 * time.Second, 10_000_000: countAtLeastEvery} {
-		if got := countPause(map[string]store.SuspendedJobs{"a": {Sleep: jobs / 2}, "b": {Signal: jobs / 2}}); got != want {
+		if got := countPause(map[string]jobstore.SuspendedJobs{"a": {Sleep: jobs / 2}, "b": {Signal: jobs / 2}}); got != want {
 			t.Errorf("%d jobs: got %v, want %v", jobs, got, want)
 		}
 	}
@@ -98,9 +98,11 @@ func TestCountingBecomesRarerWithMoreSuspendedJobs(t *testing.T) {
 func TestJobIsNotStuckWhileTheOldestDueJobChanges(t *testing.T) {
 	began := time.Now()
 	later := began.Add(time.Minute)
-	due := func(at time.Time) store.SuspendedJobs { return store.SuspendedJobs{Oldest: at, Overdue: time.Hour} }
-	stuck := stillDue(nil, map[string]store.SuspendedJobs{"stuck": due(began), "moving": due(began), "ended": due(began)}, began)
-	stuck = stillDue(stuck, map[string]store.SuspendedJobs{"stuck": due(began), "moving": due(later), "ended": {}}, later)
+	due := func(at time.Time) jobstore.SuspendedJobs {
+		return jobstore.SuspendedJobs{Oldest: at, Overdue: time.Hour}
+	}
+	stuck := stillDue(nil, map[string]jobstore.SuspendedJobs{"stuck": due(began), "moving": due(began), "ended": due(began)}, began)
+	stuck = stillDue(stuck, map[string]jobstore.SuspendedJobs{"stuck": due(began), "moving": due(later), "ended": {}}, later)
 	if want := (map[string]stuckJob{"stuck": {began, began}, "moving": {later, later}}); !maps.Equal(stuck, want) {
 		t.Errorf("got %v, want %v", stuck, want)
 	}

@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -62,7 +62,7 @@ func (c *QueuedCounter) add(row string, q supervisor.Queue) Queued {
 		n.Jobs += int64(*q.Messages)
 		c.rows[q.Name] = row
 	}
-	if q.Name != store.Queue { // its messages are requests
+	if q.Name != jobstore.Queue { // its messages are requests
 		c.jobs[q.Name] += n.Jobs
 	}
 	return n

@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func TestQueuedJobsAreCountedOnce(t *testing.T) {
@@ -15,7 +15,7 @@ func TestQueuedJobsAreCountedOnce(t *testing.T) {
 		{PoolWork{Pool: "a", Queue: "mail", Messages: new(1000), Queued: 1}, "1,001", "1,001"},
 		{PoolWork{Pool: "b", Queue: "mail", Messages: new(1000), Queued: 2}, "+2", "1,003"},
 		{PoolWork{Pool: "delays", Queue: "video.DQ", Messages: new(500)}, "0", "1,003"},
-		{PoolWork{Pool: "requests", Queue: store.Queue, Messages: new(500)}, "500", "1,003"},
+		{PoolWork{Pool: "requests", Queue: jobstore.Queue, Messages: new(500)}, "500", "1,003"},
 		{PoolWork{Pool: "c", Queue: "video"}, "?", "1,003+?"},
 		{PoolWork{Pool: "d", Queue: "video", Queued: 4}, "4+?", "1,007+?"},
 		{PoolWork{Pool: "e", Queue: "video", Messages: new(40)}, "40", "1,047"},

@@ -10,18 +10,17 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/fleet"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/storedschedule"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // ListSchedules returns a page of at most limit of the schedules in the job store.
 type ListSchedules func(ctx context.Context, q fleet.ScheduleQuery, limit int) (fleet.SchedulePage, error)
 
 // SchedulesIn lists the schedules of s.
-func SchedulesIn(s *store.Store) ListSchedules {
+func SchedulesIn(s *jobstore.Store) ListSchedules {
 	return func(ctx context.Context, q fleet.ScheduleQuery, limit int) (fleet.SchedulePage, error) {
-		return storedschedule.List(ctx, s.Runtime(private.Access{}), q, limit)
+		return storedschedule.List(ctx, s, q, limit)
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -118,7 +118,7 @@ func (s *Status) add(n *supervisor.Node) {
 	for _, c := range n.Children {
 		s.add(c)
 	}
-	if id, _ := CutReplica(n.ID); id == store.Queue {
+	if id, _ := CutReplica(n.ID); id == jobstore.Queue {
 		r := &s.StoreRequests
 		r.InFlight = s.InFlight - before.InFlight
 		r.Running = s.Running - before.Running

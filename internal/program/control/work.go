@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -102,7 +102,7 @@ func (p *PoolWork) Waiting() int64 {
 // Listed reports whether a list of pools for people includes this one. The built-in pool that answers
 // requests about jobs is left out, unless it has a problem.
 func (p *PoolWork) Listed(warnings []supervisor.Warning) bool {
-	return p.Pool != store.Queue || p.Condition.Rank() < Busy.Rank() ||
+	return p.Pool != jobstore.Queue || p.Condition.Rank() < Busy.Rank() ||
 		slices.ContainsFunc(warnings, func(w supervisor.Warning) bool { return w.Name == p.Pool })
 }
 

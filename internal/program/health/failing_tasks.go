@@ -7,8 +7,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/warning"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -18,7 +18,7 @@ const maxTaskWarnings = 10
 // failingTasks returns a warning for each task that keeps failing. They do not change the pool's condition.
 func (f *facts) failingTasks() (all []supervisor.Warning) {
 	w := f.work
-	if w.Pool == store.Queue { // its errors are replies to requests
+	if w.Pool == jobstore.Queue { // its errors are replies to requests
 		return nil
 	}
 	tasks := slices.DeleteFunc(slices.Clone(f.stats.FailingTasks), func(t actors.FailingTask) bool {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestWarningsAboutFailingTasks(t *testing.T) {
@@ -24,7 +24,7 @@ func TestWarningsAboutFailingTasks(t *testing.T) {
 		"many tasks":           {"p", 30, 1, 0, 10, "the first 10 of 30"},
 		"retries are waiting":  {"p", 1, 10, 3, 1, ""},
 		"retries were removed": {"p", 1, 10, 0, 0, ""},
-		"the built-in pool":    {store.Queue, 1, 1, 0, 0, ""},
+		"the built-in pool":    {jobstore.Queue, 1, 1, 0, 0, ""},
 	} {
 		var tasks []actors.FailingTask
 		for i := range c.tasks {

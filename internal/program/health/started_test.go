@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/health"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -21,7 +21,7 @@ func TestStartedAndSummary(t *testing.T) {
 	}
 	consuming := actors.PoolStats{Pool: "mail", Consuming: true, InFlight: 3}
 	parked := actors.PoolStats{Pool: "resize", Parked: true, InFlight: 1}
-	requests := actors.PoolStats{Pool: store.Queue, Consuming: true}
+	requests := actors.PoolStats{Pool: jobstore.Queue, Consuming: true}
 	for _, tt := range []struct {
 		name    string
 		tree    *supervisor.Node

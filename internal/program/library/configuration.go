@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 type section = map[string]any
@@ -52,7 +52,7 @@ func poolSections(pools []actors.Pool) section {
 		if !allowed.MatchString(name) {
 			name = "_pool" + strconv.Itoa(i+1)
 		}
-		if name != store.Queue {
+		if name != jobstore.Queue {
 			all[name] = poolSection(&pools[i])
 		}
 	}

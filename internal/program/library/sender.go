@@ -15,11 +15,11 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/version"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // A request starts a new poll if the last one is older than pollAfter, and waits for it if the last one is older
@@ -32,7 +32,7 @@ const (
 // Sender serves the web UI of a process that only sends jobs. It polls the broker and the workers only while
 // somebody has a view open.
 //
-// It never calls store.Store.Run, which would delete records according to this process's settings.
+// It never calls jobstore.Store.Run, which would delete records according to this process's settings.
 type Sender struct {
 	page   *web.Page
 	poller poller // only Run uses it
@@ -57,7 +57,8 @@ type polled struct {
 func NewSender(o *actors.Options, queues []broker.Queue) *Sender {
 	dialer := dialerOf(o.Dialer, nil)
 	dialer.ConnectionName = "magne-actors page"
-	s := &Sender{poller: newPoller(dialer, o.Store, queues), log: cmp.Or(o.Logger, slog.Default()), wanted: make(chan struct{}, 1), stopped: make(chan struct{})}
+	records := (*jobstore.Store)(o.Store)
+	s := &Sender{poller: newPoller(dialer, records, queues), log: cmp.Or(o.Logger, slog.Default()), wanted: make(chan struct{}, 1), stopped: make(chan struct{})}
 	s.last.Store(&polled{replaced: make(chan struct{})})
 	s.changed.Store(new(time.Time))
 	source := control.Source{
@@ -66,17 +67,17 @@ func NewSender(o *actors.Options, queues []broker.Queue) *Sender {
 		Fleet: func() *fleet.Status { return s.last.Load().fleet },
 		Tasks: func() ([]control.Task, error) { return nil, nil },
 	}
-	if o.Store != nil {
-		source.Jobs = checkedJobs{o.Store, s.checkStore}
+	if records != nil {
+		source.Jobs = checkedJobs{records, s.checkStore}
 		source.Schedules = func(ctx context.Context, q fleet.ScheduleQuery, limit int) (fleet.SchedulePage, error) {
 			if err := s.checkStore(); err != nil {
 				return fleet.SchedulePage{}, err
 			}
-			return control.SchedulesIn(o.Store)(ctx, q, limit)
+			return control.SchedulesIn(records)(ctx, q, limit)
 		}
 	}
 	s.page = monitor.NewPage(source, monitor.PageOptions{
-		Dialer: dialer, Queues: queues, Store: o.Store, Logger: o.Logger, Instance: o.Fleet.Name, HideBodies: o.HideBodies, OnlySends: true,
+		Dialer: dialer, Queues: queues, Store: records, Logger: o.Logger, Instance: o.Fleet.Name, HideBodies: o.HideBodies, OnlySends: true,
 		Broker: config.Broker{URL: config.Secret(urlsOf(&dialer)[0])}.Address(), CheckStore: s.checkStore,
 	})
 	return s
@@ -156,16 +157,16 @@ type checkedJobs struct {
 	check func() error
 }
 
-func (j checkedJobs) Get(ctx context.Context, id string) (store.Record, error) {
+func (j checkedJobs) Get(ctx context.Context, id string) (jobstore.Record, error) {
 	if err := j.check(); err != nil {
-		return store.Record{}, err
+		return jobstore.Record{}, err
 	}
 	return j.Jobs.Get(ctx, id)
 }
 
-func (j checkedJobs) Cancel(ctx context.Context, id string) (store.Record, error) {
+func (j checkedJobs) Cancel(ctx context.Context, id string) (jobstore.Record, error) {
 	if err := j.check(); err != nil {
-		return store.Record{}, err
+		return jobstore.Record{}, err
 	}
 	return j.Jobs.Cancel(ctx, id)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/program/monitor"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // poller asks the broker, the fleet and the job store for their state.
 type poller struct {
 	dialer amqp.Dialer
-	store  *store.Store // may be nil
+	store  *jobstore.Store // may be nil
 	// queues is true for those that this process sends to. It remembers those of the workers, so that a queue
 	// stays visible when its last worker has stopped.
 	queues map[string]bool
@@ -35,7 +35,7 @@ type poller struct {
 	nextAsk time.Time
 }
 
-func newPoller(dialer amqp.Dialer, records *store.Store, queues []broker.Queue) poller {
+func newPoller(dialer amqp.Dialer, records *jobstore.Store, queues []broker.Queue) poller {
 	p := poller{dialer: dialer, store: records, queues: map[string]bool{}}
 	for _, q := range queues {
 		p.queues[q.Name] = true
@@ -54,7 +54,7 @@ func (p *poller) poll(ctx context.Context) *observation {
 	}
 	o.workers = p.workers
 	for _, r := range o.routers {
-		if r.Queue != nil && r.Queue.Name != store.Queue && !p.queues[r.Queue.Name] {
+		if r.Queue != nil && r.Queue.Name != jobstore.Queue && !p.queues[r.Queue.Name] {
 			p.queues[r.Queue.Name] = false
 		}
 	}
@@ -68,7 +68,7 @@ func (p *poller) poll(ctx context.Context) *observation {
 func (p *poller) askStore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	if _, err := p.store.List(ctx, store.Filter{Limit: 1}); err != nil { // the first query of Prepare has no time limit
+	if _, err := p.store.List(ctx, jobstore.Filter{Limit: 1}); err != nil { // the first query of Prepare has no time limit
 		return err
 	}
 	return p.store.Prepare(ctx)

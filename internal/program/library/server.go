@@ -22,15 +22,14 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/guard"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/logtap"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/monitor"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
 	"github.com/magne-actors/magne-actors/internal/program/web"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/version"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // Options configure a Server. The zero value works.
@@ -62,14 +61,14 @@ func New(system *actors.System, o Options) (*Server, error) {
 	if system == nil {
 		return nil, errors.New("control: the System is nil: a program that only sends jobs has nothing to inspect")
 	}
-	of := system.Options(private.Access{})
+	of := system.Options()
 	o.Logger = cmp.Or(o.Logger, of.Logger)
 	s := &Server{options: o, system: system, dialer: dialerOf(of.Dialer, o.Broker), opened: make(chan struct{})}
 	if s.dialer.URL == control.UnknownBroker {
 		o.ProbeInterval = 0
 	}
 	s.monitor = monitor.New(monitor.Options{
-		Dialer: s.dialer, Queues: s.queues(), Store: of.Store, Logger: o.Logger, StuckAfter: o.StuckAfter, ProbeInterval: o.ProbeInterval,
+		Dialer: s.dialer, Queues: s.queues(), Store: s.system.Store(), Logger: o.Logger, StuckAfter: o.StuckAfter, ProbeInterval: o.ProbeInterval,
 	})
 	s.monitor.Judge.Library = true
 	s.page = sync.OnceValue(s.newPage)
@@ -82,7 +81,7 @@ func New(system *actors.System, o Options) (*Server, error) {
 	s.source.Operator = control.OperatorFunc(s.do)
 	places := storageOf(&of, o)
 	storage.NoteStore(places)
-	s.source.Storage = storage.Describe(places, of.Store)
+	s.source.Storage = storage.Describe(places, s.system.Store())
 	s.source.Stop = sync.OnceFunc(s.terminate)
 	if b := o.Broker; b != nil {
 		s.source.Broker = func() any { return b.Status() }
@@ -183,7 +182,7 @@ func (s *Server) clearFindings() {
 	}
 }
 
-func (s *Server) pools() []actors.Pool { return s.system.Options(private.Access{}).Pools }
+func (s *Server) pools() []actors.Pool { return s.system.Options().Pools }
 
 func (s *Server) queues() (all []broker.Queue) {
 	for _, p := range s.pools() {
@@ -194,7 +193,7 @@ func (s *Server) queues() (all []broker.Queue) {
 
 func (s *Server) queueOf(pool string) (broker.Queue, bool) {
 	for _, p := range s.pools() {
-		if p.Name == pool && pool != store.Queue {
+		if p.Name == pool && pool != jobstore.Queue {
 			return p.Queue, true
 		}
 	}
@@ -203,13 +202,13 @@ func (s *Server) queueOf(pool string) (broker.Queue, bool) {
 
 func (s *Server) newPage() *web.Page {
 	defer close(s.opened)
-	of := s.system.Options(private.Access{})
+	of := s.system.Options()
 	address := "embedded"
 	if s.options.Broker == nil {
 		address = config.Broker{URL: config.Secret(urlsOf(&s.dialer)[0])}.Address()
 	}
 	return monitor.NewPage(s.source, monitor.PageOptions{
-		Dialer: s.dialer, Queues: s.queues(), Store: of.Store, Logger: s.options.Logger,
+		Dialer: s.dialer, Queues: s.queues(), Store: s.system.Store(), Logger: s.options.Logger,
 		Instance: of.Fleet.Name, Broker: address, HideBodies: of.HideBodies,
 	})
 }

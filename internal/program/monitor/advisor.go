@@ -6,11 +6,10 @@ import (
 	"slices"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/osproc"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/health"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -28,7 +27,7 @@ func (a *advisor) advise(system *actors.System, in *health.Input, work *control.
 	for i := range work.Pools {
 		p := &work.Pools[i]
 		s := &in.Pools[i]
-		if p.Pool == store.Queue || !waitsForWorkers(p, s, work.Warnings) {
+		if p.Pool == jobstore.Queue || !waitsForWorkers(p, s, work.Warnings) {
 			continue
 		}
 		w := workersOf(system, s)
@@ -71,12 +70,12 @@ func (w *workers) hasLowCPULimit() bool {
 
 // workersOf returns nil if the pool is gone, or if one of its processes is not ready.
 func workersOf(system *actors.System, s *actors.PoolStats) *workers {
-	pools := system.Options(private.Access{}).Pools
+	pools := system.Options().Pools
 	i := slices.IndexFunc(pools, func(p actors.Pool) bool { return p.Name == s.Pool })
 	if i < 0 || s.Workers == 0 {
 		return nil
 	}
-	details := system.PoolDetails(private.Access{}, s.Pool)
+	details := system.PoolDetails(s.Pool)
 	w := &workers{pool: &pools[i], count: int(s.Workers), each: details.Concurrency, sdk: details.SDK, limited: details.Limited}
 	if w.pool.Mode != actors.Process {
 		w.each = w.pool.Slots

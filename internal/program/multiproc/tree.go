@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -90,7 +90,7 @@ func HasWorkingPool(root *supervisor.Node) bool {
 	stopped := []string{treenode.Connecting, treenode.Starting, treenode.Down, treenode.Failed}
 	found := false
 	visit(root, func(n *supervisor.Node) {
-		if id, _ := control.CutReplica(n.ID); n.Kind == treenode.Router && id != "router:"+store.Queue {
+		if id, _ := control.CutReplica(n.ID); n.Kind == treenode.Router && id != "router:"+jobstore.Queue {
 			found = found || !slices.Contains(stopped, n.State) && n.HeldBy != treenode.HeldByParking
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/health"
@@ -47,7 +48,7 @@ type watch struct {
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, api *servers, log *slog.Logger) (*watch, error) {
 	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
 	w := &watch{Monitor: monitor.New(monitor.Options{
-		Dialer: dialer, Queues: queuesOf(f), Store: o.Store, Logger: log,
+		Dialer: dialer, Queues: queuesOf(f), Store: (*jobstore.Store)(o.Store), Logger: log,
 		StuckAfter: f.Control.StuckAfter, ProbeInterval: f.Control.ProbeInterval,
 	})}
 	w.notify = w.newNotifier(log)

@@ -14,7 +14,6 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/workdir"
@@ -148,7 +147,7 @@ func (b *outboxes) reload(ctx context.Context, next *config.File) (done []contro
 func (b *outboxes) follow(ctx context.Context) {
 	reports := b.programs.reports.Load()
 	defer b.programs.followed.Store(reports)
-	if _, errs := b.reload(ctx, b.file); len(errs) > 0 && !b.system.ShuttingDown(private.Access{}) {
+	if _, errs := b.reload(ctx, b.file); len(errs) > 0 && !b.system.ShuttingDown() {
 		b.log.Error("cannot relay an outbox of a program", "err", joined(errs), "do", "name its database under outboxes in the configuration")
 	}
 }

@@ -19,7 +19,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -56,11 +55,11 @@ func (f *fakePools) Limit(_ context.Context, pool string, high, low int) error {
 
 func (f *fakePools) Restart(_ context.Context, id string) error { return f.do("restart %s", id) }
 
-func (f *fakePools) Exclusively(ctx context.Context, _ private.Access, change func(context.Context) error) error {
+func (f *fakePools) Exclusively(ctx context.Context, change func(context.Context) error) error {
 	return change(ctx)
 }
 
-func (f *fakePools) ShuttingDown(private.Access) bool { return false }
+func (f *fakePools) ShuttingDown() bool { return false }
 
 func (f *fakePools) Stats() []actors.PoolStats { return f.stats }
 

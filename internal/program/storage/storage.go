@@ -7,10 +7,9 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/workdir"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The names of the default job store in a data directory, and of the file beside it that has the store's id.
@@ -55,12 +54,12 @@ func Of(f *config.File) control.Storage {
 }
 
 // Describe returns the value for control.Source.Storage. records may be nil.
-func Describe(s control.Storage, records *store.Store) func(context.Context) (control.Storage, error) {
+func Describe(s control.Storage, records *jobstore.Store) func(context.Context) (control.Storage, error) {
 	return func(ctx context.Context) (control.Storage, error) {
 		if records == nil {
 			return s, nil
 		}
-		if err := records.Runtime(private.Access{}).CheckFile(ctx); err != nil {
+		if err := records.CheckFile(ctx); err != nil {
 			return s, fmt.Errorf("the job store cannot be used: %w. %s", err, dbfault.StoreRemedy(err))
 		}
 		return s, nil

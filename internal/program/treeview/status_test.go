@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -32,7 +32,7 @@ func TestStatusDoesNotCountRequestsToTheJobStore(t *testing.T) {
 			{Kind: treenode.Pool, Children: []*supervisor.Node{{Kind: treenode.Worker, Running: &n}}},
 		}}
 	}
-	root := &supervisor.Node{Children: []*supervisor.Node{pool(store.Queue+"@1", 2), pool("work@1", 1), pool(store.Queue+"@2", 4)}}
+	root := &supervisor.Node{Children: []*supervisor.Node{pool(jobstore.Queue+"@1", 2), pool("work@1", 1), pool(jobstore.Queue+"@2", 4)}}
 	s := control.StatusOf(fleet.Identity{}, root)
 	const want = "\n1 job running, 1 delivery in flight, 1 settled, 1 dead letter "
 	if got := Status(&s, time.Time{}, Options{}); !strings.Contains(got, want) {

@@ -12,11 +12,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -88,16 +88,16 @@ func (s *changingShop) answers(t *testing.T, request, want string) {
 
 func TestCancelTakesOnlyTheJobsThatWereShown(t *testing.T) {
 	s := newChangingShop()
-	job := func(id string, state store.State) store.Record {
-		return store.Record{ID: id, State: state, Task: "t", Args: "[1]", Updated: afternoon}
+	job := func(id string, state jobstore.State) jobstore.Record {
+		return jobstore.Record{ID: id, State: state, Task: "t", Args: "[1]", Updated: afternoon}
 	}
-	s.jobs.records = []store.Record{job("same", store.Waiting), job("starts", store.Waiting), job("ends", store.Running), job("replaced", store.Waiting), job("corrected", store.Waiting)}
+	s.jobs.records = []jobstore.Record{job("same", jobstore.Waiting), job("starts", jobstore.Waiting), job("ends", jobstore.Running), job("replaced", jobstore.Waiting), job("corrected", jobstore.Waiting)}
 	request := opens(t, s.page(t), "jobs", "jobs/cancel")
-	s.jobs.records[1].State, s.jobs.records[1].Updated = store.Running, afternoon.Add(time.Second)
-	s.jobs.records[2].State = store.Done
+	s.jobs.records[1].State, s.jobs.records[1].Updated = jobstore.Running, afternoon.Add(time.Second)
+	s.jobs.records[2].State = jobstore.Done
 	s.jobs.revisions = map[string]int64{"replaced": 1}
 	s.jobs.records[4].Args = "[2]"
-	s.jobs.records = append(s.jobs.records, job("new", store.Running))
+	s.jobs.records = append(s.jobs.records, job("new", jobstore.Running))
 	s.answers(t, request, "Cancelled 2 of 5 jobs. 3 had changed or gone in the meantime.")
 	s.wants(t, "same", "starts")
 }
@@ -116,9 +116,9 @@ func TestReplayLeavesJobsThatHaveFailedAgain(t *testing.T) {
 	s := newChangingShop()
 	var ids []string
 	s.jobs.records = nil
-	for i := range 2*store.MaxLimit + 1 {
+	for i := range 2*jobstore.MaxLimit + 1 {
 		ids = append(ids, fmt.Sprint(i))
-		s.jobs.records = append(s.jobs.records, store.Record{ID: ids[i], State: store.Failed, Queue: "mail", Updated: afternoon})
+		s.jobs.records = append(s.jobs.records, jobstore.Record{ID: ids[i], State: jobstore.Failed, Queue: "mail", Updated: afternoon})
 	}
 	p := s.page(t)
 	s.answers(t, opens(t, p, "jobs?state=failed", "jobs/replay"), "The form does not say what to change: reload the page.")
@@ -169,7 +169,7 @@ func TestAShortenedIDOffersTheJobsThatItMayMean(t *testing.T) {
 	instance.Contains(t, search(p, deadID[:8]), "Jobs whose ids start this way "+deadID)
 	lacks(t, search(p, "2026-11835")+search(p, "other"), "start this way")
 
-	s.jobs.records = []store.Record{{ID: "unknown", State: store.Cancelled}, {ID: "queued", State: store.Cancelled, Task: "t"}}
+	s.jobs.records = []jobstore.Record{{ID: "unknown", State: jobstore.Cancelled}, {ID: "queued", State: jobstore.Cancelled, Task: "t"}}
 	instance.Contains(t, ask(p, "POST job/cancel job=unknown").Body.String(), "No known job was affected.")
 	instance.Contains(t, ask(p, "POST job/cancel job=queued").Body.String(), "The job is cancelled.")
 }

@@ -3,8 +3,8 @@ package web
 import (
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestJobShowsItsFailedAttemptsAndHidesTheirErrorsWithBodies(t *testing.T) {
@@ -12,7 +12,7 @@ func TestJobShowsItsFailedAttemptsAndHidesTheirErrorsWithBodies(t *testing.T) {
 	shown := func(hide bool) string {
 		s := newShop()
 		s.Options.HideBodies = hide
-		s.jobs.records = []store.Record{{ID: "a", State: store.Done, Task: "mail", Attempt: 3, Failures: []store.FailedAttempt{
+		s.jobs.records = []jobstore.Record{{ID: "a", State: jobstore.Done, Task: "mail", Attempt: 3, Failures: []jobstore.FailedAttempt{
 			{Attempt: 1, Started: afternoon, Seconds: 2.5, Node: "web-1", Kind: "OSError", Message: "no route " + markup},
 			{Attempt: 2, Started: afternoon, Node: "web-2", Kind: "instance_lost"},
 		}}}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file shows the ids of jobs and passes them through forms. Any AMQP client can choose an id, so it
@@ -17,7 +17,7 @@ import (
 // visibleID returns an id for display. It is quoted and escaped if it could be mistaken for another id,
 // because it has invisible characters or spaces that a browser does not show.
 func visibleID(id string) string {
-	id = clip.Text(id, store.MaxID)
+	id = clip.Text(id, jobstore.MaxID)
 	if !utf8.ValidString(id) || id != strings.Join(strings.Fields(id), " ") {
 		return strconv.Quote(id)
 	}

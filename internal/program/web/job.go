@@ -11,8 +11,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -39,13 +39,13 @@ func (p *Page) job(f *frame, r *http.Request) any {
 	id := cmp.Or(r.FormValue("id"), strings.TrimSpace(r.FormValue("q")))
 	f.Title = "Job " + clip.Text(visibleID(id), 80)
 	v := &jobView{HasStore: p.o.Source.Jobs != nil}
-	if err := store.CheckID(id); err != nil {
+	if err := jobstore.CheckID(id); err != nil {
 		f.Title = "Invalid job id"
 		f.status = http.StatusBadRequest
-		v.Invalid = sentence(strings.TrimPrefix(err.Error(), store.ErrInvalid.Error()+": "))
+		v.Invalid = sentence(strings.TrimPrefix(err.Error(), jobstore.ErrInvalid.Error()+": "))
 		return v
 	}
-	v.Record = store.Record{ID: id, State: store.Unknown}
+	v.Record = jobstore.Record{ID: id, State: jobstore.Unknown}
 	if v.HasStore {
 		ctx, cancel := context.WithTimeout(r.Context(), storeTimeout)
 		defer cancel()
@@ -54,10 +54,10 @@ func (p *Page) job(f *frame, r *http.Request) any {
 		} else {
 			v.jobRecord = visibleRecord(f, record)
 		}
-		if v.State == store.Waiting {
+		if v.State == jobstore.Waiting {
 			v.kind, _ = p.o.WaitingKind(ctx, id) // without it, the view says "Waiting"
 		}
-		if v.State == store.Cancelled && p.o.Restorable != nil && p.mayRestore(v.Queue) {
+		if v.State == jobstore.Cancelled && p.o.Restorable != nil && p.mayRestore(v.Queue) {
 			v.Restorable, _ = p.o.Restorable(ctx, id) // without it, the button appears at the next refresh
 		}
 		v.Timeline = timelineOf(r, v)
@@ -93,7 +93,7 @@ func (p *Page) idsWithPrefix(ctx context.Context, prefix string, running []contr
 	if p.o.Source.Jobs != nil {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
-		jobs, _, _ := p.listJobs(ctx, store.Filter{IDPrefix: prefix, Limit: maxSimilar + 1}, "") // the view reports a failure of the store already
+		jobs, _, _ := p.listJobs(ctx, jobstore.Filter{IDPrefix: prefix, Limit: maxSimilar + 1}, "") // the view reports a failure of the store already
 		for i := range jobs {
 			ids = append(ids, jobs[i].ID)
 		}
@@ -106,7 +106,7 @@ func (p *Page) idsWithPrefix(ctx context.Context, prefix string, running []contr
 
 // describesNoJob reports whether the store knows no job with the record's id. A cancellation or a signal can create a
 // record for any id.
-func describesNoJob(r *store.Record) bool { return r.Task == "" && r.Queue == "" && r.Step == "" }
+func describesNoJob(r *jobstore.Record) bool { return r.Task == "" && r.Queue == "" && r.Step == "" }
 
 // NoKnownJob reports whether the store knows no job with the id.
 func (v *jobView) NoKnownJob() bool { return describesNoJob(&v.Record) }
@@ -115,8 +115,8 @@ func (v *jobView) NoKnownJob() bool { return describesNoJob(&v.Record) }
 // the job may have been replayed and have failed again.
 func (v *jobView) Version() string { return versionOf(&v.Record) }
 
-func versionOf(r *store.Record) string {
-	if r.State == store.Unknown {
+func versionOf(r *jobstore.Record) string {
+	if r.State == jobstore.Unknown {
 		return ""
 	}
 	return fmt.Sprint(r.State, "-", r.Updated.UnixMilli())
@@ -135,14 +135,14 @@ func (v *jobView) deadLetter() *deadMatch {
 }
 
 // Recorded reports whether the job has a record.
-func (v *jobView) Recorded() bool { return v.State != store.Unknown }
+func (v *jobView) Recorded() bool { return v.State != jobstore.Unknown }
 
 // MessageID returns the id of the job's message. For a chain, that is the id of the current step.
 func (v *jobView) MessageID() string { return cmp.Or(v.Step, v.ID) }
 
 // MayBeDead reports whether the record says that the job's message has become a dead letter.
 func (v *jobView) MayBeDead() bool {
-	return v.State == store.Failed || v.State == store.Cancelled && v.Task != ""
+	return v.State == jobstore.Failed || v.State == jobstore.Cancelled && v.Task != ""
 }
 
 // NeverSent reports whether the job has failed only because an earlier job of its Celery workflow has.

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file has the actions of a job's view. A job with a record is selected by its id, as in the commands. For a job
@@ -19,9 +19,9 @@ var (
 )
 
 // confirmedRecord returns the record of a form's job, or an error if it has changed since it was shown.
-func (p *Page) confirmedRecord(r *http.Request) (store.Record, error) {
+func (p *Page) confirmedRecord(r *http.Request) (jobstore.Record, error) {
 	if p.o.Source.Jobs == nil {
-		return store.Record{}, errNoStore
+		return jobstore.Record{}, errNoStore
 	}
 	record, err := p.o.Source.Jobs.Get(r.Context(), r.PostFormValue("job"))
 	due := r.PostFormValue("due")
@@ -105,9 +105,9 @@ func (p *Page) cancelJob(_ http.ResponseWriter, r *http.Request) (string, error)
 	switch record, err := p.o.Source.Jobs.Cancel(detached(r), r.PostFormValue("job")); {
 	case err != nil:
 		return "", err
-	case record.State == store.Cancelled && describesNoJob(&record) && !r.PostForm.Has("found"):
+	case record.State == jobstore.Cancelled && describesNoJob(&record) && !r.PostForm.Has("found"):
 		return "No known job was affected. If a job with exactly this id reaches a pool with a job store, it does not run.", nil
-	case record.State == store.Cancelled:
+	case record.State == jobstore.Cancelled:
 		return "The job is cancelled.", nil
 	case record.State.Final():
 		return "", fmt.Errorf("the job was not cancelled: it has already ended in the state %s", record.State)

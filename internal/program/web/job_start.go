@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file decides whether a job's view offers "Start now".
@@ -15,7 +15,7 @@ import (
 // delayedMessage returns the job's delayed message, if the search has found it.
 func (v *jobView) delayedMessage() *delayedMatch {
 	for _, m := range v.Search.Delayed {
-		if m.State == "" && (!v.Recorded() || v.State == store.Waiting && m.Queue == v.Queue && !v.ReplacementWaits) {
+		if m.State == "" && (!v.Recorded() || v.State == jobstore.Waiting && m.Queue == v.Queue && !v.ReplacementWaits) {
 			return &m
 		}
 	}
@@ -32,8 +32,8 @@ type start struct {
 // Startable returns nil unless the job waits for its time or for the retry of a step. A record is enough for that, so
 // that opening the view need not read the delay queues.
 func (v *jobView) Startable(now time.Time) *start {
-	retriesStep := slices.ContainsFunc(v.WaitsFor, func(w store.StepKey) bool { return w.Kind == durable.KindRetry })
-	if v.State == store.Waiting && v.Due.After(now) && (len(v.WaitsFor) == 0 || retriesStep) && !v.CancelRequested {
+	retriesStep := slices.ContainsFunc(v.WaitsFor, func(w jobstore.StepKey) bool { return w.Kind == durable.KindRetry })
+	if v.State == jobstore.Waiting && v.Due.After(now) && (len(v.WaitsFor) == 0 || retriesStep) && !v.CancelRequested {
 		return &start{Due: v.Due}
 	}
 	if m := v.delayedMessage(); m != nil && m.Kind != messages.KindDeferred {

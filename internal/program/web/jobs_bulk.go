@@ -14,10 +14,10 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file cancels or replays all jobs that match the filter of the Jobs view.
@@ -43,7 +43,7 @@ type bulkForm struct {
 
 // listedJob is a record in a list.
 type listedJob struct {
-	store.Record
+	jobstore.Record
 	jobrecord.Listed
 }
 
@@ -57,9 +57,9 @@ func (j *listedJob) key() selection.Key {
 }
 
 // bulkOf returns the actions for a view. whole has all jobs that match the filter if they fit on one page.
-func (p *Page) bulkOf(f *frame, r *http.Request, filter store.Filter, records recordCounts, whole []listedJob) (b bulk, err error) {
+func (p *Page) bulkOf(f *frame, r *http.Request, filter jobstore.Filter, records recordCounts, whole []listedJob) (b bulk, err error) {
 	q := r.URL.Query()
-	b = bulk{Filters: filtersInWords(q), Kind: tabOf(q).kind, ReplaysCancelled: filter.State == store.Cancelled}
+	b = bulk{Filters: filtersInWords(q), Kind: tabOf(q).kind, ReplaysCancelled: filter.State == jobstore.Cancelled}
 	for _, state := range cancellable(filter) {
 		n, _ := records.of(tab{state, b.Kind})
 		b.Cancel.Jobs += n
@@ -68,7 +68,7 @@ func (p *Page) bulkOf(f *frame, r *http.Request, filter store.Filter, records re
 		b.Replay.Jobs += int64(records.states[state])
 	}
 	p.excludeRevoked(r.Context(), &b, filter)
-	fill := func(ctx context.Context, id string, form *bulkForm, states []store.State) {
+	fill := func(ctx context.Context, id string, form *bulkForm, states []jobstore.State) {
 		jobs := whole
 		if err != nil || form.Jobs == 0 || !f.hasKeys(id, form.Jobs) {
 			return
@@ -86,13 +86,13 @@ func (p *Page) bulkOf(f *frame, r *http.Request, filter store.Filter, records re
 }
 
 // formFor returns the confirmation for those of the jobs that are in one of the states.
-func (p *Page) formFor(query url.Values, jobs []listedJob, states []store.State) bulkForm {
+func (p *Page) formFor(query url.Values, jobs []listedJob, states []jobstore.State) bulkForm {
 	revoking := p.revokingQueues()
 	var keys []selection.Key
 	var oldest time.Time
 	for i := range jobs {
 		j := &jobs[i]
-		if !slices.Contains(states, j.State) || j.State == store.Cancelled && revoking[j.Queue] {
+		if !slices.Contains(states, j.State) || j.State == jobstore.Cancelled && revoking[j.Queue] {
 			continue
 		}
 		keys = append(keys, j.key())
@@ -120,7 +120,7 @@ func filtersInWords(q url.Values) (all []string) {
 }
 
 // excludeRevoked takes the cancelled jobs of Celery applications out of a replay, because they have no dead letters.
-func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter store.Filter) {
+func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter jobstore.Filter) {
 	if !b.ReplaysCancelled || b.Replay.Jobs == 0 {
 		return
 	}
@@ -130,7 +130,7 @@ func (p *Page) excludeRevoked(ctx context.Context, b *bulk, filter store.Filter)
 	for filter.Queue = range p.revokingQueues() {
 		if wanted == "" || wanted == filter.Queue {
 			counts, _ := p.o.CountJobs(ctx, filter) // without the count, the replay reports what it has left out
-			b.Revoked += int64(counts[store.Cancelled])
+			b.Revoked += int64(counts[jobstore.Cancelled])
 		}
 	}
 	b.Replay.Jobs = max(b.Replay.Jobs-b.Revoked, 0)
@@ -147,25 +147,25 @@ func (p *Page) revokingQueues() map[string]bool {
 }
 
 // cancellable returns the states of the matching jobs that a bulk cancellation changes.
-func cancellable(f store.Filter) []store.State {
-	return slices.DeleteFunc([]store.State{store.Waiting, store.Running}, func(s store.State) bool { return f.State != "" && f.State != s })
+func cancellable(f jobstore.Filter) []jobstore.State {
+	return slices.DeleteFunc([]jobstore.State{jobstore.Waiting, jobstore.Running}, func(s jobstore.State) bool { return f.State != "" && f.State != s })
 }
 
 // replayable returns the states of the matching jobs that a bulk replay runs. That includes cancelled jobs
 // only if the filter asks for them.
-func replayable(f store.Filter) []store.State {
+func replayable(f jobstore.Filter) []jobstore.State {
 	switch f.State {
-	case "", store.Failed:
-		return []store.State{store.Failed}
-	case store.Cancelled:
-		return []store.State{store.Cancelled}
+	case "", jobstore.Failed:
+		return []jobstore.State{jobstore.Failed}
+	case jobstore.Cancelled:
+		return []jobstore.State{jobstore.Cancelled}
 	default:
 		return nil
 	}
 }
 
 // listJobs returns a page of jobs, and Filter.After for the next one.
-func (p *Page) listJobs(ctx context.Context, filter store.Filter, kind jobrecord.WaitingKind) (jobs []listedJob, next string, err error) {
+func (p *Page) listJobs(ctx context.Context, filter jobstore.Filter, kind jobrecord.WaitingKind) (jobs []listedJob, next string, err error) {
 	page, listed, err := p.o.ListJobs(ctx, filter, kind)
 	for i := range page.Jobs {
 		jobs = append(jobs, listedJob{page.Jobs[i], listed[i]})
@@ -175,12 +175,12 @@ func (p *Page) listJobs(ctx context.Context, filter store.Filter, kind jobrecord
 
 // matchingJobs returns the jobs in the states that match the filter and were shown. If shown is nil, it returns as
 // many as the view counts.
-func (p *Page) matchingJobs(ctx context.Context, filter store.Filter, kind jobrecord.WaitingKind, states []store.State, shown *selection.Set) ([]listedJob, error) {
+func (p *Page) matchingJobs(ctx context.Context, filter jobstore.Filter, kind jobrecord.WaitingKind, states []jobstore.State, shown *selection.Set) ([]listedJob, error) {
 	var all []listedJob
-	filter.Limit = store.MaxLimit
+	filter.Limit = jobstore.MaxLimit
 	for _, filter.State = range states {
 		filter.After = ""
-		for read := 0; shown == nil && read < store.MaxCount || shown != nil && shown.Missing() > 0; read += filter.Limit {
+		for read := 0; shown == nil && read < jobstore.MaxCount || shown != nil && shown.Missing() > 0; read += filter.Limit {
 			jobs, next, err := p.listJobs(ctx, filter, kind)
 			if err != nil {
 				return nil, err
@@ -196,7 +196,7 @@ func (p *Page) matchingJobs(ctx context.Context, filter store.Filter, kind jobre
 }
 
 // confirmedJobs returns those jobs of a confirmation that are unchanged, and still match its filter.
-func (p *Page) confirmedJobs(r *http.Request, states func(store.Filter) []store.State) ([]listedJob, *selection.Set, error) {
+func (p *Page) confirmedJobs(r *http.Request, states func(jobstore.Filter) []jobstore.State) ([]listedJob, *selection.Set, error) {
 	if p.o.Source.Jobs == nil {
 		return nil, nil, errNoStore
 	}
@@ -268,7 +268,7 @@ func (p *Page) replayIDs(queue string, ids []string) (messages.ReplayResult, err
 	pools := p.o.Source.Work().Pools
 	q, found := p.findDeadQueue(p.scans, func(q deadQueue) bool {
 		lacksRecords := func(pool control.PoolWork) bool { return pool.Queue == q.Work && !pool.KeepsRecords }
-		return q.Work != "" && q.Pool != store.Queue && (q.Work == queue || queue == "" && !slices.ContainsFunc(pools, lacksRecords))
+		return q.Work != "" && q.Pool != jobstore.Queue && (q.Work == queue || queue == "" && !slices.ContainsFunc(pools, lacksRecords))
 	})
 	if !found {
 		return messages.ReplayResult{}, fmt.Errorf("no running instance has a pool for the queue %q: start one, or use `magne-actors dlq replay`", queue)

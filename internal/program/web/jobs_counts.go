@@ -4,25 +4,25 @@ import (
 	"context"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // This file counts the jobs of the Jobs view. A queued job may or may not have a record, and counts once.
 
 // recordCounts are the numbers of records that match the filters. A map is nil if counting has failed.
 type recordCounts struct {
-	states  map[store.State]int
+	states  map[jobstore.State]int
 	waiting map[string]jobrecord.WaitingRecords // by queue
 }
 
 // countRecords gives up after countTimeout, as it may with a text search in a large store. The list is useful
 // without the counts.
-func (p *Page) countRecords(ctx context.Context, filter store.Filter) (c recordCounts) {
+func (p *Page) countRecords(ctx context.Context, filter jobstore.Filter) (c recordCounts) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	c.states, _ = p.o.CountJobs(ctx, filter)
-	if c.states[store.Waiting] > 0 {
+	if c.states[jobstore.Waiting] > 0 {
 		c.waiting, _ = p.o.SplitWaiting(ctx, filter)
 	} else if c.states != nil {
 		c.waiting = map[string]jobrecord.WaitingRecords{}
@@ -42,7 +42,9 @@ func (c recordCounts) of(t tab) (n int64, known bool) {
 }
 
 // isCapped reports whether the state may have more records than were counted.
-func (c recordCounts) isCapped(state store.State) bool { return c.states[state] >= store.MaxCount }
+func (c recordCounts) isCapped(state jobstore.State) bool {
+	return c.states[state] >= jobstore.MaxCount
+}
 
 // unlisted counts the queued jobs that the broker has beyond those with a waiting record.
 type unlisted struct {
@@ -67,12 +69,12 @@ func (u *unlisted) of(t tab) (n int64, partial bool) {
 }
 
 // filtersOnlyByQueue reports whether the filter can be applied to the broker's counts.
-func filtersOnlyByQueue(f store.Filter) bool {
-	return f == store.Filter{State: f.State, Queue: f.Queue, After: f.After}
+func filtersOnlyByQueue(f jobstore.Filter) bool {
+	return f == jobstore.Filter{State: f.State, Queue: f.Queue, After: f.After}
 }
 
 // countUnlisted subtracts the records from the broker's counts.
-func countUnlisted(f *frame, filter store.Filter, records recordCounts) (u unlisted) {
+func countUnlisted(f *frame, filter jobstore.Filter, records recordCounts) (u unlisted) {
 	if !filtersOnlyByQueue(filter) || records.waiting == nil {
 		return u
 	}

@@ -7,33 +7,33 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // tab selects the records of one state, or the waiting records of one kind. The zero value selects all records.
 type tab struct {
-	state store.State
+	state jobstore.State
 	kind  jobrecord.WaitingKind
 }
 
 // mainTabs returns the tabs of the Jobs view that appear even without jobs.
 func mainTabs() []tab {
 	return []tab{
-		{store.Waiting, jobrecord.WaitingQueued},
-		{store.Waiting, jobrecord.WaitingScheduled},
-		{state: store.Running},
-		{store.Waiting, jobrecord.WaitingRetrying},
-		{state: store.Done},
-		{state: store.Failed},
+		{jobstore.Waiting, jobrecord.WaitingQueued},
+		{jobstore.Waiting, jobrecord.WaitingScheduled},
+		{state: jobstore.Running},
+		{jobstore.Waiting, jobrecord.WaitingRetrying},
+		{state: jobstore.Done},
+		{state: jobstore.Failed},
 	}
 }
 
 // allTabs returns the main tabs, and then the others. Each record is under one of them.
 func allTabs() []tab {
 	return append(mainTabs(),
-		tab{store.Waiting, jobrecord.WaitingThrottled}, tab{store.Waiting, jobrecord.WaitingSuspended}, tab{store.Waiting, jobrecord.WaitingSignalled},
-		tab{state: store.Cancelled}, tab{state: store.Expired}, tab{state: store.Dropped})
+		tab{jobstore.Waiting, jobrecord.WaitingThrottled}, tab{jobstore.Waiting, jobrecord.WaitingSuspended}, tab{jobstore.Waiting, jobrecord.WaitingSignalled},
+		tab{state: jobstore.Cancelled}, tab{state: jobstore.Expired}, tab{state: jobstore.Dropped})
 }
 
 // tabOf returns the tab that a query selects. The store refuses an invalid state.
@@ -44,26 +44,26 @@ func tabOf(q url.Values) tab {
 			return t
 		}
 	}
-	return tab{state: store.State(name)}
+	return tab{state: jobstore.State(name)}
 }
 
 func (t tab) name() string { return cmp.Or(string(t.kind), string(t.state)) }
 
 // includes reports whether t selects the waiting records of a kind.
 func (t tab) includes(kind jobrecord.WaitingKind) bool {
-	return t.state == "" || t == tab{state: store.Waiting} || t.kind == kind
+	return t.state == "" || t == tab{state: jobstore.Waiting} || t.kind == kind
 }
 
 // tone returns the CSS class for the jobs of the tab.
 func (t tab) tone() string {
 	switch {
-	case t.state == store.Failed:
+	case t.state == jobstore.Failed:
 		return "bad"
-	case t.kind == jobrecord.WaitingRetrying, t.state == store.Expired:
+	case t.kind == jobrecord.WaitingRetrying, t.state == jobstore.Expired:
 		return "warn"
-	case t.state == store.Running:
+	case t.state == jobstore.Running:
 		return "active"
-	case t.state == store.Done:
+	case t.state == jobstore.Done:
 		return "good"
 	default:
 		return "idle"

@@ -6,21 +6,21 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 func TestATabCountsWhatItsListShows(t *testing.T) {
 	s := newShop()
 	s.jobs.waiting["thumbnails"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 100, jobrecord.WaitingScheduled: 10, jobrecord.WaitingSuspended: 4}
 	s.jobs.waiting["elsewhere"] = jobrecord.WaitingRecords{jobrecord.WaitingQueued: 3, jobrecord.WaitingThrottled: 5}
-	s.jobs.counts[store.Waiting] = 124
+	s.jobs.counts[jobstore.Waiting] = 124
 	s.jobs.records = s.jobs.records[:1] // one of the retries
 	for kind, n := range map[jobrecord.WaitingKind]int{jobrecord.WaitingQueued: 103, jobrecord.WaitingScheduled: 10, jobrecord.WaitingRetrying: 1, jobrecord.WaitingSuspended: 9} {
 		for i := range n {
 			id := fmt.Sprint(kind, "-", i)
-			s.jobs.records = append(s.jobs.records, store.Record{ID: id, State: store.Waiting})
+			s.jobs.records = append(s.jobs.records, jobstore.Record{ID: id, State: jobstore.Waiting})
 			s.jobs.kinds[id] = kind
 		}
 	}
@@ -42,7 +42,7 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 		lacks(t, got, c.lacks...)
 	}
 
-	s.jobs.counts[store.Waiting] = store.MaxCount
+	s.jobs.counts[jobstore.Waiting] = jobstore.MaxCount
 	instance.Contains(t, text(p, "jobs"), "Queued 1,637+ Scheduled 10+ Running 0 Retrying 2+")
 	s.jobs.waiting = nil
 	instance.Contains(t, text(p, "jobs"), "Queued ? Scheduled ? Running 0 Retrying ?", "Throttled ?")
@@ -52,7 +52,7 @@ func TestATabCountsWhatItsListShows(t *testing.T) {
 
 func TestScheduledCountsOnlyRecords(t *testing.T) {
 	s := newShop() // its delay queues have 29 messages, and only 2 retries have a waiting record
-	s.jobs.counts[store.Cancelled] = 27
+	s.jobs.counts[jobstore.Cancelled] = 27
 	got := text(s.page(t), "jobs?state=scheduled")
 	instance.Contains(t, got, "Scheduled ? Running 0 Retrying 2", "Cancelled 27", "See all delayed jobs", "without a record are not counted")
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // jobRecord is a record without the parts that the visitor may not see.
 type jobRecord struct {
-	store.Record
+	jobstore.Record
 	Now  time.Time
 	kind jobrecord.WaitingKind
 	wait string // see jobrecord.Listed
 }
 
-func visibleRecord(f *frame, r store.Record) jobRecord {
+func visibleRecord(f *frame, r jobstore.Record) jobRecord {
 	if !f.Bodies {
 		r.Args = ""
 		r.Result = nil
@@ -40,7 +40,7 @@ func visibleRecord(f *frame, r store.Record) jobRecord {
 			r.Failures[i].Traceback = ""
 		}
 		if r.Error != nil {
-			r.Error = &store.Failure{Reason: r.Error.Reason}
+			r.Error = &jobstore.Failure{Reason: r.Error.Reason}
 		}
 	}
 	return jobRecord{Record: r, Now: f.Now}
@@ -59,15 +59,15 @@ func (r jobRecord) Word() string {
 
 // SuspendedFor says what a suspended job in a list waits for, or returns "".
 func (r jobRecord) SuspendedFor() string {
-	switch kind := store.StepKind(r.wait); {
+	switch kind := jobstore.StepKind(r.wait); {
 	case r.kind != jobrecord.WaitingSuspended:
-	case kind == store.StepSignal:
+	case kind == jobstore.StepSignal:
 		return "waits for a signal"
-	case kind == store.StepGather:
+	case kind == jobstore.StepGather:
 		return "waits for its jobs"
 	case r.Error != nil:
 		return "retries a step"
-	case kind == store.StepSleep:
+	case kind == jobstore.StepSleep:
 		return "sleeps"
 	}
 	return ""
@@ -75,7 +75,7 @@ func (r jobRecord) SuspendedFor() string {
 
 // NotStarted reports whether the job has been sent, and waits for its first attempt.
 func (r jobRecord) NotStarted() bool {
-	return r.State == store.Waiting && r.Task != "" && r.Started.IsZero() && r.Error == nil
+	return r.State == jobstore.Waiting && r.Task != "" && r.Started.IsZero() && r.Error == nil
 }
 
 // Snoozed reports whether the job waits because its task has asked to run later. Its error then says why.
@@ -105,11 +105,11 @@ func (r jobRecord) Duration() string {
 	switch {
 	case r.Started.IsZero():
 		return ""
-	case r.State == store.Running:
+	case r.State == jobstore.Running:
 		return display.Brief(r.Now.Sub(r.Started))
-	case r.State == store.Done, r.State == store.Failed:
+	case r.State == jobstore.Done, r.State == jobstore.Failed:
 		return display.Precise(r.Updated.Sub(r.Started))
-	case r.State == store.Waiting && len(r.Failures) > 0 && r.Failures[len(r.Failures)-1].Attempt == r.Attempt && r.Error != nil:
+	case r.State == jobstore.Waiting && len(r.Failures) > 0 && r.Failures[len(r.Failures)-1].Attempt == r.Attempt && r.Error != nil:
 		return r.Took(r.Failures[len(r.Failures)-1])
 	}
 	return ""
@@ -124,7 +124,7 @@ func (r jobRecord) Traceback() string {
 }
 
 // Took returns how long a failed attempt has run, or "" if that is unknown.
-func (jobRecord) Took(f store.FailedAttempt) string {
+func (jobRecord) Took(f jobstore.FailedAttempt) string {
 	if f.Seconds == 0 {
 		return ""
 	}

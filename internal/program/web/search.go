@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/selection"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const (
@@ -82,7 +82,7 @@ func (s *searches) latest(id, version string, now time.Time) *jobSearch {
 // form names the queue in which the job has failed, only that queue's dead letters are read.
 func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, error) {
 	s := &jobSearch{id: r.FormValue("job"), version: r.FormValue("version")}
-	if err := store.CheckID(s.id); err != nil {
+	if err := jobstore.CheckID(s.id); err != nil {
 		return "", err
 	}
 	failedIn := r.FormValue("failed_in")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 type TaskRecords interface {
 	TaskNames(ctx context.Context, since time.Time) ([]string, error)
 	SummarizeTask(ctx context.Context, task string, since time.Time) (jobrecord.TaskSummary, error)
-	CountHour(ctx context.Context, tasks []string, state store.State, from time.Time) (map[string]int64, error)
+	CountHour(ctx context.Context, tasks []string, state jobstore.State, from time.Time) (map[string]int64, error)
 	ShortestKeep() time.Duration
 }
 
@@ -187,7 +187,7 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 		t.past = pastHours{from: r.From, done: map[string][]int64{}}
 	}
 	missing := slices.DeleteFunc(r.names(), func(name string) bool { return t.past.done[name] != nil })
-	done, err := t.countHours(ctx, missing, store.Done, r.From, historyHours-1)
+	done, err := t.countHours(ctx, missing, jobstore.Done, r.From, historyHours-1)
 	if err != nil {
 		return 0, err
 	}
@@ -201,11 +201,11 @@ func (t *taskReader) countPast(ctx context.Context, r *taskReport) (time.Duratio
 
 // addHours counts the failed jobs of all hours again, because a replay changes those of the past.
 func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
-	thisHour, err := t.countHours(ctx, r.names(), store.Done, r.At.Truncate(time.Hour), 1)
+	thisHour, err := t.countHours(ctx, r.names(), jobstore.Done, r.At.Truncate(time.Hour), 1)
 	if err != nil {
 		return err
 	}
-	failed, err := t.countHours(ctx, r.names(), store.Failed, r.From, historyHours)
+	failed, err := t.countHours(ctx, r.names(), jobstore.Failed, r.From, historyHours)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (t *taskReader) addHours(ctx context.Context, r *taskReport) error {
 	return nil
 }
 
-func (t *taskReader) countHours(ctx context.Context, tasks []string, state store.State, from time.Time, hours int) (map[string][]int64, error) {
+func (t *taskReader) countHours(ctx context.Context, tasks []string, state jobstore.State, from time.Time, hours int) (map[string][]int64, error) {
 	all := map[string][]int64{}
 	for hour := range hours {
 		counts, err := t.records.CountHour(ctx, tasks, state, from.Add(time.Duration(hour)*time.Hour))

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -33,13 +33,13 @@ type timeline struct {
 }
 
 type stepRow struct {
-	store.TimelineEntry
+	jobstore.TimelineEntry
 	Tone, Status string
 	MemberPrefix string // for a gather: how the ids of its members begin, unless they are so long that they are hashed
 }
 
 func timelineOf(r *http.Request, v *jobView) (t timeline) {
-	entries := store.Timeline(v.Steps)
+	entries := jobstore.Timeline(v.Steps)
 	from, to, pages := pageOf(r, "from", len(entries), stepsPerPage)
 	t.Pager = pages
 	for _, e := range entries[from:to] {
@@ -47,7 +47,7 @@ func timelineOf(r *http.Request, v *jobView) (t timeline) {
 	}
 	for _, e := range entries {
 		switch {
-		case e.State != store.StepWaiting || v.State != store.Waiting:
+		case e.State != jobstore.StepWaiting || v.State != jobstore.Waiting:
 		case len(t.Waits) < shownWaits:
 			e.Name = awaitedName(e.StepKey, v.WaitsFor)
 			t.Waits = append(t.Waits, stepRowOf(e, v))
@@ -59,17 +59,17 @@ func timelineOf(r *http.Request, v *jobView) (t timeline) {
 }
 
 // awaitedName returns the name of an open wait without the number that a durable task has added to it.
-func awaitedName(k store.StepKey, waitsFor []store.StepKey) string {
+func awaitedName(k jobstore.StepKey, waitsFor []jobstore.StepKey) string {
 	switch {
 	case k.Kind == durable.KindRetry:
 		return k.Name[:max(strings.LastIndex(k.Name, "/"), 0)]
-	case k.Kind == store.StepSignal && len(waitsFor) > 0 && !slices.Contains(waitsFor, k):
+	case k.Kind == jobstore.StepSignal && len(waitsFor) > 0 && !slices.Contains(waitsFor, k):
 		return strings.Join(durable.SignalNames(k.Name), " or ")
 	}
 	return k.Name
 }
 
-func stepRowOf(e store.TimelineEntry, v *jobView) stepRow {
+func stepRowOf(e jobstore.TimelineEntry, v *jobView) stepRow {
 	row := stepRow{TimelineEntry: e}
 	row.Tone, row.Status = stepStatus(e, v.State, v.Now)
 	if parent := v.MessageID() + "/" + e.Name; e.Members > 0 && strings.HasPrefix(task.SentID(parent, e.Members), parent) {
@@ -80,23 +80,23 @@ func stepRowOf(e store.TimelineEntry, v *jobView) stepRow {
 
 // stepStatus returns the CSS class and the text for the state of a step. The record of a wait stays as it
 // is when its job is cancelled or fails.
-func stepStatus(e store.TimelineEntry, job store.State, now time.Time) (class, text string) {
+func stepStatus(e jobstore.TimelineEntry, job jobstore.State, now time.Time) (class, text string) {
 	switch {
 	case e.State == durable.StateFailed:
 		return "bad", "Failed"
 	case e.State == durable.StateUnread:
 		return "idle", "Unread"
-	case e.State == store.StepTimedOut:
+	case e.State == jobstore.StepTimedOut:
 		return "warn", "Timed out"
-	case e.State == store.StepDone && e.Kind == store.StepSignal:
+	case e.State == jobstore.StepDone && e.Kind == jobstore.StepSignal:
 		return "good", "Received"
-	case e.State == store.StepDone:
+	case e.State == jobstore.StepDone:
 		return "good", "Done"
 	case job.Final():
 		return "idle", "Not finished"
 	case !e.Due.After(now):
 		return "paused", "Due"
-	case e.Kind == store.StepSleep, e.Kind == durable.KindRetry:
+	case e.Kind == jobstore.StepSleep, e.Kind == durable.KindRetry:
 		return "paused", "Ends in " + display.Brief(e.Due.Sub(now))
 	}
 	return "paused", "Times out in " + display.Brief(e.Due.Sub(now))
@@ -125,5 +125,5 @@ func (s stepRow) Long() string {
 
 // Omitted reports whether the step has a value that the record leaves out.
 func (s stepRow) Omitted() bool {
-	return s.Value == nil && s.State == store.StepDone && (s.Kind == store.StepFunction || s.Kind == store.StepSignal)
+	return s.Value == nil && s.State == jobstore.StepDone && (s.Kind == jobstore.StepFunction || s.Kind == jobstore.StepSignal)
 }

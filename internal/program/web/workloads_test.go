@@ -16,7 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/health"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -207,7 +207,7 @@ type workloadRig struct {
 	t       *testing.T
 	w       workload
 	broker  *fakebroker.Broker
-	records *store.Store
+	records *jobstore.Store
 	system  *actors.System
 	judge   *health.Judge
 	stop    func()
@@ -228,7 +228,7 @@ func (a *workloadRig) start() {
 		Retry: actors.Retry{MaxAttempts: 20, Backoff: supervisor.Backoff{Initial: time.Second, Max: 4 * time.Hour, Factor: 2, Jitter: 0.5}},
 	}
 	pool.Codec, _ = codec.ByName("json")
-	system, err := actors.New(actors.Options{Dialer: a.broker, Store: a.records, Pools: []actors.Pool{pool}})
+	system, err := actors.New(actors.Options{Dialer: a.broker, Store: (*store.Store)(a.records), Pools: []actors.Pool{pool}})
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -258,7 +258,7 @@ func (a *workloadRig) isWarnedOf() bool {
 }
 
 func (a *workloadRig) row() taskRow {
-	summary, err := a.records.Runtime(private.Access{}).SummarizeTask(a.t.Context(), "t", time.Now().Add(-24*time.Hour))
+	summary, err := a.records.SummarizeTask(a.t.Context(), "t", time.Now().Add(-24*time.Hour))
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -331,7 +331,7 @@ func runWorkloads(t *testing.T, all map[string]workload) {
 				}
 				defer db.Close()
 				a := &workloadRig{t: t, w: w, broker: fakebroker.New()}
-				if a.records, err = store.Open(t.Context(), db, store.Options{}); err != nil {
+				if a.records, err = jobstore.Open(t.Context(), db, jobstore.Options{}); err != nil {
 					t.Fatal(err)
 				}
 				a.start()

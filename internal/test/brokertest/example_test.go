@@ -5,7 +5,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/broker/brokertest"
+	"github.com/magne-actors/magne-actors/internal/test/brokertest"
 )
 
 // A broker's own test calls Run with what the broker can do.

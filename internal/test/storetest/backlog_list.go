@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func testListBacklog(t *testing.T, db *sql.DB) {
 	ctx := t.Context()
-	s := Start(t, db, store.Options{})
-	r := s.Runtime(private.Access{})
+	s := Start(t, db, jobstore.Options{})
+	r := s
 	partition := jobrecord.NewPartition("q", 0, "task:t", "")
 	add := func(from, n int) {
 		var jobs []jobrecord.NewBacklogJob
@@ -39,7 +38,7 @@ func testListBacklog(t *testing.T, db *sql.DB) {
 	Want(t, "another queue has jobs", Must(r.AnyInBacklog(ctx, "other"))(t), false)
 
 	Must(r.ReadBacklog(ctx, []jobrecord.BacklogRead{{Partition: partition, Count: 4}}, func(string) bool { return false }))(t)
-	Claim(t, s, store.Job{ID: "0", Queue: "q", Task: "t", Attempt: 1}, store.Run)
+	Claim(t, s, jobstore.Job{ID: "0", Queue: "q", Task: "t", Attempt: 1}, jobstore.Run)
 	Want(t, "the listed of a running and a leased job", len(list(jobrecord.BacklogQuery{IDs: []string{"0", "1"}}).Jobs), 1)
 	deleted := Must(r.DeleteListed(ctx, []string{first.Jobs[0].Key, first.Jobs[1].Key}))(t)
 	Want(t, "the deleted job", strings.Join(deleted, " "), first.Jobs[1].Key)

@@ -7,25 +7,24 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func testCountWaiting(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := Start(t, db, jobstore.Options{})
 	ctx := t.Context()
-	r := s.Runtime(private.Access{})
+	r := s
 	var cursor jobrecord.CountCursor
 	counts := func() string {
 		w := Must(r.CountWaiting(ctx, &cursor))(t)["q"]
 		return fmt.Sprint(w.Retries, w.Replacements)
 	}
-	waits := func(id string, failure *store.Failure) {
-		Finish(s, Claim(t, s, store.Job{ID: id, Queue: "q"}, store.Run), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
+	waits := func(id string, failure *jobstore.Failure) {
+		Finish(s, Claim(t, s, jobstore.Job{ID: id, Queue: "q"}, jobstore.Run), jobstore.Outcome{State: jobstore.Waiting, After: time.Hour, Error: failure})
 		Exec(t, db, "UPDATE magne_job SET updated = updated - 3600000")
 	}
 	waits("oldest", nil)
-	waits("retry", &store.Failure{Message: "failed"})
+	waits("retry", &jobstore.Failure{Message: "failed"})
 	Want(t, "at first", counts(), "1 0")
 	Exec(t, db, "UPDATE magne_job SET error = '{}' WHERE id = 'oldest'") // shows whether the record is read
 	Want(t, "the second time", counts(), "1 0")
@@ -37,25 +36,25 @@ func testCountWaiting(t *testing.T, db *sql.DB) {
 }
 
 func testSplitWaiting(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	r := s.Runtime(private.Access{})
-	started := func(id string) *store.Claim {
-		return Claim(t, s, store.Job{ID: id, Queue: "work", Task: "t"}, store.Run)
+	s := Start(t, db, jobstore.Options{})
+	r := s
+	started := func(id string) *jobstore.Claim {
+		return Claim(t, s, jobstore.Job{ID: id, Queue: "work", Task: "t"}, jobstore.Run)
 	}
 	Replacement(t, s, "queued")
 	started("running")
 	for _, id := range []string{"only-signal", "queued"} {
 		Must(s.Signal(t.Context(), id, "paid", []byte("1")))(t)
 	}
-	failure := &store.Failure{Message: `failed with "snoozed":true`}
+	failure := &jobstore.Failure{Message: `failed with "snoozed":true`}
 	snoozed := started("snoozed")
 	r.NoteSnooze(snoozed, true)
-	Finish(s, snoozed, store.Outcome{State: store.Waiting, After: time.Hour, Error: &store.Failure{Message: "not yet"}})
-	Finish(s, started("later"), store.Outcome{State: store.Waiting, After: time.Hour})
-	Finish(s, started("retry"), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
-	Finish(s, started("retry-due"), store.Outcome{State: store.Waiting, Error: failure})
-	Suspend(s, started("sleeping"), store.StepSleep, "long", time.Hour)
-	Suspend(s, started("resumed"), store.StepSleep, "short", 0)
+	Finish(s, snoozed, jobstore.Outcome{State: jobstore.Waiting, After: time.Hour, Error: &jobstore.Failure{Message: "not yet"}})
+	Finish(s, started("later"), jobstore.Outcome{State: jobstore.Waiting, After: time.Hour})
+	Finish(s, started("retry"), jobstore.Outcome{State: jobstore.Waiting, After: time.Hour, Error: failure})
+	Finish(s, started("retry-due"), jobstore.Outcome{State: jobstore.Waiting, Error: failure})
+	Suspend(s, started("sleeping"), jobstore.StepSleep, "long", time.Hour)
+	Suspend(s, started("resumed"), jobstore.StepSleep, "short", 0)
 	Want(t, "resumed", Resume(t, s, func() {}), "short")
 	limitedJob := jobrecord.NewBacklogJob{Partition: jobrecord.NewPartition("q", 0, "task:t", ""), Limit: "task:t", ID: "limited", Task: "t", Encoded: []byte("{}")}
 	Want(t, "the error", r.AddToBacklog(t.Context(), "q", []jobrecord.NewBacklogJob{limitedJob}), nil)
@@ -68,7 +67,7 @@ func testSplitWaiting(t *testing.T, db *sql.DB) {
 	for id, kind := range kindOf {
 		Want(t, "the kind of "+id, Must(r.WaitingKind(t.Context(), id))(t), kind)
 	}
-	for f, total := range map[store.Filter]int64{{}: 9, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
+	for f, total := range map[jobstore.Filter]int64{{}: 9, {Queue: "q"}: 1, {Task: "t", Queue: "q"}: 1, {IDPrefix: "re"}: 3, {Grep: "failed"}: 2} {
 		counts := jobrecord.WaitingRecords{}
 		for _, kinds := range Must(r.SplitWaiting(t.Context(), f))(t) {
 			for kind, n := range kinds {

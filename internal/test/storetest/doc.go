@@ -5,7 +5,7 @@
 //		return storetest.Open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
 //	})
 //
-// The tests of package store run the cases on SQLite and PostgreSQL with the program's drivers, and
+// The tests of package jobstore run the cases on SQLite and PostgreSQL with the program's drivers, and
 // test/jobstore runs them with other drivers. A case needs only a store and its database, and is in the file
 // that is named after the source file that it tests.
 //

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // Goroutines: the writer that Start starts ends with the test, which waits for it.
@@ -48,9 +48,9 @@ func CountRows(t *testing.T, db *sql.DB, table string) (n int) {
 }
 
 // Start returns a store whose writer runs until the test ends.
-func Start(t *testing.T, db *sql.DB, o store.Options) *store.Store {
+func Start(t *testing.T, db *sql.DB, o jobstore.Options) *jobstore.Store {
 	t.Helper()
-	s := Must(store.Open(t.Context(), db, o))(t)
+	s := Must(jobstore.Open(t.Context(), db, o))(t)
 	var writer sync.WaitGroup
 	writer.Go(func() { _ = s.Run(t.Context()) })
 	t.Cleanup(writer.Wait)

@@ -7,20 +7,19 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
-func observe(t *testing.T, s *store.Store, all ...jobrecord.Observation) {
+func observe(t *testing.T, s *jobstore.Store, all ...jobrecord.Observation) {
 	t.Helper()
-	if err := s.Runtime(private.Access{}).Observe(t.Context(), all); err != nil {
+	if err := s.Observe(t.Context(), all); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // A retry may run on another instance, which may write first.
 func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := Start(t, db, jobstore.Options{})
 	at := func(minutes time.Duration) time.Time { return time.Now().Add(minutes*time.Minute - time.Hour) }
 	life := []jobrecord.Observation{
 		{State: "running", Attempt: 1, Args: "(<hidden>)", Started: at(0), At: at(0)},
@@ -45,15 +44,15 @@ func testObservationsInAnyOrder(t *testing.T, db *sql.DB) {
 			observe(t, s, batch...)
 			r := Must(s.Get(t.Context(), id))(t)
 			got := fmt.Sprint(r.State, r.Attempt, r.Args, string(r.Result), r.Error, r.Updated.Sub(r.Started).Round(time.Minute), len(r.Failures), r.Failures[0].Traceback)
-			Want(t, id, got, fmt.Sprint(store.Done, 2, "(<hidden>)", "3", (*store.Failure)(nil), 3*time.Minute, 1, "line 7"))
+			Want(t, id, got, fmt.Sprint(jobstore.Done, 2, "(<hidden>)", "3", (*jobstore.Failure)(nil), 3*time.Minute, 1, "line 7"))
 		}
 	}
 }
 
 func testObservedCancellation(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := Start(t, db, jobstore.Options{})
 	pending := func(since time.Time) string {
-		all, _, err := s.Runtime(private.Access{}).Cancellations(t.Context(), since)
+		all, _, err := s.Cancellations(t.Context(), since)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,37 +76,37 @@ func testObservedCancellation(t *testing.T, db *sql.DB) {
 }
 
 func testUndoBesideObservations(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	runtime := s.Runtime(private.Access{})
+	s := Start(t, db, jobstore.Options{})
+	runtime := s
 	observe(t, s, jobrecord.Observation{ID: "revoked", Task: "add", Queue: "work", State: "waiting", Attempt: 1, At: time.Now()})
 	for _, id := range []string{"a", "b"} {
-		j := store.Job{ID: id, Task: "add", Queue: "work", Digest: 1, Attempt: 1}
-		Finish(s, Claim(t, s, j, store.Run), store.Outcome{State: store.Waiting, After: time.Hour})
+		j := jobstore.Job{ID: id, Task: "add", Queue: "work", Digest: 1, Attempt: 1}
+		Finish(s, Claim(t, s, j, jobstore.Run), jobstore.Outcome{State: jobstore.Waiting, After: time.Hour})
 	}
 	ids := []string{"a", "revoked", "b", "unrecorded"}
 	Must(runtime.CancelAll(t.Context(), ids))(t)
 	restored := Must(runtime.RestoreAll(t.Context(), append(ids, "unknown"), "work", true))(t)
 	Want(t, "restored", fmt.Sprint(restored), "[a b unrecorded]")
-	for id, want := range map[string]store.State{"a": store.Waiting, "b": store.Waiting, "revoked": store.Cancelled, "unrecorded": store.Unknown} {
+	for id, want := range map[string]jobstore.State{"a": jobstore.Waiting, "b": jobstore.Waiting, "revoked": jobstore.Cancelled, "unrecorded": jobstore.Unknown} {
 		Want(t, id, Must(s.Get(t.Context(), id))(t).State, want)
 	}
 }
 
 func testObservationOfAClaimedID(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	j := store.Job{ID: "a", Task: "charge", Digest: 1, Attempt: 1}
-	Finish(s, Claim(t, s, j, store.Run), store.Outcome{State: store.Done})
+	s := Start(t, db, jobstore.Options{})
+	j := jobstore.Job{ID: "a", Task: "charge", Digest: 1, Attempt: 1}
+	Finish(s, Claim(t, s, j, jobstore.Run), jobstore.Outcome{State: jobstore.Done})
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "add", State: "failed", Attempt: 2, At: time.Now()})
-	Claim(t, s, j, store.AlreadyDone)
+	Claim(t, s, j, jobstore.AlreadyDone)
 }
 
 // The first task of a replacing chain may fail on another instance, which may write first.
 func testObservedFailureOfADependency(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := Start(t, db, jobstore.Options{})
 	began := time.Now().Add(-time.Hour)
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "failed", At: began.Add(time.Minute), Kind: "KeyError", Reason: jobrecord.ReasonDependency})
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "replaced", State: "waiting", Attempt: 1, Started: began, At: began})
-	Want(t, "after an earlier observation", Must(s.Get(t.Context(), "a"))(t).State, store.Failed)
+	Want(t, "after an earlier observation", Must(s.Get(t.Context(), "a"))(t).State, jobstore.Failed)
 	observe(t, s, jobrecord.Observation{ID: "a", Task: "last", State: "done", Attempt: 1, Started: time.Now(), At: time.Now()})
-	Want(t, "after a replay", Must(s.Get(t.Context(), "a"))(t).State, store.Done)
+	Want(t, "after a replay", Must(s.Get(t.Context(), "a"))(t).State, jobstore.Done)
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/internal/private"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/storedschedule"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -34,7 +33,7 @@ type scheduler struct {
 func newScheduler(t *testing.T, db *sql.DB) scheduler {
 	s := scheduler{t: t, sent: make(chan *broker.Publication, 5000)}
 	s.Service = &storedschedule.Service{
-		Store: Start(t, db, store.Options{}).Runtime(private.Access{}),
+		Store: Start(t, db, jobstore.Options{}),
 		Publish: func(_ context.Context, all []*broker.Publication, done func([]error)) {
 			for _, p := range all {
 				s.sent <- p

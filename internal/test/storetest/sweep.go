@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 const day = 24 * time.Hour
@@ -22,11 +22,11 @@ func Age(t *testing.T, db *sql.DB, by time.Duration) {
 }
 
 // Remaining sweeps, and returns the ids of the records that are left.
-func Remaining(t *testing.T, s *store.Store) string {
+func Remaining(t *testing.T, s *jobstore.Store) string {
 	t.Helper()
 	Must(s.Sweep(t.Context()))(t)
 	var ids []string
-	for _, r := range Must(s.List(t.Context(), store.Filter{}))(t).Jobs {
+	for _, r := range Must(s.List(t.Context(), jobstore.Filter{}))(t).Jobs {
 		ids = append(ids, r.ID)
 	}
 	slices.Sort(ids)
@@ -34,38 +34,38 @@ func Remaining(t *testing.T, s *store.Store) string {
 }
 
 func testSweepOfCancellations(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
+	s := Start(t, db, jobstore.Options{})
 	ctx := t.Context()
-	Claim(t, s, store.Job{ID: "crashed"}, store.Run)
-	Finish(s, Claim(t, s, store.Job{ID: "retry"}, store.Run), store.Outcome{State: store.Waiting})
-	released := Claim(t, s, store.Job{ID: "released"}, store.Run)
+	Claim(t, s, jobstore.Job{ID: "crashed"}, jobstore.Run)
+	Finish(s, Claim(t, s, jobstore.Job{ID: "retry"}, jobstore.Run), jobstore.Outcome{State: jobstore.Waiting})
+	released := Claim(t, s, jobstore.Job{ID: "released"}, jobstore.Run)
 	for _, id := range []string{"crashed", "retry", "released", "delayed", "arrived"} {
 		Must(s.Cancel(ctx, id))(t)
 	}
-	Finish(s, released, store.Outcome{State: store.Waiting})
-	Finish(s, store.Unclaimed(store.Job{ID: "arrived"}, false), store.Outcome{State: store.Cancelled, Error: &store.Failure{Reason: "cancelled"}})
+	Finish(s, released, jobstore.Outcome{State: jobstore.Waiting})
+	Finish(s, jobstore.Unclaimed(jobstore.Job{ID: "arrived"}, false), jobstore.Outcome{State: jobstore.Cancelled, Error: &jobstore.Failure{Reason: "cancelled"}})
 	Age(t, db, 366*day)
 	Want(t, "after the longest delay", Remaining(t, s), "crashed delayed released retry")
-	Claim(t, s, store.Job{ID: "delayed"}, store.WasCancelled)
+	Claim(t, s, jobstore.Job{ID: "delayed"}, jobstore.WasCancelled)
 	Age(t, db, 31*day)
 	Want(t, "after keep_failed more", Remaining(t, s), "")
 }
 
 func testSweepOfChains(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{})
-	run := func(id, queue string, o store.Outcome) {
-		Finish(s, Claim(t, s, store.Job{ID: id, Queue: queue}, store.Run), o)
+	s := Start(t, db, jobstore.Options{})
+	run := func(id, queue string, o jobstore.Outcome) {
+		Finish(s, Claim(t, s, jobstore.Job{ID: id, Queue: queue}, jobstore.Run), o)
 	}
-	run("early.2", "", store.Outcome{State: store.Done}) // it ends before its predecessor is recorded
+	run("early.2", "", jobstore.Outcome{State: jobstore.Done}) // it ends before its predecessor is recorded
 	for _, id := range []string{"delayed", "done", "early", "failed", "lost", "queued"} {
-		run(id, "", store.Outcome{State: store.Done, Next: id + ".2"})
+		run(id, "", jobstore.Outcome{State: jobstore.Done, Next: id + ".2"})
 	}
-	run("delayed.2", "", store.Outcome{State: store.Done, Next: "own-id"})
-	run("done.2", "", store.Outcome{State: store.Done})
-	run("failed.2", "", store.Outcome{State: store.Failed})
-	run("queued.2", "", store.Outcome{State: store.Waiting})
-	run("two", "a", store.Outcome{State: store.Done})
-	run("two", "b", store.Outcome{State: store.Failed})
+	run("delayed.2", "", jobstore.Outcome{State: jobstore.Done, Next: "own-id"})
+	run("done.2", "", jobstore.Outcome{State: jobstore.Done})
+	run("failed.2", "", jobstore.Outcome{State: jobstore.Failed})
+	run("queued.2", "", jobstore.Outcome{State: jobstore.Waiting})
+	run("two", "a", jobstore.Outcome{State: jobstore.Done})
+	run("two", "b", jobstore.Outcome{State: jobstore.Failed})
 	Exec(t, db, "UPDATE magne_job SET updated = updated + 30000 WHERE id = 'early'")
 	Age(t, db, day+time.Second)
 	Want(t, "after keep", Remaining(t, s), "delayed delayed.2 early failed failed.2 lost queued queued.2 two two")
@@ -73,7 +73,7 @@ func testSweepOfChains(t *testing.T, db *sql.DB) {
 	Age(t, db, 30*day)
 	Want(t, "after keep_failed", Remaining(t, s), "delayed delayed.2 lost")
 	Want(t, "the current step", Must(s.Get(t.Context(), "delayed"))(t).Step, "own-id")
-	run("own-id", "", store.Outcome{State: store.Done})
+	run("own-id", "", jobstore.Outcome{State: jobstore.Done})
 	Want(t, "when the last step has just run", Remaining(t, s), "delayed delayed.2 lost own-id")
 	Age(t, db, 2*day)
 	Want(t, "when the last step has expired", Remaining(t, s), "lost")
@@ -82,9 +82,9 @@ func testSweepOfChains(t *testing.T, db *sql.DB) {
 }
 
 func testShortKeepFailed(t *testing.T, db *sql.DB) {
-	s := Start(t, db, store.Options{Keep: 10 * day, KeepFailed: day})
-	for id, o := range map[string]store.Outcome{"c": {State: store.Done, Next: "c.2"}, "c.2": {State: store.Failed}, "job": {State: store.Failed}} {
-		Finish(s, Claim(t, s, store.Job{ID: id}, store.Run), o)
+	s := Start(t, db, jobstore.Options{Keep: 10 * day, KeepFailed: day})
+	for id, o := range map[string]jobstore.Outcome{"c": {State: jobstore.Done, Next: "c.2"}, "c.2": {State: jobstore.Failed}, "job": {State: jobstore.Failed}} {
+		Finish(s, Claim(t, s, jobstore.Job{ID: id}, jobstore.Run), o)
 	}
 	Age(t, db, 2*day)
 	Want(t, "after keep_failed", Remaining(t, s), "c c.2")
@@ -94,7 +94,7 @@ func testShortKeepFailed(t *testing.T, db *sql.DB) {
 
 // Fill inserts records with the ids PREFIX1 to PREFIXn. updated and until are expressions, in which n
 // is the record's number.
-func Fill(t *testing.T, db *sql.DB, prefix string, n int, state store.State, updated, until string) {
+func Fill(t *testing.T, db *sql.DB, prefix string, n int, state jobstore.State, updated, until string) {
 	t.Helper()
 	Exec(t, db, fmt.Sprintf(`WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < %d)
 		INSERT INTO magne_job (id, state, version, claim, updated, until) SELECT '%s' || n, '%s', 1, 1, %s, CAST(%s AS BIGINT) FROM numbers`,
@@ -102,11 +102,11 @@ func Fill(t *testing.T, db *sql.DB, prefix string, n int, state store.State, upd
 }
 
 func testSweepOfManyPages(t *testing.T, db *sql.DB) {
-	s := Must(store.Open(t.Context(), db, store.Options{}))(t) // without Run, whose sweep would delete some of them
-	Fill(t, db, "same-time-", 1100, store.Done, "5000", "NULL")
-	Fill(t, db, "groups-", 1100, store.Done, "6000 + n / 7", "NULL")
-	Fill(t, db, "stays-", 1100, store.Waiting, "n", fmt.Sprint(time.Now().Add(day).UnixMilli()))
-	Fill(t, db, "behind-those-that-stay-", 3, store.Waiting, "2000", "2000")
+	s := Must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t) // without Run, whose sweep would delete some of them
+	Fill(t, db, "same-time-", 1100, jobstore.Done, "5000", "NULL")
+	Fill(t, db, "groups-", 1100, jobstore.Done, "6000 + n / 7", "NULL")
+	Fill(t, db, "stays-", 1100, jobstore.Waiting, "n", fmt.Sprint(time.Now().Add(day).UnixMilli()))
+	Fill(t, db, "behind-those-that-stay-", 3, jobstore.Waiting, "2000", "2000")
 	Want(t, "deleted records", Must(s.Sweep(t.Context()))(t), 2203)
 	Want(t, "records", CountRows(t, db, "magne_job"), 1100)
 }
@@ -114,11 +114,11 @@ func testSweepOfManyPages(t *testing.T, db *sql.DB) {
 // testSweepKeepsItsPosition makes one of the old records expire behind the sweep's back. It stays only if
 // the sweep does not read those records again.
 func testSweepKeepsItsPosition(t *testing.T, db *sql.DB) {
-	Must(store.Open(t.Context(), db, store.Options{}))(t)
-	Fill(t, db, "sleeps-", 10_000, store.Waiting, "n", fmt.Sprint(time.Now().Add(day).UnixMilli()))
-	s := Start(t, db, store.Options{Keep: time.Second})
+	Must(jobstore.Open(t.Context(), db, jobstore.Options{}))(t)
+	Fill(t, db, "sleeps-", 10_000, jobstore.Waiting, "n", fmt.Sprint(time.Now().Add(day).UnixMilli()))
+	s := Start(t, db, jobstore.Options{Keep: time.Second})
 	expire := func(id string, updated int) {
-		Fill(t, db, id, 1, store.Waiting, fmt.Sprint(updated), "0")
+		Fill(t, db, id, 1, jobstore.Waiting, fmt.Sprint(updated), "0")
 		testenv.Eventually(t, id+" is deleted", func() bool { return CountRows(t, db, "magne_job WHERE id = '"+id+"1'") == 0 })
 	}
 	expire("first", 20_000)

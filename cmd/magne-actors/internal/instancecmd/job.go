@@ -12,9 +12,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // NewJobCmd returns the command `job`.
@@ -38,7 +38,7 @@ func NewJobCmd(e *term.Env) *cobra.Command {
 func onJob(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, l *runner, id string) error) *cobra.Command {
 	cmd.Args = term.Exactly("the id of a job")
 	l := newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
-		if err := store.CheckID(args[0]); err != nil {
+		if err := jobstore.CheckID(args[0]); err != nil {
 			return exit.UsageError(err, "`magne-actors job list` shows the ids of recent jobs")
 		}
 		return do(ctx, l, args[0])
@@ -61,7 +61,7 @@ func newJobStatusCmd(e *term.Env) *cobra.Command {
 		switch {
 		case err != nil:
 			return jobError(err)
-		case r.State != store.Unknown:
+		case r.State != jobstore.Unknown:
 			return l.Print(r, recordText(&r))
 		}
 		return errors.Join(l.Print(r, ""), l.noRecord(ctx, id))
@@ -88,7 +88,7 @@ func (l *runner) runsWithoutRecord(ctx context.Context, id string) error {
 	}
 	// The job may have started since the caller read its record.
 	r, err := l.client.Jobs().Get(ctx, id)
-	hasNoRecord := err == nil && r.State == store.Unknown
+	hasNoRecord := err == nil && r.State == jobstore.Unknown
 	switch {
 	case hasNoRecord && i >= 0:
 		return exit.UsageError(fmt.Errorf("job %s is running in pool %s, which keeps no records", display.Printable(id), tasks[i].Pool),
@@ -124,9 +124,9 @@ func cancelJob(ctx context.Context, l *runner, id string) error {
 		return jobError(err)
 	case !r.State.Final():
 		return l.Print(r, "job "+name+" was told to stop\n")
-	case r.State != store.Cancelled:
+	case r.State != jobstore.Cancelled:
 		ended := fmt.Errorf("job %s was not cancelled: it has already ended in the state %s", name, r.State)
-		if r.State == store.Failed {
+		if r.State == jobstore.Failed {
 			ended = fmt.Errorf("%w. If it was sent again at least 2 s ago without a record, as by the outbox, that job is cancelled when it reaches a worker", ended)
 		}
 		return errors.Join(l.Print(r, ""), exit.Failed(exit.CodeError, ended, "%s shows the details", statusCommand(id)))
@@ -144,7 +144,7 @@ func statusCommand(id string) string {
 func jobError(err error) error {
 	reply, replied := errors.AsType[control.ReplyError](err)
 	switch {
-	case errors.Is(err, store.ErrInvalid):
+	case errors.Is(err, jobstore.ErrInvalid):
 		return exit.UsageError(err, "try: magne-actors job list --help")
 	case errors.Is(err, control.ErrNotOffered):
 		return exit.Failed(exit.CodeError, errors.New("the instance has no job store"),
@@ -162,7 +162,7 @@ func jobError(err error) error {
 }
 
 // recordText formats a record with one field on each line.
-func recordText(r *store.Record) string {
+func recordText(r *jobstore.Record) string {
 	t := term.NewTable()
 	row := func(name, value string) {
 		if value != "" {
@@ -193,7 +193,7 @@ func recordText(r *store.Record) string {
 	return t.String() + failuresText(r) + stepsText(r)
 }
 
-func stateText(r *store.Record) string {
+func stateText(r *jobstore.Record) string {
 	if r.CancelRequested && !r.State.Final() {
 		return string(r.State) + " (cancelling)"
 	}
@@ -211,9 +211,9 @@ func timeText(t time.Time) string {
 }
 
 // progressText returns the task's last progress report, unless the task has succeeded since.
-func progressText(r *store.Record) string {
+func progressText(r *jobstore.Record) string {
 	switch p := r.Progress; {
-	case p == nil, r.State == store.Done:
+	case p == nil, r.State == jobstore.Done:
 		return ""
 	case p.Message == "":
 		return fmt.Sprintf("%.0f%%", p.Percent)
@@ -223,4 +223,4 @@ func progressText(r *store.Record) string {
 }
 
 // resultText returns the result as one line of JSON. The control API has already made it compact.
-func resultText(r *store.Record) string { return string(display.Escaped(r.Result)) }
+func resultText(r *jobstore.Record) string { return string(display.Escaped(r.Result)) }

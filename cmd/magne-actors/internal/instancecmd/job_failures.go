@@ -8,11 +8,11 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // failuresText formats the failed attempts of a job, with one line for each.
-func failuresText(r *store.Record) string {
+func failuresText(r *jobstore.Record) string {
 	if len(r.Failures) == 0 {
 		return ""
 	}

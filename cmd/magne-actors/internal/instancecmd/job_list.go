@@ -11,14 +11,14 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/units"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // jobListFlags are the flags of `job list`.
 type jobListFlags struct {
-	store.Filter
+	jobstore.Filter
 	state term.Choice
 	since string
 }
@@ -38,7 +38,7 @@ func newJobListCmd(e *term.Env) *cobra.Command {
 	}
 	f := &jobListFlags{}
 	fs := cmd.Flags()
-	for _, s := range store.States() {
+	for _, s := range jobstore.States() {
 		f.state.Words = append(f.state.Words, string(s))
 	}
 	fs.Var(&f.state, "state", "only jobs in this `STATE`: running, waiting, done, failed, cancelled, expired or dropped")
@@ -47,24 +47,24 @@ func newJobListCmd(e *term.Env) *cobra.Command {
 	fs.StringVar(&f.IDPrefix, "id", "", "only jobs whose id starts with `PREFIX`")
 	fs.StringVar(&f.since, "since", "", "only jobs that changed since this `TIME`: 2026-12-01T08:00:00Z, 2026-12-01, 18:10, or how long ago: 2h, 7d")
 	fs.StringVar(&f.Grep, "grep", "", "only jobs whose arguments, result or error contain this `TEXT`; slow in a large store without other filters")
-	fs.IntVar(&f.Limit, "limit", 50, fmt.Sprint("jobs on a page, at most ", store.MaxLimit))
+	fs.IntVar(&f.Limit, "limit", 50, fmt.Sprint("jobs on a page, at most ", jobstore.MaxLimit))
 	fs.StringVar(&f.After, "after", "", "continue at this `POSITION`, which the previous page has printed")
 	l := newRunner(e, cmd, f.list)
 	term.Complete(cmd, "state", f.state.Words)
-	for flag, field := range map[string]func(*store.Record) string{
-		"queue": func(r *store.Record) string { return r.Queue },
-		"task":  func(r *store.Record) string { return r.Task },
+	for flag, field := range map[string]func(*jobstore.Record) string{
+		"queue": func(r *jobstore.Record) string { return r.Queue },
+		"task":  func(r *jobstore.Record) string { return r.Task },
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			return l.completeFromJobs(cmd.Context(), store.Filter{Limit: store.MaxLimit}, field)
+			return l.completeFromJobs(cmd.Context(), jobstore.Filter{Limit: jobstore.MaxLimit}, field)
 		}) // fails only if the flag does not exist
 	}
 	return cmd
 }
 
 func (f *jobListFlags) list(ctx context.Context, l *runner, _ []string) error {
-	if f.Limit < 1 || f.Limit > store.MaxLimit {
-		return exit.UsageError(fmt.Errorf("--limit %d is not from 1 to %d", f.Limit, store.MaxLimit), "--after continues a longer list")
+	if f.Limit < 1 || f.Limit > jobstore.MaxLimit {
+		return exit.UsageError(fmt.Errorf("--limit %d is not from 1 to %d", f.Limit, jobstore.MaxLimit), "--after continues a longer list")
 	}
 	if f.since != "" {
 		var ok bool
@@ -72,7 +72,7 @@ func (f *jobListFlags) list(ctx context.Context, l *runner, _ []string) error {
 			return exit.UsageError(fmt.Errorf("--since %.40q is not a valid time", f.since), "write --since 2026-12-01T08:00:00Z, 2026-12-01, 18:10, or how long ago: 2h, 7d")
 		}
 	}
-	f.State = store.State(f.state.Word)
+	f.State = jobstore.State(f.state.Word)
 	page, err := l.client.Jobs().List(ctx, f.Filter)
 	if err != nil {
 		return jobError(err)
@@ -84,7 +84,7 @@ func (f *jobListFlags) list(ctx context.Context, l *runner, _ []string) error {
 	return err
 }
 
-func jobTable(jobs []store.Record, wide bool) string {
+func jobTable(jobs []jobstore.Record, wide bool) string {
 	const longestDetail = 80
 	if len(jobs) == 0 {
 		return "no job records match\n"
@@ -97,7 +97,7 @@ func jobTable(jobs []store.Record, wide bool) string {
 	for i := range jobs {
 		r := &jobs[i]
 		detail := progressText(r)
-		if r.Error != nil && r.State != store.Running {
+		if r.Error != nil && r.State != jobstore.Running {
 			detail = display.Harmless(r.Error.Message)
 		}
 		if !wide {
@@ -115,11 +115,11 @@ func (l *runner) completeJobID(cmd *cobra.Command, args []string, prefix string)
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return l.completeFromJobs(cmd.Context(), store.Filter{IDPrefix: prefix}, func(r *store.Record) string { return r.ID })
+	return l.completeFromJobs(cmd.Context(), jobstore.Filter{IDPrefix: prefix}, func(r *jobstore.Record) string { return r.ID })
 }
 
 // completeFromJobs offers the distinct values of one field of the records that match f.
-func (l *runner) completeFromJobs(ctx context.Context, f store.Filter, field func(*store.Record) string) (values []cobra.Completion, _ cobra.ShellCompDirective) {
+func (l *runner) completeFromJobs(ctx context.Context, f jobstore.Filter, field func(*jobstore.Record) string) (values []cobra.Completion, _ cobra.ShellCompDirective) {
 	client, err := l.instance()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

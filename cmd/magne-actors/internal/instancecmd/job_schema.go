@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // storeSchema is the JSON output of `job schema`.
@@ -29,7 +29,7 @@ func newJobSchemaCmd(e *term.Env) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			role := `"` + strings.ReplaceAll(args[0], `"`, `""`) + `"`
 			tables := strings.Join(jobschema.Tables(jobschema.All()), ", ")
-			s := storeSchema{store.Version, store.Schema(true) +
+			s := storeSchema{jobstore.Version, jobstore.Schema(true) +
 				fmt.Sprintf("GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %[2]s;\nGRANT SELECT ON magne_meta TO %[2]s;\n", tables, role)}
 			return e.Print(s, s.SQL)
 		},

@@ -15,9 +15,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -52,7 +52,7 @@ func signalJob(ctx context.Context, l *runner, args []string) error {
 	id := args[0]
 	name := args[1]
 	value := json.RawMessage(append(args, "null")[2])
-	if err := errors.Join(store.CheckID(id), store.CheckStepName(name)); err != nil {
+	if err := errors.Join(jobstore.CheckID(id), jobstore.CheckStepName(name)); err != nil {
 		return exit.UsageError(err, "try: magne-actors job signal --help")
 	} else if !json.Valid(value) {
 		return exit.UsageError(fmt.Errorf("the value %.40q is not JSON", value), `write a string with its quotes, as in '"yes"'`)
@@ -61,7 +61,7 @@ func signalJob(ctx context.Context, l *runner, args []string) error {
 		return err
 	}
 	r, err := l.client.Jobs().Signal(ctx, id, name, value)
-	if errors.Is(err, store.ErrInvalid) {
+	if errors.Is(err, jobstore.ErrInvalid) {
 		return exit.UsageError(err, "try: magne-actors job signal --help")
 	} else if err != nil {
 		return jobError(err)
@@ -81,42 +81,42 @@ func signalJob(ctx context.Context, l *runner, args []string) error {
 
 // signalOutcome returns an error if the job with the record r will not see a signal, and otherwise what
 // the sender should know about it.
-func signalOutcome(r *store.Record, name string, value json.RawMessage) (note string, err error) {
-	var got store.Step
+func signalOutcome(r *jobstore.Record, name string, value json.RawMessage) (note string, err error) {
+	var got jobstore.Step
 	for _, s := range r.Steps {
-		if s.Kind == store.StepSignal && s.Name == name {
+		if s.Kind == jobstore.StepSignal && s.Name == name {
 			got = s
 		}
 	}
 	taken := hasTaken(r, name, value)
 	isUnread := got.State == durable.StateUnread
-	if isUnread || got.State == "" && (r.State != store.Done || taken) {
-		got = store.Step{State: store.StepDone} // a durable task has the signal, or has already taken it
+	if isUnread || got.State == "" && (r.State != jobstore.Done || taken) {
+		got = jobstore.Step{State: jobstore.StepDone} // a durable task has the signal, or has already taken it
 	}
 	var awaited string
 	for _, w := range r.WaitsFor {
-		if w.Kind == store.StepSignal && !taken && !slices.Contains(r.WaitsFor, store.StepKey{Kind: store.StepSignal, Name: name}) {
+		if w.Kind == jobstore.StepSignal && !taken && !slices.Contains(r.WaitsFor, jobstore.StepKey{Kind: jobstore.StepSignal, Name: name}) {
 			awaited = w.Name
 		}
 	}
 	id := display.Printable(r.ID)
 	switch {
-	case got.State == store.StepTimedOut:
+	case got.State == jobstore.StepTimedOut:
 		return "", fmt.Errorf("the signal is too late: the wait of job %s has timed out", id)
-	case got.State != store.StepDone:
+	case got.State != jobstore.StepDone:
 		return "", fmt.Errorf("job %s has already ended in the state %s", id, r.State)
 	case got.Value != nil && display.JSON(got.Value) != display.JSON(value):
 		// Until a job has used a step, its record does not show whether the task is durable.
 		return "an earlier signal of that name has the value " + valueText(got.Value) + "; only a durable task gets later ones too, one for each key", nil
-	case r.State == store.Done && isUnread && !taken:
+	case r.State == jobstore.Done && isUnread && !taken:
 		return "the job has succeeded without reading this signal", nil
-	case r.State == store.Done:
+	case r.State == jobstore.Done:
 		return "the job has received such a signal, and has succeeded", nil
-	case r.State == store.Failed && r.Error != nil && r.Error.Kind == task.KindWaitTimeout:
+	case r.State == jobstore.Failed && r.Error != nil && r.Error.Kind == task.KindWaitTimeout:
 		return "the job is a dead letter because a wait has timed out, and a replay gets the same timeout: send the job again with a new id", nil
-	case r.State == store.Failed, r.State == store.Cancelled:
+	case r.State == jobstore.Failed, r.State == jobstore.Cancelled:
 		return "the job is a dead letter, and gets the signal when it is replayed, unless its wait has timed out", nil
-	case awaited != "" && r.State == store.Waiting:
+	case awaited != "" && r.State == jobstore.Waiting:
 		return "the job waits for the signal " + display.Printable(awaited) + ", so check the name", nil
 	case r.Task == "" && r.Step == "":
 		return "no worker has started a job with the id " + id + ", so check the id; the signal is kept for it", nil
@@ -125,10 +125,10 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 }
 
 // signalOptionsWarning says if --expires may have no effect, or if --key may have made the job ignore the value.
-func signalOptionsWarning(r *store.Record, name string, value json.RawMessage, o durable.SignalOptions) string {
+func signalOptionsWarning(r *jobstore.Record, name string, value json.RawMessage, o durable.SignalOptions) string {
 	var mayNotBeDurable, isUnread bool
 	for _, s := range r.Steps {
-		if s.Kind == store.StepSignal && s.Name == name {
+		if s.Kind == jobstore.StepSignal && s.Name == name {
 			mayNotBeDurable = s.State != durable.StateUnread
 			isUnread = isUnread || s.Value == nil || display.JSON(s.Value) == display.JSON(value)
 		}
@@ -143,16 +143,16 @@ func signalOptionsWarning(r *store.Record, name string, value json.RawMessage, o
 }
 
 // hasTaken reports whether a durable job has taken such a signal.
-func hasTaken(r *store.Record, name string, value json.RawMessage) bool {
-	return slices.ContainsFunc(r.Steps, func(s store.Step) bool {
-		return s.Kind == store.StepSignal && s.State == store.StepDone && s.Name != name && slices.Contains(durable.SignalNames(s.Name), name) &&
+func hasTaken(r *jobstore.Record, name string, value json.RawMessage) bool {
+	return slices.ContainsFunc(r.Steps, func(s jobstore.Step) bool {
+		return s.Kind == jobstore.StepSignal && s.State == jobstore.StepDone && s.Name != name && slices.Contains(durable.SignalNames(s.Name), name) &&
 			(s.Value == nil || display.JSON(s.Value) == display.JSON(value))
 	})
 }
 
 // stepsText formats the steps of a job as a timeline. The members of a gather share one line.
-func stepsText(r *store.Record) string {
-	entries := store.Timeline(r.Steps)
+func stepsText(r *jobstore.Record) string {
+	entries := jobstore.Timeline(r.Steps)
 	if len(entries) == 0 {
 		return ""
 	}
@@ -160,12 +160,12 @@ func stepsText(r *store.Record) string {
 	for _, s := range entries {
 		state := strings.ReplaceAll(string(s.State), "_", " ")
 		value := valueText(s.Value)
-		if s.State == store.StepWaiting && r.State.Final() {
+		if s.State == jobstore.StepWaiting && r.State.Final() {
 			state = "not ended"
-		} else if s.State == store.StepWaiting {
+		} else if s.State == jobstore.StepWaiting {
 			state += " until " + timeText(s.Due)
 		}
-		if s.Kind == store.StepGather {
+		if s.Kind == jobstore.StepGather {
 			value = fmt.Sprintf("%d of %s ended", s.Ended, display.Count(s.Members, "job"))
 		}
 		t.Row(timeText(s.At), string(s.Kind), display.Printable(s.Name), state, value)
@@ -176,7 +176,7 @@ func stepsText(r *store.Record) string {
 func valueText(value json.RawMessage) string { return clip.Text(string(display.Escaped(value)), 80) }
 
 // waitsText says what a waiting job waits for, or returns "".
-func waitsText(r *store.Record) string {
+func waitsText(r *jobstore.Record) string {
 	var waits []string
 	for _, w := range r.WaitsFor {
 		text := string(w.Kind) + " " + display.Printable(w.Name)

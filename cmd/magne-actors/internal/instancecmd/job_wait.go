@@ -11,9 +11,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // `job wait` polls, because the control API's own wait does not return when the progress changes.
@@ -53,7 +53,7 @@ func newJobWaitCmd(e *term.Env) *cobra.Command {
 
 // awaitJob returns the record when the job has ended or the timeout is over. Once the instance has
 // answered, an outage is an error only if it lasts until the timeout.
-func (l *runner) awaitJob(ctx context.Context, id string, timeout time.Duration, quiet bool) (store.Record, error) {
+func (l *runner) awaitJob(ctx context.Context, id string, timeout time.Duration, quiet bool) (jobstore.Record, error) {
 	jobs := l.client.Jobs()
 	waiting := ctx
 	if timeout > 0 {
@@ -65,7 +65,7 @@ func (l *runner) awaitJob(ctx context.Context, id string, timeout time.Duration,
 	if err != nil {
 		return r, jobError(err)
 	}
-	if r.State == store.Unknown {
+	if r.State == jobstore.Unknown {
 		if err := l.runsWithoutRecord(ctx, id); err != nil {
 			return r, err
 		}
@@ -93,11 +93,11 @@ func (l *runner) awaitJob(ctx context.Context, id string, timeout time.Duration,
 }
 
 // waitReport describes a job that has not ended. err is the error of the latest request.
-func waitReport(r *store.Record, err error) string {
+func waitReport(r *jobstore.Record, err error) string {
 	switch {
 	case err != nil:
 		return "the instance or its database does not answer; still waiting"
-	case r.State == store.Unknown:
+	case r.State == jobstore.Unknown:
 		return "no record yet: the job is queued or delayed, the id is wrong, or its pool lacks store: true; still waiting"
 	}
 	parts := []string{stateText(r)}
@@ -109,26 +109,26 @@ func waitReport(r *store.Record, err error) string {
 	} else if r.Attempt > 1 {
 		parts = append(parts, fmt.Sprint("attempt ", r.Attempt))
 	}
-	if progress := progressText(r); progress != "" && r.State == store.Running {
+	if progress := progressText(r); progress != "" && r.State == jobstore.Running {
 		parts = append(parts, progress)
 	}
 	return strings.Join(parts, ", ")
 }
 
 // waitError returns the error, with its exit status, for a job without a result.
-func waitError(r *store.Record, timeout time.Duration) error {
+func waitError(r *jobstore.Record, timeout time.Duration) error {
 	name := display.Printable(r.ID)
 	cause := ""
 	if r.Error != nil {
 		cause = ": " + display.Harmless(r.Error.Message)
 	}
 	switch {
-	case r.State == store.Unknown:
+	case r.State == jobstore.Unknown:
 		return exit.Failed(exit.CodeNoAnswer, fmt.Errorf("job %s has no record after %v", name, timeout),
 			"it is still queued or delayed, was never sent, ran in a pool without store: true, or its record has expired")
 	case !r.State.Final():
 		return exit.Failed(exit.CodeNoAnswer, fmt.Errorf("job %s is still %s after %v", name, r.State, timeout), "the job continues; you can wait for it again")
-	case r.State != store.Done:
+	case r.State != jobstore.Done:
 		return exit.Failed(exit.CodeTaskFailed, fmt.Errorf("job %s has ended in the state %s%s", name, r.State, cause), "%s shows the details", statusCommand(r.ID))
 	case r.Error != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("job %s is done, but its result was not stored%s", name, cause), "the task has succeeded, so do not send the job again")

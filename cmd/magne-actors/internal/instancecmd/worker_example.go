@@ -4,9 +4,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/builtin"
 	"github.com/magne-actors/magne-actors/sdk/child"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
 func newWorkerExampleCmd() *cobra.Command {

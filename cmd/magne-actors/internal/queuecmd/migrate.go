@@ -22,11 +22,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/localdata"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/workdir"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // NewMigrateCmd returns the command `migrate`.
@@ -244,7 +244,7 @@ func openMigrated(ctx context.Context, url string) (db *sql.DB, id string, err e
 	if db, err = database.Open(url, database.Options{Existing: true}); err != nil {
 		return nil, "", err
 	}
-	s, err := store.Open(ctx, db, store.Options{})
+	s, err := jobstore.Open(ctx, db, jobstore.Options{})
 	if err != nil {
 		return nil, "", errors.Join(err, db.Close())
 	}

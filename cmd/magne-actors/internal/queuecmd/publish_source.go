@@ -15,9 +15,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -29,7 +29,7 @@ func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, nam
 		return nil, 0, nil, exit.UsageError(errors.New("task arguments cannot be combined with --from"), "with --from, put the arguments in the file")
 	}
 	if t.id = f.id; t.id != "" {
-		if err := cmp.Or(store.CheckID(t.id), job.CheckNewID(t.id)); err != nil {
+		if err := cmp.Or(jobstore.CheckID(t.id), job.CheckNewID(t.id)); err != nil {
 			return nil, 0, nil, exit.UsageError(err, "nothing was published")
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // console is the log handler for a terminal. It adds a line for each finished task while there are
@@ -96,7 +96,7 @@ func (c *console) Handle(ctx context.Context, r slog.Record) error {
 func (c *console) WithAttrs(attrs []slog.Attr) slog.Handler {
 	with := *c
 	with.Handler = c.Handler.WithAttrs(attrs)
-	with.builtIn = c.builtIn || slices.ContainsFunc(attrs, slog.String("pool", store.Queue).Equal)
+	with.builtIn = c.builtIn || slices.ContainsFunc(attrs, slog.String("pool", jobstore.Queue).Equal)
 	return &with
 }
 
@@ -120,7 +120,7 @@ func (c *console) summarize(ctx context.Context, stats func() []actors.PoolStats
 		}
 		var done, running int64
 		for _, s := range stats() {
-			if s.Pool == store.Queue {
+			if s.Pool == jobstore.Queue {
 				continue
 			}
 			done += s.Acked

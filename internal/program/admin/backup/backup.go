@@ -14,9 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/database/dbfault"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // spareBytes must stay free after a backup, because the instance may need the same disk.
@@ -81,7 +81,7 @@ func checkTarget(dir string) (string, error) {
 }
 
 func checkSource(ctx context.Context, s Source, m *moment) error {
-	usesStore, err := m.broker.HasQueue(store.Queue)
+	usesStore, err := m.broker.HasQueue(jobstore.Queue)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/display"
-	"github.com/magne-actors/magne-actors/internal/private"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
@@ -74,7 +73,7 @@ func (m *moment) attempt(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
-	files, err := embedded.OpenSnapshot(private.Access{}, s.Broker)
+	files, err := embedded.OpenSnapshot(s.Broker)
 	if err != nil {
 		return err
 	}

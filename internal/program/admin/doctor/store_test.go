@@ -9,11 +9,11 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/admin/doctor"
-	"github.com/magne-actors/magne-actors/store"
 )
 
-// addColumns returns the statements that store.Schema leaves to an instance with SQLite.
+// addColumns returns the statements that jobstore.Schema leaves to an instance with SQLite.
 func addColumns() string {
 	var statements []string
 	for _, m := range jobschema.All() {
@@ -62,7 +62,7 @@ func TestStore(t *testing.T) {
 		text     string
 	}{
 		{"CREATE TABLE other (n)", doctor.Info, "has no tables yet"},
-		{store.Schema(false), doctor.Info, "can be used"},
+		{jobstore.Schema(false), doctor.Info, "can be used"},
 		{addColumns(), doctor.Info, "can be used"},
 		{"ALTER TABLE magne_start RENAME TO hidden", doctor.Info, "adds the tables or columns for: backlogs"},
 		{"ALTER TABLE hidden RENAME TO magne_start; DROP TRIGGER magne_suspended_deleted; DROP TABLE magne_backlog", doctor.Info, "adds the tables or columns for: backlogs"},

@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 	"github.com/magne-actors/magne-actors/internal/program/storage"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // The default names of the embedded broker's directory, and of the job store in it.
@@ -62,7 +62,7 @@ func Classify(queue, routingKey string) (workQueue string, one Counts) {
 	_, destination, wasDelayed := delayqueue.Parse(routingKey)
 	workQueue, isDead := strings.CutPrefix(queue, amqp.DeadQueue(""))
 	switch {
-	case wasDelayed && probe.IsQueue(destination), workQueue == store.Queue:
+	case wasDelayed && probe.IsQueue(destination), workQueue == jobstore.Queue:
 	case strings.HasPrefix(queue, delayqueue.QueuePrefix):
 		return destination, Counts{Delayed: 1}
 	case isDead:

@@ -12,13 +12,13 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func TestASearchThatHasFoundItsIDsDoesNotNeedTheStore(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.delay("a", time.Hour)
-		s.check(s.session.Declare(s.Context(), amqp.QuorumQueue(store.Queue)))
+		s.check(s.session.Declare(s.Context(), amqp.QuorumQueue(jobstore.Queue)))
 		for id, isIncomplete := range map[string]bool{"a": false, "b": true} {
 			scan, err := s.FindDelayed(s.Context(), []string{id}, func(*broker.Delivery, *DelayedMessage) {})
 			s.check(err)
@@ -36,7 +36,7 @@ func TestASearchAsksTheStoreAboutManyDelayedMessagesAtOnce(t *testing.T) {
 			ids = append(ids, fmt.Sprint("job-", n))
 			s.delay(ids[n], 5*time.Hour)
 		}
-		requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(store.Queue), Credit: 100})
+		requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(jobstore.Queue), Credit: 100})
 		s.check(err)
 		var asked atomic.Int32
 		go func() {

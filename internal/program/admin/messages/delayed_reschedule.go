@@ -12,8 +12,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // Reschedule gives the delayed messages that match filter, and their records, a new due time. It refuses the jobs that
@@ -44,7 +44,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		return r.visit(ctx, remove, d, m)
 	}
 	r.records.report(func(all []jobrecord.Message) {
-		r.records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: s.newTime})
+		r.records.ask(c.ctx, jobstore.TaskCancel, job.Report{Rescheduled: all, Due: s.newTime})
 	})
 	r.began = cutoffNow(r.records.ahead)
 	err = s.change(ctx, c, r.began)

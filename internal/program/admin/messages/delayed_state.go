@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 const (
@@ -48,7 +48,7 @@ func (s *stateReader) flush(ctx context.Context) {
 	for i, d := range s.deliveries {
 		listed[i] = s.messages[i].listed(d)
 	}
-	states := s.records.ask(ctx, store.TaskStatus, job.Report{Listed: listed}).States
+	states := s.records.ask(ctx, jobstore.TaskStatus, job.Report{Listed: listed}).States
 	for i, d := range s.deliveries {
 		if i < len(states) {
 			s.messages[i].setState(states[i], time.Now())

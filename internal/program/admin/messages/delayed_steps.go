@@ -6,7 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file reaches the durable jobs that wait for the retry of a step. They are suspended, so the job store has their
@@ -52,7 +52,7 @@ func (r *records) hasStepRetries(ctx context.Context, queues []string) (bool, er
 		return false, nil
 	}
 	var result job.ReportResult
-	if err := r.callWithin(ctx, storeTimeout, store.TaskStatus, job.Report{StepRetries: true, RetryQueues: queues}, &result); err != nil {
+	if err := r.callWithin(ctx, storeTimeout, jobstore.TaskStatus, job.Report{StepRetries: true, RetryQueues: queues}, &result); err != nil {
 		return false, storeError{err}
 	}
 	return result.HasStepRetries, nil

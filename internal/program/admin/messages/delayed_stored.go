@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // scanStore continues a scan with up to limit jobs that wait for a limit in the job store, and as many that wait
@@ -89,7 +89,7 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		m.described = page.jobs[i].Described
 		m.Bytes += page.jobs[i].OmittedBytes
 		if page.jobs[i].Expired {
-			m.State = string(store.Expired)
+			m.State = string(jobstore.Expired)
 		}
 		err = s.count(ctx, page.remove, d, &m, true)
 		c.search.noteFound(l.Names()...)

@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // deletions deletes messages in batches, each after the store has ended its records. If the store stalls or the
@@ -49,7 +49,7 @@ func (b *deletions) flush() error {
 		b.removes = nil
 	}()
 	for some := range slices.Chunk(b.messages, b.size) {
-		b.records.ask(b.client.ctx, store.TaskCancel, b.report(some))
+		b.records.ask(b.client.ctx, jobstore.TaskCancel, b.report(some))
 	}
 	hasRecords := slices.ContainsFunc(b.messages, func(m jobrecord.Message) bool { return b.client.mayKeepRecords(m.Queue) })
 	if hasRecords && isStalled(b.records.err) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -38,7 +38,7 @@ func (c *Client) askAboutHolds(ctx context.Context, name string, kwargs, result 
 	defer func() { _ = r.close(ctx) }() // it would only repeat the error of the request
 	switch {
 	case r.denied:
-		return exit.Failed(exit.CodeError, fmt.Errorf("the broker's user may not use the queue %s", store.Queue), "use another user with --url or MAGNE_BROKER_URL")
+		return exit.Failed(exit.CodeError, fmt.Errorf("the broker's user may not use the queue %s", jobstore.Queue), "use another user with --url or MAGNE_BROKER_URL")
 	case errors.Is(r.err, errNoInstance):
 		return exit.Failed(exit.CodeUnreachable, r.err, "start an instance, and run the command again")
 	case r.err == nil && !r.usable():
@@ -51,7 +51,7 @@ func (c *Client) askAboutHolds(ctx context.Context, name string, kwargs, result 
 		m.Kwargs, _ = json.Marshal(kwargs) // it has only strings and a finite number
 		err = r.request(ctx, holdTimeout, m, result)
 	}
-	if failure, replied := errors.AsType[*publisher.TaskError](err); replied && failure.Kind == store.KindInvalid {
+	if failure, replied := errors.AsType[*publisher.TaskError](err); replied && failure.Kind == jobstore.KindInvalid {
 		return exit.Failed(exit.CodeError, errors.New(failure.Message), "nothing was changed")
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file asks the job store which jobs the ids of a command mean, and which messages belong to those jobs.
@@ -42,7 +42,7 @@ func (c *Client) searchFor(ctx context.Context, r *records, ids []string) {
 	}
 	var located []jobrecord.Located
 	for some := range slices.Chunk(ids, jobsPerBatch) {
-		located = append(located, r.ask(ctx, store.TaskStatus, job.Report{Locate: some}).Located...)
+		located = append(located, r.ask(ctx, jobstore.TaskStatus, job.Report{Locate: some}).Located...)
 	}
 	c.search = newIDSearch(ids, located)
 }
@@ -119,7 +119,7 @@ func (s *idSearch) hasOneMessage(id, inMessage string) bool {
 
 // status describes the job that an id means, for an error message. It returns "" if the store has not shown one.
 func (s *idSearch) status(id string) string {
-	if s == nil || len(s.jobs[id]) == 0 || s.jobs[id][0].State == string(store.Unknown) {
+	if s == nil || len(s.jobs[id]) == 0 || s.jobs[id][0].State == string(jobstore.Unknown) {
 		return ""
 	}
 	j := s.jobs[id][0]
@@ -151,7 +151,7 @@ func (s *idSearch) withStatus(notFound error) error {
 func (c *Client) relate(ctx context.Context, r *records, messages, copies []jobrecord.Message) (relations []jobrecord.Relation, states []string) {
 	var reply job.ReportResult
 	if slices.ContainsFunc(messages, func(m jobrecord.Message) bool { return m.ID != "" && c.mayKeepRecords(m.Queue) }) {
-		reply = r.ask(ctx, store.TaskStatus, job.Report{Relate: messages, Listed: copies})
+		reply = r.ask(ctx, jobstore.TaskStatus, job.Report{Relate: messages, Listed: copies})
 	}
 	relations = make([]jobrecord.Relation, len(messages))
 	for i, m := range messages {
@@ -178,7 +178,7 @@ func (r *records) silence() error {
 	case r.err != nil:
 		return r.err
 	case r.denied:
-		return errors.New("the broker's user may not use the queue " + store.Queue)
+		return errors.New("the broker's user may not use the queue " + jobstore.Queue)
 	}
 	return errOldInstance
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // These are the times for which a fake instance does not reply.
@@ -63,7 +63,7 @@ func (m fakeMember) join(s *scene) {
 }
 
 func (s *scene) findsBacklog() (bool, error) {
-	s.serve(store.Queue, 0, func(*broker.Delivery) object {
+	s.serve(jobstore.Queue, 0, func(*broker.Delivery) object {
 		return object{"v": 1, "state": job.Done, "result": object{"now": time.Now(), "has_backlog": true}}
 	})
 	r := s.openRecords(s.Context())

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file ends the records whose messages a purge has not read: the broker or an earlier purge has deleted them.
@@ -41,7 +41,7 @@ func (p *purge) endRecords(ctx context.Context) error {
 		e.Certain = p.began.at
 		e.StillEmpty = err == nil && counts.Ready == 0 || errors.Is(err, amqp.ErrNoQueue)
 	}
-	for p.records.ask(ctx, store.TaskStatus, job.Report{Emptied: &e}).Changed > 0 {
+	for p.records.ask(ctx, jobstore.TaskStatus, job.Report{Emptied: &e}).Changed > 0 {
 		e.StillEmpty = false
 	}
 	return p.records.err

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // beginReading begins the purge of a queue whose jobs may have records, so that its messages are read.
@@ -129,11 +129,11 @@ type fakeStore struct {
 
 func (s *scene) startStore(stall time.Duration) *fakeStore {
 	f := new(fakeStore)
-	s.serve(store.Queue, stall, func(d *broker.Delivery) object {
+	s.serve(jobstore.Queue, stall, func(d *broker.Delivery) object {
 		var body struct{ Kwargs job.Report }
 		_ = json.Unmarshal(d.Body, &body)
-		if d.Type == store.TaskCancel && f.failsWrites.Load() {
-			return object{"v": 1, "state": job.Failed, "error": job.Failure{Kind: store.KindUnavailable, Message: `store: read job "-": it is locked`}}
+		if d.Type == jobstore.TaskCancel && f.failsWrites.Load() {
+			return object{"v": 1, "state": job.Failed, "error": job.Failure{Kind: jobstore.KindUnavailable, Message: `store: read job "-": it is locked`}}
 		}
 		f.reported.Add(int64(len(body.Kwargs.Purged) + len(body.Kwargs.Deleted)))
 		f.emptied.Store(body.Kwargs.Emptied)
@@ -198,7 +198,7 @@ func TestMessagesAndRecordsEndTogether(t *testing.T) {
 			}
 		})
 		run("stopped", func(s *scene) {
-			s.check(s.session.Declare(s.Context(), broker.Queue{Name: store.Queue, Durable: true}))
+			s.check(s.session.Declare(s.Context(), broker.Queue{Name: jobstore.Queue, Durable: true}))
 			defer s.took(time.Now(), 0)
 			s.expect(command, 1, exit.CodeError)
 			s.opts.WithoutStore = true

@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -43,12 +43,12 @@ func isStalled(err error) bool {
 	failure, replied := errors.AsType[*publisher.TaskError](err)
 	unanswered := errors.Is(err, errNoReply) || errors.Is(err, fleet.ErrNoReply)
 	lost := errors.Is(err, errUnsent) || errors.Is(err, amqp.ErrLost)
-	return unanswered || lost || replied && failure.Kind == store.KindUnavailable
+	return unanswered || lost || replied && failure.Kind == jobstore.KindUnavailable
 }
 
 // HasStore reports whether an instance with a job store has ever run on the broker.
 func (c *Client) HasStore(ctx context.Context) bool {
-	_, err := c.admin.Queue(ctx, store.Queue)
+	_, err := c.admin.Queue(ctx, jobstore.Queue)
 	return err == nil
 }
 
@@ -77,7 +77,7 @@ type records struct {
 func (c *Client) openRecords(ctx context.Context) *records {
 	r := &records{timeout: storeTimeout, unconfirmed: map[uint64]jobrecord.Message{}}
 	asked := time.Now()
-	switch q, err := c.admin.Queue(ctx, store.Queue); {
+	switch q, err := c.admin.Queue(ctx, jobstore.Queue); {
 	case errors.Is(err, amqp.ErrNoQueue), errors.Is(err, broker.ErrDenied): // without a store, an operator has no permission on that name
 		r.denied = errors.Is(err, broker.ErrDenied)
 		return r
@@ -89,12 +89,12 @@ func (c *Client) openRecords(ctx context.Context) *records {
 		r.caller, r.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
 	}
 	if r.err == nil {
-		var status store.Record
-		r.err = r.call(ctx, store.TaskStatus, map[string]bool{"now": true}, &status)
+		var status jobstore.Record
+		r.err = r.call(ctx, jobstore.TaskStatus, map[string]bool{"now": true}, &status)
 		r.began = status.Now
 	}
 	if errors.Is(r.err, errNoReply) {
-		if q, _ := c.admin.Queue(ctx, store.Queue); q.Ready > 0 && q.Consumers == 0 { // nobody has received the request
+		if q, _ := c.admin.Queue(ctx, jobstore.Queue); q.Ready > 0 && q.Consumers == 0 { // nobody has received the request
 			r.err = errNoInstance
 		}
 	}
@@ -125,10 +125,10 @@ func (r *records) call(ctx context.Context, name string, kwargs, result any) err
 }
 
 // status returns the record of an id, unless this request or an earlier one has failed.
-func (r *records) status(ctx context.Context, id string) (found store.Record, answered bool) {
-	if r.usable() && store.CheckID(id) == nil {
+func (r *records) status(ctx context.Context, id string) (found jobstore.Record, answered bool) {
+	if r.usable() && jobstore.CheckID(id) == nil {
 		args, _ := json.Marshal([]string{id}) // it has only a string
-		r.err = r.request(ctx, r.timeout, &task.Message{Name: store.TaskStatus, Args: args}, &found)
+		r.err = r.request(ctx, r.timeout, &task.Message{Name: jobstore.TaskStatus, Args: args}, &found)
 		answered = r.err == nil
 	}
 	return found, answered
@@ -136,7 +136,7 @@ func (r *records) status(ctx context.Context, id string) (found store.Record, an
 
 func (r *records) callWithin(ctx context.Context, timeout time.Duration, name string, kwargs, result any) (err error) {
 	m := &task.Message{Name: name}
-	if name == store.TaskStatus { // that request needs an id
+	if name == jobstore.TaskStatus { // that request needs an id
 		m.Args = []byte(`["-"]`)
 	}
 	if m.Kwargs, err = json.Marshal(kwargs); err != nil {
@@ -149,7 +149,7 @@ func (r *records) request(ctx context.Context, timeout time.Duration, m *task.Me
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoReply)
 	defer cancel()
 	m.ID = uuid.NewString()
-	raw, err := r.caller.Call(ctx, store.Queue, m)
+	raw, err := r.caller.Call(ctx, jobstore.Queue, m)
 	if err != nil && errors.Is(context.Cause(ctx), errNoReply) {
 		return r.timeoutError(err, timeout)
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 func TestAnErrorOfTheStoreLeavesOutTheRequestIDAndIsTemporary(t *testing.T) {
 	inScene(t, func(s *scene) {
-		requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(store.Queue), Credit: 1})
+		requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(jobstore.Queue), Credit: 1})
 		s.check(err)
 		failure := make(chan error, 1)
 		go func() {
@@ -53,7 +53,7 @@ func TestRescheduleReportsThePresentByTheClockOfTheDatabase(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inScene(t, func(s *scene) {
 				s.delay("a", 5*time.Hour)
-				requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(store.Queue), Credit: 10})
+				requests, err := s.session.Consume(s.Context(), broker.Source{Queue: amqp.QuorumQueue(jobstore.Queue), Credit: 10})
 				s.check(err)
 				now := time.Now()
 				reported := make(chan time.Time, 10)

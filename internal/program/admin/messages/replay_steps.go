@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // This file keeps a replay from repeating the steps of a job whose record has expired.
@@ -21,7 +21,7 @@ func (r *replay) hasExpiredSteps(ctx context.Context, d *broker.Delivery, l *dlq
 		return false
 	}
 	status, answered := r.statuses.status(ctx, l.ID)
-	return answered && status.State == store.Unknown
+	return answered && status.State == jobstore.Unknown
 }
 
 func hadSteps(headers map[string]any) bool {

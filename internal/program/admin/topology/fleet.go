@@ -6,7 +6,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/fleet"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // OfFleet reports whether the object is one that the instances of a fleet share.
@@ -24,7 +24,7 @@ func (w *objectSet) fleet() error {
 
 // storeRequests adds the queue on which instances answer requests to the job store.
 func (w *objectSet) storeRequests() error {
-	return w.queue(amqp.QuorumQueue(store.Queue), store.Queue, false)
+	return w.queue(amqp.QuorumQueue(jobstore.Queue), jobstore.Queue, false)
 }
 
 // withFleet lets the worker and operator users declare an inbox queue and use the fleet's exchange.

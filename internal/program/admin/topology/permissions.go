@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // Permission holds the RabbitMQ permissions for one kind of user: three regular expressions that
@@ -48,7 +48,7 @@ func Permissions(want []Object) []Permission {
 			exchanges = append(exchanges, o.Name)
 		case o.Kind == KindQueue && strings.HasPrefix(o.Name, amqp.DeadExchange+"."):
 			dead = append(dead, o.Name)
-		case o.Kind == KindQueue && (!strings.HasPrefix(o.Name, "magne.v1.") || o.Name == store.Queue):
+		case o.Kind == KindQueue && (!strings.HasPrefix(o.Name, "magne.v1.") || o.Name == jobstore.Queue):
 			queues = append(queues, o.Name)
 		}
 	}
@@ -70,7 +70,7 @@ func Permissions(want []Object) []Permission {
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
 		{"operator", pattern(locks, nil), pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
 	}
-	if slices.Contains(queues, store.Queue) { // dlq replay calls the job store
+	if slices.Contains(queues, jobstore.Queue) { // dlq replay calls the job store
 		operator := &list[len(list)-1]
 		operator.Configure = or(operator.Configure, replyQueues)
 		operator.Read = or(operator.Read, replyQueues)

@@ -7,9 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/treenode"
-	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -20,7 +20,7 @@ type Source struct {
 	Stats      func() []actors.PoolStats
 	Tree       func() *supervisor.Node // returns nil until the tree has started
 	Reconnects func() int64
-	Store      *store.Store
+	Store      *jobstore.Store
 	Fleet      func() *actors.FleetStatus // returns nil while the instance is not in a fleet
 	Work       func() control.Work        // may wait some milliseconds for the broker
 

@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/internal/jobstore"
 )
 
 // storeFamilies are the metrics that are emitted only if the instance has a job store.
@@ -21,7 +21,7 @@ func (f *families) ofStore() {
 	}
 }
 
-func (f *storeFamilies) collect(e emitter, s *store.Store, failingSchedules func() int) {
+func (f *storeFamilies) collect(e emitter, s *jobstore.Store, failingSchedules func() int) {
 	if s == nil {
 		return
 	}
