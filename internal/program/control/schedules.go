@@ -3,8 +3,6 @@ package control
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -39,13 +37,9 @@ func (h *handlers) schedules(w http.ResponseWriter, r *http.Request) {
 	})(w, r)
 }
 
-// Schedules is the instance's ListSchedules. It fails with ErrNotOffered if the instance has no job store, or lacks
-// this endpoint.
+// Schedules is the instance's ListSchedules. It fails with ErrNotOffered if the instance has no job store.
 func (c Client) Schedules(ctx context.Context, q fleet.ScheduleQuery, limit int) (page fleet.SchedulePage, err error) {
 	query := url.Values{"prefix": {q.Prefix}, "after": {q.After}, "failing": {strconv.FormatBool(q.Failing)}, "limit": {strconv.Itoa(limit)}}
 	err = c.ask(ctx, jobsTimeout, request{method: http.MethodGet, path: "/v1/schedules?" + query.Encode()}, &page)
-	if errors.Is(err, errUnknownPath) {
-		return page, fmt.Errorf("%w: %w", ErrNotOffered, err)
-	}
 	return page, asInvalid(err)
 }
