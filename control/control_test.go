@@ -21,7 +21,8 @@ func TestServe(t *testing.T) {
 	go func() { ended <- control.Serve(ctx, socket, m.System(), control.Options{Broker: m.Broker()}) }()
 	c := client.Client{Socket: socket}
 	root, err := c.Tree(ctx)
-	for ; errors.Is(err, client.ErrUnreachable); root, err = c.Tree(ctx) {
+	// The pools consume slightly before the root has heard that all its children are up.
+	for ; errors.Is(err, client.ErrUnreachable) || err == nil && root.State == "starting"; root, err = c.Tree(ctx) {
 		select {
 		case err := <-ended:
 			t.Fatal(err)
