@@ -76,7 +76,8 @@ func (l language) writeApp(e *term.Env, dir string) error {
 func writeFiles(dir string, files map[string][]byte) (wrote []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		first, _, isNested := strings.Cut(name, "/")
-		top, file := filepath.Join(dir, first), filepath.Join(dir, name)
+		top := filepath.Join(dir, first)
+		file := filepath.Join(dir, name)
 		if isNested && !slices.Contains(wrote, top) {
 			if err := os.Mkdir(top, 0o755); err != nil {
 				return wrote, err
