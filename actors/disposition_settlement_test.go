@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -48,7 +49,7 @@ func TestSettlement(t *testing.T) {
 						return nil
 					}
 					<-time.After(10 * time.Second)
-					ctx.Value(task.StepsKey{}).(process.SettlementObserver).Settlement(c.settlement)
+					ctx.Value(taskcontext.StepsKey{}).(process.SettlementObserver).Settlement(c.settlement)
 					return c.err
 				}
 				r := start(t, Pool{Slots: 2, Retry: Retry{MaxAttempts: 1}, Mux: handlers(map[string]task.HandlerFunc{"send": handle})})

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -20,7 +21,9 @@ func TestSignsOfLife(t *testing.T) {
 	}{
 		{"none", 0, func(context.Context) {}, 0},
 		{"the pool's timeout", time.Hour, func(context.Context) {}, time.Hour},
-		{"the task's own limit", 0, func(ctx context.Context) { ctx.Value(task.StepsKey{}).(process.LimitObserver).Limited(time.Hour) }, time.Hour},
+		{"the task's own limit", 0, func(ctx context.Context) {
+			ctx.Value(taskcontext.StepsKey{}).(process.LimitObserver).Limited(time.Hour)
+		}, time.Hour},
 		{"progress", 0, func(ctx context.Context) {
 			for i := range 10 {
 				wait(30 * time.Second)
@@ -62,7 +65,7 @@ func TestOutcomesSinceTheLastSuccess(t *testing.T) {
 			"broken": func(context.Context, *task.Message) error { return task.Discard(errors.New("refused")) },
 			"later":  func(context.Context, *task.Message) error { return task.Retry(errors.New("503"), time.Hour) },
 			"own": func(ctx context.Context, _ *task.Message) error {
-				ctx.Value(task.StepsKey{}).(process.RetryObserver).Retried(&process.TaskError{Kind: kindSnooze, Message: "rate limit"}, time.Hour)
+				ctx.Value(taskcontext.StepsKey{}).(process.RetryObserver).Retried(&process.TaskError{Kind: kindSnooze, Message: "rate limit"}, time.Hour)
 				return nil
 			},
 		})

@@ -7,6 +7,8 @@ import (
 )
 
 // TaskDone is the message that is logged at debug level for each task that succeeds.
+//
+// It is for internal use, and may change in any release.
 const TaskDone = "task done"
 
 // logDone logs a finished task. It runs on the task's goroutine after the router has been notified,

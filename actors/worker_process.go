@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -77,7 +78,7 @@ func (w *worker) submit(ctx context.Context, m *task.Message) error {
 	return errSubmitted
 }
 
-// Discards implements process.ErrorClassifier.
+// Discards implements process.errorClassifier.
 func (t *taskContext) Discards(err *process.TaskError) bool {
 	onlyDiscards := Retry{DiscardOn: t.run.generation.pool.policyFor(t.run).DiscardOn}
 	return !onlyDiscards.retries(kindOf(err), classesOf(err)...)
@@ -203,7 +204,7 @@ const askCompanionAgain = 50 * time.Millisecond
 // waits if the process is still starting. Calls run one at a time.
 func (c *Companion) Call(ctx context.Context, name string, args json.RawMessage) ([]byte, error) {
 	var r returned
-	ctx = context.WithValue(ctx, task.ResultKey{}, &r)
+	ctx = context.WithValue(ctx, taskcontext.ResultKey{}, &r)
 	for {
 		if s := c.slot.Load(); s != nil {
 			if err := s.Run(ctx, &task.Message{Name: name, Args: args, Attempt: 1}); !errors.Is(err, process.ErrNotStarted) {
@@ -224,7 +225,7 @@ type returned struct {
 	err    error
 }
 
-// Return implements [task.Returner].
+// Return implements [taskcontext.Returner].
 func (r *returned) Return(result []byte, err error) {
 	r.result = result
 	r.err = err

@@ -77,7 +77,7 @@ func TestClientURL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := amqp.Dialer{URL: "amqp://guest:guest@127.0.0.1:5672/", Product: config.EmbeddedProduct, Heartbeat: 10 * time.Second}
+	want := amqp.Dialer{URL: "amqp://guest:guest@127.0.0.1:5672/", Product: "magne-actors embedded broker", Heartbeat: 10 * time.Second}
 	got, err := f.AMQP(nil)
 	if err != nil || got.URL != want.URL || got.Product != want.Product || got.Heartbeat != want.Heartbeat || got.TLS != nil {
 		t.Errorf("dialer: got %s as %q, TLS %v, %v", got.URL, got.Product, got.TLS, err)

@@ -25,6 +25,8 @@ const (
 
 // Change is one difference between two configurations: the action that a reload takes for one pool
 // or, if Pool is empty, a change outside the pools.
+//
+// It is for internal use, and may change in any release.
 type Change struct {
 	Pool   string   `json:"pool"`
 	Action string   `json:"action"`
@@ -40,6 +42,8 @@ type Change struct {
 // Values are compared after defaults are applied: changing the number of workers also changes
 // watermarks that are not set explicitly. Secrets are compared as they were when each configuration
 // was read.
+//
+// It is for internal use, and may change in any release.
 func Diff(old, next *File) []Change {
 	var all []Change
 	if d := compare(old.settings(), next.settings()); len(d) > 0 {

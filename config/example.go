@@ -16,6 +16,8 @@ const exampleHead = `# magne.yaml: what magne-actors consumes and how.
 `
 
 // Example returns a valid magne.yaml that shows every key with what it means.
+//
+// It is for internal use, and may change in any release.
 func Example() []byte {
 	w := &exampleWriter{}
 	w.WriteString(exampleHead)

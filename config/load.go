@@ -23,6 +23,8 @@ func Load(path string) (*File, error) {
 
 // LoadControl is like Load, for commands that only need to find a running instance. It skips the
 // pools, of which there may be thousands.
+//
+// It is for internal use, and may change in any release.
 func LoadControl(path string) (*File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -45,6 +47,8 @@ func Parse(r io.Reader, name string, environ []string) (*File, error) {
 
 // ParseBroker is like Parse, for running only the embedded broker. Pools are optional, and
 // broker.url, which may point to this very broker, is ignored.
+//
+// It is for internal use, and may change in any release.
 func ParseBroker(r io.Reader, name string, environ []string) (*File, error) {
 	rd := newReader(name, newEnvironment(environ), thisMachine())
 	rd.brokerOnly = true

@@ -277,13 +277,15 @@ func (c *checker) resolveQueue(s *Schedule, at string) (codecName string) {
 	return codec.JSON{}.Name()
 }
 
-// ActionSchedule is the action for changed schedules: a reload announces them to the fleet.
-const ActionSchedule = "schedule"
+// actionSchedule is the action for changed schedules: a reload announces them to the fleet.
+const actionSchedule = "schedule"
 
 // DiffSchedules returns a Change without a Pool if the schedules of two configurations differ. [Diff]
 // ignores schedules.
+//
+// It is for internal use, and may change in any release.
 func DiffSchedules(old, next *File) []Change {
-	c := Change{Action: ActionSchedule}
+	c := Change{Action: actionSchedule}
 	parts := []string{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(sortedNames(old.Schedules), sortedNames(next.Schedules)...)))) {
 		was, had := old.Schedules[name]

@@ -33,6 +33,8 @@ type schema struct {
 
 // Schema returns the JSON Schema (draft 2020-12) of magne.yaml, for editors. Parse may still reject a
 // file that the schema accepts, because a schema can neither compare values nor see the environment.
+//
+// It is for internal use, and may change in any release.
 func Schema() []byte {
 	s := newTree().schema()
 	s.Schema = "https://json-schema.org/draft/2020-12/schema"

@@ -92,12 +92,14 @@ func (l *linter) quota(t actors.Throttle, at string) {
 	}
 }
 
-// ActionThrottle is the action for changed throttles: a reload updates them without stopping their
+// actionThrottle is the action for changed throttles: a reload updates them without stopping their
 // pools.
-const ActionThrottle = "throttle"
+const actionThrottle = "throttle"
 
 // DiffThrottles returns a Change without a Pool, and whether the throttles of two configurations
 // differ. [Diff] ignores throttles.
+//
+// It is for internal use, and may change in any release.
 func DiffThrottles(old, next *File) (c Change, differ bool) {
 	var parts []string
 	names := append(sortedNames(old.Throttles), sortedNames(next.Throttles)...)
@@ -108,7 +110,7 @@ func DiffThrottles(old, next *File) (c Change, differ bool) {
 			parts = append(parts, fmt.Sprintf("%s: %s -> %s", name, cmp.Or(was, "none"), cmp.Or(is, "none")))
 		}
 	}
-	c.Action = ActionThrottle
+	c.Action = actionThrottle
 	c.Text = strings.Join(parts, "; ")
 	return c, len(parts) > 0
 }

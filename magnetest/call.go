@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobstore"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -40,7 +41,7 @@ func Stub[A, R any](r *Recorder, f magne.Func[A, R], do func(context.Context, A)
 // because a test may use one context for many runs.
 func limitChildren(h task.Handler) task.HandlerFunc {
 	return func(ctx context.Context, m *task.Message) error {
-		to, _ := ctx.Value(task.SendKey{}).(task.Sender)
+		to, _ := ctx.Value(taskcontext.SendKey{}).(task.Sender)
 		var sent atomic.Int64
 		limited := sender(func(j task.Job) (string, error) {
 			if sent.Add(1) > durable.MaxChildren {
@@ -48,7 +49,7 @@ func limitChildren(h task.Handler) task.HandlerFunc {
 			}
 			return to.Send(j)
 		})
-		return h.Handle(context.WithValue(ctx, task.SendKey{}, limited), m)
+		return h.Handle(context.WithValue(ctx, taskcontext.SendKey{}, limited), m)
 	}
 }
 
@@ -89,7 +90,7 @@ func (r *Recorder) runStub(ctx context.Context, m *task.Message) (json.RawMessag
 		return nil, fmt.Errorf("magnetest: the Recorder has no result for %q: set one with magnetest.Stub", m.Name)
 	}
 	var out returned
-	ctx = context.WithValue(context.WithValue(ctx, task.CurrentKey{}, m), task.ResultKey{}, &out)
+	ctx = context.WithValue(context.WithValue(ctx, task.CurrentKey{}, m), taskcontext.ResultKey{}, &out)
 	r.record(m, jobstore.Record{State: jobstore.Running})
 	if err := stub.Handle(r.Context(ctx), m); err != nil {
 		r.record(m, jobstore.Record{State: jobstore.Failed, Error: &jobstore.Failure{Kind: task.ErrorKind(err), Message: err.Error()}})

@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/queued"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -86,8 +87,8 @@ func (r *Recorder) Send(ctx context.Context, queue string, m *task.Message, opts
 // sleeps are skipped, a gather runs the [Stub] of each member, and signals come from [Recorder.Signal].
 func (r *Recorder) Context(ctx context.Context) context.Context {
 	ctx = context.WithValue(ctx, job.RecorderKey{}, r)
-	ctx = context.WithValue(ctx, task.StepsKey{}, &stepRunner{ctx: ctx, recorder: r})
-	return context.WithValue(ctx, task.SendKey{}, sender(func(j task.Job) (string, error) {
+	ctx = context.WithValue(ctx, taskcontext.StepsKey{}, &stepRunner{ctx: ctx, recorder: r})
+	return context.WithValue(ctx, taskcontext.SendKey{}, sender(func(j task.Job) (string, error) {
 		parent := task.Current(ctx)
 		j.ID = cmp.Or(j.ID, task.SentID(parent.ID, len(r.Messages())+1))
 		return j.ID, r.Send(ctx, cmp.Or(j.Queue, parent.Queue), job.Message(&j), publisher.In(j.Delay))

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobstore"
 	"github.com/magne-actors/magne-actors/internal/jsonloss"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -49,11 +50,11 @@ type stepRunner struct {
 	used     sync.Map
 }
 
-// RunStep implements task.StepRunner.
-func (s *stepRunner) RunStep(r task.StepRequest) (value json.RawMessage, err error) {
+// RunStep implements taskcontext.StepRunner.
+func (s *stepRunner) RunStep(r taskcontext.StepRequest) (value json.RawMessage, err error) {
 	step := string(r.Op) + " " + r.Name
-	if r.Op == task.StepRecord || r.Op == task.StepFail {
-		step = string(task.StepBegin) + " " + r.Name
+	if r.Op == taskcontext.StepRecord || r.Op == taskcontext.StepFail {
+		step = string(taskcontext.StepBegin) + " " + r.Name
 	} else if err := jobstore.CheckStepName(r.Name); err != nil {
 		return nil, task.StepError(err)
 	} else if r.Timeout > delayqueue.MaxDelay {
@@ -62,21 +63,21 @@ func (s *stepRunner) RunStep(r task.StepRequest) (value json.RawMessage, err err
 		return nil, task.StepError(fmt.Errorf("%s %q: this run has already used that name", r.Op, r.Name))
 	}
 	switch r.Op {
-	case task.StepBegin:
+	case taskcontext.StepBegin:
 		return nil, nil
-	case task.StepFail:
+	case taskcontext.StepFail:
 		s.used.Delete(step)
 		return nil, nil
-	case task.StepRecord:
+	case taskcontext.StepRecord:
 		value = r.Value
-	case task.StepSleep:
-	case task.StepSignal:
+	case taskcontext.StepSleep:
+	case taskcontext.StepSignal:
 		if signal, sent := s.recorder.signals.Load(r.Name); sent {
 			value = signal.(json.RawMessage)
 		} else {
 			err = fmt.Errorf("signal %q: %w", r.Name, task.ErrWaitTimeout)
 		}
-	case task.StepGather:
+	case taskcontext.StepGather:
 		value, err = s.gather(r)
 	}
 	s.recorder.noteStep(step)
@@ -90,7 +91,7 @@ func (r *Recorder) noteStep(step string) {
 }
 
 // gather records each member and runs its Stub.
-func (s *stepRunner) gather(r task.StepRequest) (json.RawMessage, error) {
+func (s *stepRunner) gather(r taskcontext.StepRequest) (json.RawMessage, error) {
 	var members []task.Job
 	if err := json.Unmarshal(r.Value, &members); err != nil {
 		return nil, err

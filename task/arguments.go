@@ -36,6 +36,8 @@ func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 
 // IntoOf returns where a chain must put a result of type A in the next step's arguments, so that
 // [Func] decodes it as an A.
+//
+// It is for internal use, and may change in any release.
 func IntoOf[A any]() Into {
 	switch shapeOf(pointee[A]()) {
 	case shapeOne:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 )
 
 // This file records the steps and waits that a durable task has cancelled, as errgroup does after a failure. They
@@ -29,7 +30,7 @@ func (d *durableRun) readStopped() {
 	c.recorded = map[string]bool{}
 	for {
 		var operations []string
-		if json.Unmarshal(d.Values[durable.Operation(StepBegin, durable.StoppedStep(c.steps+1))], &operations) != nil {
+		if json.Unmarshal(d.Values[durable.Operation(taskcontext.StepBegin, durable.StoppedStep(c.steps+1))], &operations) != nil {
 			return
 		}
 		c.steps++
@@ -61,10 +62,10 @@ func reportsCancellation(ctx context.Context, err error) bool {
 
 // cancel ends an operation, and returns the error for its caller. beforeStart says that the operation is a step
 // whose context had ended before its function was called.
-func (d *durableRun) cancel(ctx context.Context, r StepRequest, beforeStart bool) error {
+func (d *durableRun) cancel(ctx context.Context, r taskcontext.StepRequest, beforeStart bool) error {
 	operation := durable.Operation(r.Op, r.Name)
 	withdrawn, _ := json.Marshal([]string{operation}) // strings cannot fail
-	poll := StepRequest{Op: durable.OpPoll, Value: withdrawn}
+	poll := taskcontext.StepRequest{Op: durable.OpPoll, Value: withdrawn}
 	if beforeStart {
 		poll.Name = r.Name
 	}
@@ -90,7 +91,7 @@ func (d *durableRun) saveCancelled() error {
 		c.steps++
 		name := durable.StoppedStep(c.steps)
 		value, _ := json.Marshal(operations) // strings cannot fail
-		for _, r := range []StepRequest{{Op: StepBegin, Name: name}, {Op: StepRecord, Name: name, Value: value}} {
+		for _, r := range []taskcontext.StepRequest{{Op: taskcontext.StepBegin, Name: name}, {Op: taskcontext.StepRecord, Name: name, Value: value}} {
 			if _, err := d.runner.RunStep(r); err != nil {
 				return err
 			}
@@ -104,7 +105,7 @@ func (d *durableRun) saveCancelled() error {
 const longestReplay = 5 * time.Second
 
 // awaitCancellation lets the error that has caused a cancellation come first in this run too.
-func (d *durableRun) awaitCancellation(ctx context.Context, r StepRequest) error {
+func (d *durableRun) awaitCancellation(ctx context.Context, r taskcontext.StepRequest) error {
 	select {
 	case <-ctx.Done():
 		<-time.After(recheckEvery) // the failure of an outer group may have come before that of its own

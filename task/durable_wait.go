@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 )
 
 // This file lets a goroutine of a durable task wait inside the run, while others run steps or a retry is near.
@@ -21,7 +22,7 @@ import (
 const recheckEvery = 50 * time.Millisecond
 
 // await repeats a request until its wait is over or the job is suspended.
-func (d *durableRun) await(ctx context.Context, r StepRequest) (json.RawMessage, error) {
+func (d *durableRun) await(ctx context.Context, r taskcontext.StepRequest) (json.RawMessage, error) {
 	if err := d.saveCancelled(); err != nil {
 		return nil, d.note(err)
 	}
@@ -38,12 +39,12 @@ func (d *durableRun) await(ctx context.Context, r StepRequest) (json.RawMessage,
 		// A cause such as an error outside steps may be gone in the next run, so the wait then continues.
 		cancelled := wasActive && d.isCancelled(ctx) && context.Cause(ctx) == ctx.Err() //nolint:errorlint // a wrapped error is another cause
 		switch {
-		case r.Op == StepGather: // its members must not run after the task has handled a failure
-		case r.Op == StepBegin && !wasActive: // its function does not need the context
+		case r.Op == taskcontext.StepGather: // its members must not run after the task has handled a failure
+		case r.Op == taskcontext.StepBegin && !wasActive: // its function does not need the context
 			return nil, d.note(ErrSuspended)
 		case cancelled, d.hasFailedSibling(ctx):
 			return nil, d.cancel(ctx, r, false)
-		case r.Op == StepBegin && ctx.Err() != nil: // the next run has a new context for the retry
+		case r.Op == taskcontext.StepBegin && ctx.Err() != nil: // the next run has a new context for the retry
 			return nil, d.note(ErrSuspended)
 		}
 	}
@@ -86,7 +87,7 @@ func (d *durableRun) isIdle() bool {
 
 // untilRetry returns the time until a step is retried in this run, or ErrSuspended.
 func (d *durableRun) untilRetry() (time.Duration, error) {
-	value, err := d.runner.RunStep(StepRequest{Op: durable.OpIdle})
+	value, err := d.runner.RunStep(taskcontext.StepRequest{Op: durable.OpIdle})
 	var milliseconds int64
 	if err == nil && json.Unmarshal(value, &milliseconds) != nil {
 		return recheckEvery, ErrSuspended

@@ -75,6 +75,8 @@ func (j *Job) check() error {
 }
 
 // CheckSteps validates the steps of a chain after the first one.
+//
+// It is for internal use, and may change in any release.
 func CheckSteps(steps []Job) error {
 	if len(steps) >= MaxSteps {
 		return fmt.Errorf("a chain of %d steps, want at most %d", len(steps)+1, MaxSteps)

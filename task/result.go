@@ -5,24 +5,15 @@ import (
 	"encoding/json"
 
 	"github.com/magne-actors/magne-actors/internal/jsonloss"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 )
-
-// ResultKey is the context key of a running task's Returner. It is set only if the result is needed.
-type ResultKey struct{}
-
-// Returner receives the result of a running task. The last result set before the task ends is used.
-type Returner interface {
-	// Return receives the result as JSON, or the reason why there is none. Bytes that are not JSON
-	// are treated as a string.
-	Return(result []byte, err error)
-}
 
 // Return sets v, encoded as JSON, as the result of the task that ctx belongs to. A waiting caller
 // receives it when the task is done; without one, v is not encoded. If v cannot be encoded, the task
 // still succeeds and the caller is told why there is no result. That includes a string that is not UTF-8,
 // and a part that would arrive as {} because it has no exported fields, as most errors would.
 func Return(ctx context.Context, v any) {
-	if r, ok := ctx.Value(ResultKey{}).(Returner); ok {
+	if r, ok := ctx.Value(taskcontext.ResultKey{}).(taskcontext.Returner); ok {
 		r.Return(encode(v))
 	}
 }
@@ -57,7 +48,7 @@ func encodeUnchanged[R any](r R) (text []byte, err error) {
 func FuncResult[A, R any](f func(context.Context, A) (R, error)) Handler {
 	return Func(func(ctx context.Context, a A) error {
 		result, err := f(ctx, a)
-		if r, ok := ctx.Value(ResultKey{}).(Returner); ok && err == nil {
+		if r, ok := ctx.Value(taskcontext.ResultKey{}).(taskcontext.Returner); ok && err == nil {
 			r.Return(encodeUnchanged(result))
 		}
 		return err

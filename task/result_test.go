@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -41,7 +42,7 @@ func TestFuncResult(t *testing.T) {
 		`[]`:  {err: `task "half": wants exactly 1 argument (int), got 0`},
 	} {
 		var got returned
-		ctx := context.WithValue(t.Context(), task.ResultKey{}, &got)
+		ctx := context.WithValue(t.Context(), taskcontext.ResultKey{}, &got)
 		err := task.FuncResult(half).Handle(ctx, &task.Message{Name: "half", Args: []byte(args)})
 		if got.result != want.result || !is(got.err, want.failure) || !is(err, want.err) {
 			t.Errorf("%s: got %+v, %v, want %+v", args, got, err, want)
@@ -59,7 +60,7 @@ func is(err error, text string) bool {
 func TestAnErrorInAMapIsNotSentAsAnEmptyObject(t *testing.T) {
 	value := map[string]any{"err": errors.New("declined")}
 	var got returned
-	ctx := context.WithValue(t.Context(), task.ResultKey{}, &got)
+	ctx := context.WithValue(t.Context(), taskcontext.ResultKey{}, &got)
 	task.Return(ctx, value)
 	fromReturn := got.err
 	_ = task.FuncResult(func(context.Context, struct{}) (any, error) { return value, nil }).Handle(ctx, &task.Message{})
@@ -73,7 +74,7 @@ func TestAnErrorInAMapIsNotSentAsAnEmptyObject(t *testing.T) {
 
 func TestReturnAcceptsUnexportedFieldsBesideExportedOnes(t *testing.T) {
 	var got returned
-	task.Return(context.WithValue(t.Context(), task.ResultKey{}, &got), order{Prices: map[string]uint64{}, note: "cached"})
+	task.Return(context.WithValue(t.Context(), taskcontext.ResultKey{}, &got), order{Prices: map[string]uint64{}, note: "cached"})
 	if got.err != nil || got.result != `{"Name":"","Prices":{},"Extra":null}` {
 		t.Errorf("got %+v, want the exported fields", got)
 	}

@@ -10,12 +10,12 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 )
 
-// SendKey is the context key of a running task's Sender.
-type SendKey struct{}
-
 // Sender collects a running task's child jobs until the task ends. It is safe for concurrent use.
+//
+// It is for internal use, and may change in any release.
 type Sender interface {
 	// Send takes a job that has passed Check and returns its id.
 	Send(j Job) (id string, err error)
@@ -49,7 +49,7 @@ func Send(ctx context.Context, j Job) (id string, err error) {
 		}
 		j.ID = cmp.Or(j.ID, id)
 	}
-	to, ok := ctx.Value(SendKey{}).(Sender)
+	to, ok := ctx.Value(taskcontext.SendKey{}).(Sender)
 	if !ok {
 		err = ErrNotRunning
 	} else if err = j.Check(); err == nil {
@@ -68,6 +68,8 @@ func SentID(parent string, n int) string { return derive(parent, "/", n) }
 
 // StepID returns the id of the nth step (counted from 2) of the chain with the id first: "first.n".
 // It treats long and empty ids like SentID.
+//
+// It is for internal use, and may change in any release.
 func StepID(first string, n int) string { return derive(first, ".", n) }
 
 func derive(from, joint string, n int) string {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 )
 
 // lateTimer is a context whose timer fires a millisecond after its deadline.
@@ -20,7 +22,7 @@ func (c lateTimer) Deadline() (time.Time, bool) {
 // strictRunner carries out requests only until the job's context has ended.
 type strictRunner struct{ job context.Context }
 
-func (r strictRunner) RunStep(request StepRequest) (json.RawMessage, error) {
+func (r strictRunner) RunStep(request taskcontext.StepRequest) (json.RawMessage, error) {
 	return request.Value, r.job.Err()
 }
 
@@ -29,7 +31,7 @@ func TestStepThatStopsAtTheDeadlineIsNotRecorded(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			job, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			ctx := context.WithValue(lateTimer{job}, StepsKey{}, strictRunner{job})
+			ctx := context.WithValue(lateTimer{job}, taskcontext.StepsKey{}, strictRunner{job})
 			_, err := Step(ctx, "read", func(ctx context.Context) (string, error) {
 				deadline, _ := ctx.Deadline()
 				<-time.After(time.Until(deadline) - early) // as a socket with that deadline does
@@ -56,7 +58,7 @@ func TestStepReturnsIfItsContextOutlivesItsDeadline(t *testing.T) {
 		expired, cancel := context.WithTimeout(t.Context(), 0)
 		defer cancel()
 		for _, done := range []chan struct{}{nil, make(chan struct{})} {
-			ctx := context.WithValue(detached{expired, done}, StepsKey{}, strictRunner{t.Context()})
+			ctx := context.WithValue(detached{expired, done}, taskcontext.StepsKey{}, strictRunner{t.Context()})
 			got, err := Step(ctx, "read", func(context.Context) (string, error) { return "all rows", nil })
 			if got != "all rows" || err != nil {
 				t.Errorf("got %q and %v, want the result", got, err)

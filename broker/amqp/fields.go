@@ -20,6 +20,8 @@ const base64Mark = "base64:"
 
 // TextToJSON makes a string from a message safe for JSON. A string that is not valid UTF-8, or that
 // itself begins with "base64:", is encoded as "base64:...". Other strings are unchanged.
+//
+// It is for internal use, and may change in any release.
 func TextToJSON(s string) string {
 	if utf8.ValidString(s) && !strings.HasPrefix(s, base64Mark) {
 		return s
@@ -28,6 +30,8 @@ func TextToJSON(s string) string {
 }
 
 // TextFromJSON is the inverse of [TextToJSON].
+//
+// It is for internal use, and may change in any release.
 func TextFromJSON(s string) (string, error) {
 	encoded, marked := strings.CutPrefix(s, base64Mark)
 	if !marked {
@@ -49,6 +53,8 @@ func TextFromJSON(s string) (string, error) {
 //	{"bytes": "base64"}  {"decimal": "2:314"}  {"table": {...}}
 //
 // The number types are int8, uint8, int16, uint16, int32, uint32, int64, float and double.
+//
+// It is for internal use, and may change in any release.
 func HeadersToJSON(h map[string]any) (json.RawMessage, error) {
 	v, err := tableToJSON(h)
 	if err != nil {
@@ -119,6 +125,8 @@ func fieldToJSON(v any) (any, error) {
 
 // TimeToJSON formats a message's timestamp as RFC 3339. If the year is outside 0 to 9999, it returns
 // the number of seconds since 1970 instead. That happens when a publisher sends milliseconds.
+//
+// It is for internal use, and may change in any release.
 func TimeToJSON(t time.Time) any {
 	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
 		return t.Unix()
@@ -127,6 +135,8 @@ func TimeToJSON(t time.Time) any {
 }
 
 // TimeFromJSON parses the text of a value from [TimeToJSON].
+//
+// It is for internal use, and may change in any release.
 func TimeFromJSON(text string) (time.Time, error) {
 	if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return time.Unix(seconds, 0).UTC(), nil
@@ -146,6 +156,8 @@ func floatToJSON(v float64, bits int) any {
 
 // HeadersFromJSON is the inverse of [HeadersToJSON]. For hand-edited input it also accepts a number
 // without a type: an integer becomes int32 or int64, and any other number a double.
+//
+// It is for internal use, and may change in any release.
 func HeadersFromJSON(text json.RawMessage) (map[string]any, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()

@@ -246,6 +246,8 @@ func fromDelivery(d *amqp091.Delivery, tag uint64, queue string) *broker.Deliver
 
 // Check validates p the way Publish does, without contacting a broker. It returns nil or an error
 // that wraps [broker.ErrInvalid].
+//
+// It is for internal use, and may change in any release.
 func Check(p *broker.Publication) error {
 	if _, err := toPublishing(p); err != nil {
 		return fmt.Errorf("amqp: %w: %w", broker.ErrInvalid, err)

@@ -38,6 +38,8 @@ func parse(text string) (uri, error) {
 
 // ValidURL reports whether text is a valid broker URL. Use it to detect a malformed URL before
 // calling Dial.
+//
+// It is for internal use, and may change in any release.
 func ValidURL(text string) bool { _, err := parse(text); return err == nil }
 
 // wellFormed rejects URLs that probably contain a password that is not percent-encoded. Part of that

@@ -20,8 +20,6 @@ import (
 	cmap "github.com/orcaman/concurrent-map"
 
 	"github.com/magne-actors/magne-actors/internal/database"
-	"github.com/magne-actors/magne-actors/internal/program/memlimit"
-	"github.com/magne-actors/magne-actors/internal/program/pythonenv"
 )
 
 func main() {
@@ -29,9 +27,9 @@ func main() {
 	// the default, the empty shards would be the largest part of an idle instance's heap.
 	cmap.SHARD_COUNT = 1
 	trimVariables()
-	memlimit.Set()
+	setMemoryLimit()
 	database.UseFdatasync()
-	pythonenv.Activate()
+	activatePython()
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 

@@ -1,4 +1,4 @@
-package memlimit
+package main
 
 import (
 	"math"
@@ -8,9 +8,10 @@ import (
 	cgroup "github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// Set derives Go's soft memory limit from the limits of the cgroup and of `ulimit -d`, unless the user has
-// tuned the garbage collector.
-func Set() {
+// setMemoryLimit derives Go's soft memory limit from the limits of the cgroup and of `ulimit -d`, unless the user
+// has tuned the garbage collector. Without a limit, the heap grows to twice its live size, even if the container is
+// then killed.
+func setMemoryLimit() {
 	if os.Getenv("GOMEMLIMIT") != "" || os.Getenv("GOGC") != "" {
 		return
 	}

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package memlimit
+package main
 
 import "math"
 

@@ -1,4 +1,4 @@
-package memlimit
+package main
 
 import (
 	"math"

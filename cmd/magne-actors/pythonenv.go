@@ -1,4 +1,4 @@
-package pythonenv
+package main
 
 import (
 	"io/fs"
@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// Activate sets PATH to the result of [SearchPath] for the running program.
-func Activate() {
+// activatePython changes PATH so that workers use the Python environment that this program was installed into as a
+// wheel, even if that environment is not activated.
+func activatePython() {
 	program, err := os.Executable()
 	if err == nil {
 		program, err = filepath.EvalSymlinks(program)
@@ -18,14 +19,14 @@ func Activate() {
 		return // for example in a container without /proc; PATH then decides, as without a wheel
 	}
 	old := os.Getenv("PATH")
-	if path := SearchPath(program, old); path != old {
+	if path := searchPath(program, old); path != old {
 		_ = os.Setenv("PATH", path) // fails only for a NUL byte, which a file name cannot contain
 	}
 }
 
-// SearchPath returns path with the directory of program in front, if program was installed from a
+// searchPath returns path with the directory of program in front, if program was installed from a
 // wheel into an environment that an application can use. Otherwise it returns path unchanged.
-func SearchPath(program, path string) string {
+func searchPath(program, path string) string {
 	bin := filepath.Dir(program)
 	prefix := os.DirFS(filepath.Dir(bin))
 	dirs := filepath.SplitList(path)

@@ -1,4 +1,4 @@
-package pythonenv
+package main
 
 import (
 	"os"
@@ -36,10 +36,16 @@ func TestSearchPath(t *testing.T) {
 				t.Fatal(err)
 			}
 			bin := filepath.Join(prefix, "bin")
-			got := SearchPath(filepath.Join(bin, "magne-actors"), strings.ReplaceAll(tt.path, "BIN", bin))
+			got := searchPath(filepath.Join(bin, "magne-actors"), strings.ReplaceAll(tt.path, "BIN", bin))
 			if got = strings.ReplaceAll(got, bin, "BIN"); got != tt.want {
 				t.Errorf("got %s, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestAProgramThatIsNotFromAWheelLeavesPathUnchanged(t *testing.T) {
+	if got := searchPath(filepath.Join(t.TempDir(), "bin", "magne-actors"), "/usr/bin:/bin"); got != "/usr/bin:/bin" {
+		t.Errorf("got %s", got)
 	}
 }

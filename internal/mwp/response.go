@@ -17,7 +17,7 @@ const (
 	responseFailed    = "failed"    // any other error, such as the cancellation of the task
 )
 
-// NewResponse returns the response to request n of a task, for the results of a [task.StepRunner].
+// NewResponse returns the response to request n of a task, for the results of a [taskcontext.StepRunner].
 func NewResponse(id, n uint64, value []byte, err error) *Frame {
 	f := &Frame{Type: Response, ID: id, N: n, Kind: responseFailed}
 	switch outcome := task.OutcomeOf(err).Kind; {

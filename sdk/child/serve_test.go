@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -59,7 +60,7 @@ func TestHandlerThatNoticesASignalBeforeServeDoes(t *testing.T) {
 	succeed := func(context.Context) error { return nil }
 	fail := func(context.Context) error { return io.ErrUnexpectedEOF }
 	record := func(ctx context.Context) error {
-		_, err := taskOf(ctx).RunStep(task.StepRequest{Op: task.StepRecord, Name: "half", Value: []byte("1")})
+		_, err := taskOf(ctx).RunStep(taskcontext.StepRequest{Op: taskcontext.StepRecord, Name: "half", Value: []byte("1")})
 		return err
 	}
 	for name, c := range map[string]struct {
@@ -72,7 +73,7 @@ func TestHandlerThatNoticesASignalBeforeServeDoes(t *testing.T) {
 		"it returns an error":             {signal, fail, mwp.Error, "Cancelled"},
 		"it records a step":               {signal, record, mwp.Error, "Cancelled"},
 		"no signal":                       {nil, succeed, mwp.OK, ""},
-		"no signal, and a step":           {nil, record, mwp.Request, string(task.StepRecord)},
+		"no signal, and a step":           {nil, record, mwp.Request, string(taskcontext.StepRecord)},
 		"the program ends its own worker": {context.Canceled, succeed, mwp.OK, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

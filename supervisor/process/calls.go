@@ -46,9 +46,9 @@ func (s *callSet) close() map[*call]struct{} {
 	return calls
 }
 
-// CancelWatcher may be implemented by the context of a task, if it can report its end more cheaply
+// cancelWatcher may be implemented by the context of a task, if it can report its end more cheaply
 // than [context.AfterFunc] does.
-type CancelWatcher interface {
+type cancelWatcher interface {
 	// WatchCancel arranges for f to be called, at least once, after the context has ended. It is called
 	// at most once. f does not block, and may still be called after stop.
 	WatchCancel(f func()) (stop func() bool)
@@ -64,7 +64,7 @@ func (in *incarnation) revokeOnCancel(c *call) {
 		}
 		in.notify(evRevoke{c, reasonOf(c.ctx)})
 	}
-	if w, ok := c.ctx.(CancelWatcher); ok {
+	if w, ok := c.ctx.(cancelWatcher); ok {
 		c.unwatch = w.WatchCancel(revoke)
 	} else {
 		c.unwatch = context.AfterFunc(c.ctx, revoke)

@@ -56,6 +56,8 @@ type LimitObserver interface {
 
 // RetryObserver may be implemented by the context of a task. Celery and Dramatiq publish their
 // own retries, so the message of such a failed attempt is done, and Run returns nil for it.
+//
+// It is for internal use, and may change in any release.
 type RetryObserver interface {
 	// Retried is called before Run returns, with the error and the delay of the retry.
 	Retried(err error, after time.Duration)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -19,26 +20,26 @@ type durableRun struct {
 
 func (r *durableRun) Send(task.Job) (string, error) { return "child", r.sendErr }
 
-func (r *durableRun) RunStep(task.StepRequest) (json.RawMessage, error) {
+func (r *durableRun) RunStep(taskcontext.StepRequest) (json.RawMessage, error) {
 	r.requested = true
 	return nil, nil
 }
 
 func TestOnlyARestartIsRefusedAfterAChildJobWasRefused(t *testing.T) {
 	for name, tc := range map[string]struct {
-		op      task.StepOp
+		op      taskcontext.StepOp
 		sendErr error
 		refused bool
 	}{
 		"restart":                     {durable.OpRestart, nil, false},
 		"restart after a refused job": {durable.OpRestart, durable.ErrTooManyChildren, true},
-		"sleep after a refused job":   {task.StepSleep, durable.ErrTooManyChildren, false},
+		"sleep after a refused job":   {taskcontext.StepSleep, durable.ErrTooManyChildren, false},
 		"suspend after a refused job": {durable.OpSuspend, durable.ErrTooManyChildren, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := &durableRun{sendErr: tc.sendErr}
-			ctx := context.WithValue(t.Context(), task.SendKey{}, run)
-			parent := &call{ctx: context.WithValue(ctx, task.StepsKey{}, run), frameID: 1}
+			ctx := context.WithValue(t.Context(), taskcontext.SendKey{}, run)
+			parent := &call{ctx: context.WithValue(ctx, taskcontext.StepsKey{}, run), frameID: 1}
 			c := &child{opts: &Options{}, redact: &redactor{}, responses: make(chan *mwp.Frame)}
 			c.tasks.add(parent)
 			c.takeJob(&mwp.Frame{ID: 1, Body: []byte(`{"task":"child"}`)})

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/stop"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -354,7 +355,7 @@ func (g *golden) format(e effect) string {
 		}
 		return fmt.Sprintf("cancel %d#%d %s", e.key, e.call.frameID, e.reason)
 	case effRequest:
-		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(task.StepRequest{Op: task.StepOp(e.frame.Kind), Complete: e.complete}))
+		return fmt.Sprintf("%s %s: allowed %v", e.frame.Kind, e.call.name, e.stopped.Allows(taskcontext.StepRequest{Op: taskcontext.StepOp(e.frame.Kind), Complete: e.complete}))
 	case effOverdue:
 		return fmt.Sprintf("%s is overdue beside %d", e.call.name, e.others)
 	case effFailing:

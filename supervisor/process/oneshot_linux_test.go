@@ -17,6 +17,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/stop"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -225,7 +226,7 @@ func TestOneshotResult(t *testing.T) {
 	}
 }
 
-// oneshotResult implements task.Returner.
+// oneshotResult implements taskcontext.Returner.
 type oneshotResult struct {
 	size int
 	err  error
@@ -238,7 +239,7 @@ func TestOneshotResultIsWholeOrAnError(t *testing.T) {
 	for written, want := range map[int]int{0: 0, limit: limit, limit + 1: 0, 10 * limit: 0} {
 		s, _ := oneshot(t, fmt.Sprintf("head -c %d /dev/zero >&4", written), func(o *process.Options) { o.MaxBody = limit })
 		var got oneshotResult
-		if err := s.Run(context.WithValue(t.Context(), task.ResultKey{}, &got), &task.Message{Name: "x"}); err != nil {
+		if err := s.Run(context.WithValue(t.Context(), taskcontext.ResultKey{}, &got), &task.Message{Name: "x"}); err != nil {
 			t.Fatal(err)
 		}
 		if got.size != want || (written > limit) != strings.Contains(fmt.Sprint(got.err), fmt.Sprint(written, " bytes")) {

@@ -18,6 +18,8 @@ const (
 )
 
 // ByName returns the codec of that name. The error lists the known ones.
+//
+// It is for internal use, and may change in any release.
 func ByName(name string) (task.Codec, error) {
 	for _, c := range all() {
 		if c.Name() == name {
@@ -28,6 +30,8 @@ func ByName(name string) (task.Codec, error) {
 }
 
 // Names returns the names of all codecs in alphabetical order.
+//
+// It is for internal use, and may change in any release.
 func Names() []string {
 	var names []string
 	for _, c := range all() {
@@ -42,6 +46,8 @@ func all() []task.Codec { return []task.Codec{Celery{}, Dramatiq{}, JSON{}, Magn
 // has 1 to 255 bytes, begins with a letter, "_" or "<", and goes on with those,
 // digits and ".:/->". That covers Go, Python (also its "<locals>" and
 // "<lambda>"), and paths.
+//
+// It is for internal use, and may change in any release.
 func CheckName(name string) error {
 	if len(name) == 0 {
 		return fmt.Errorf("want a task name, got an empty string")

@@ -58,4 +58,6 @@ func (Magne) Encode(m *task.Message) (*task.Raw, error) {
 // MagneQueueName returns the name of the queue that magne's publishers send a
 // task to, which is the name of its exchange and the routing key as well: the
 // task's name in upper case.
+//
+// It is for internal use, and may change in any release.
 func MagneQueueName(task string) string { return strings.ToUpper(task) }

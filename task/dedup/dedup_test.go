@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/internal/test/deduptest"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/dedup"
@@ -127,7 +128,7 @@ type lateJob struct {
 func (j lateJob) Done() <-chan struct{} { return j.done }
 
 func (j lateJob) Value(key any) any {
-	if key == (task.StepsKey{}) {
+	if key == (taskcontext.StepsKey{}) {
 		return j
 	}
 	return j.Context.Value(key)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/dedup"
 )
@@ -22,7 +23,7 @@ func TestASkippedTaskReportsItsMissingResultAndChildJobs(t *testing.T) {
 		return nil
 	}))
 	for run := range 2 {
-		err := h.Handle(context.WithValue(t.Context(), task.ResultKey{}, &r), &task.Message{ID: "1"})
+		err := h.Handle(context.WithValue(t.Context(), taskcontext.ResultKey{}, &r), &task.Message{ID: "1"})
 		if err != nil || (r.err != nil) != (run == 1) {
 			t.Errorf("run %d: got %v, and %v in place of a result, which only the second is to have", run+1, err, r.err)
 		}

@@ -11,11 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/httptask"
 )
 
-// result implements task.Returner.
+// result implements taskcontext.Returner.
 type result struct {
 	text string
 	err  error
@@ -24,7 +25,7 @@ type result struct {
 func (r *result) Return(text []byte, err error) { *r = result{string(text), err} }
 
 func (r *result) in(ctx context.Context) context.Context {
-	return context.WithValue(ctx, task.ResultKey{}, r)
+	return context.WithValue(ctx, taskcontext.ResultKey{}, r)
 }
 
 func gzipped(text string) string {
@@ -35,7 +36,7 @@ func gzipped(text string) string {
 	return b.String()
 }
 
-// chainResult is the task.Returner of a pool, for a job whose result the next step takes.
+// chainResult is the taskcontext.Returner of a pool, for a job whose result the next step takes.
 type chainResult struct{ result }
 
 func (*chainResult) ResultLimit() int   { return 1 << 20 }
@@ -64,8 +65,8 @@ func TestAResponseIsTheResultOrItsReaderGetsAnError(t *testing.T) {
 			w.Header().Set("Content-Type", tt.contentType)
 			_, _ = io.WriteString(w, tt.body)
 		})
-		check := func(to task.Returner, got *result, wantErr string) {
-			ctx := context.WithValue(t.Context(), task.ResultKey{}, to)
+		check := func(to taskcontext.Returner, got *result, wantErr string) {
+			ctx := context.WithValue(t.Context(), taskcontext.ResultKey{}, to)
 			err := mustNew(t, httptask.Options{URL: url}).Handle(ctx, &task.Message{Name: "a"})
 			if err != nil || got.text != tt.want || (got.err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(got.err), wantErr) {
 				t.Errorf("%s, %T: got %.40q with the errors %v and %v, want %.40q and %q", name, to, got.text, got.err, err, tt.want, wantErr)

@@ -39,7 +39,7 @@ func init() { context.BeforeChild = BeforeChild }
 `
 
 // notProduct matches the folders and files that get no delays.
-var notProduct = regexp.MustCompile(`^(bench|examples|scripts|test|tools|internal/test|broker/brokertest)$|` +
+var notProduct = regexp.MustCompile(`^(bench|examples|scripts|test|tools|internal/test)$|` +
 	`(^|/)(\.[^/]+|testdata|node_modules)$|_test\.go$`)
 
 // overlay maps the path of a file to the text that replaces it.

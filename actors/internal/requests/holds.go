@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
 	"github.com/magne-actors/magne-actors/internal/jobstore"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -60,7 +61,7 @@ func (h *handlers) changeHold(ctx context.Context, m *task.Message) error {
 		Scope: jobrecord.NewHoldScope(name, h.Holds.HashKey(r.Key)), Throttle: name, Key: r.Key, For: r.Duration(), Expires: m.Expires,
 	}
 	notSentBefore := time.Now()
-	if call, isCall := ctx.Value(task.ResultKey{}).(Call); isCall && !call.Timestamp().IsZero() {
+	if call, isCall := ctx.Value(taskcontext.ResultKey{}).(Call); isCall && !call.Timestamp().IsZero() {
 		c.SentBy = call.Timestamp().Add(timestampMargin)
 		notSentBefore = call.Timestamp().Add(-timestampMargin)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobrecord"
+	"github.com/magne-actors/magne-actors/internal/taskcontext"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -40,7 +41,7 @@ const timestampMargin = 2 * time.Second
 // sentBy returns a time by which the request had been sent. That is long ago if this instance was frozen, or if the
 // network has delayed the request.
 func sentBy(ctx context.Context, now time.Time) time.Time {
-	call, isCall := ctx.Value(task.ResultKey{}).(Call)
+	call, isCall := ctx.Value(taskcontext.ResultKey{}).(Call)
 	if !isCall || call.Timestamp().IsZero() {
 		return now
 	}

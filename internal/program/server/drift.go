@@ -59,7 +59,7 @@ func (d *drift) check(reloaded bool) {
 	}()
 	if name := d.reloads.file; name != "-" {
 		file, _ := os.Stat(name) // reading it reports the error
-		if reloaded || !config.Unchanged(d.file, file) {
+		if reloaded || !sameVersion(d.file, file) {
 			d.file = file
 			d.ofFile = d.compareFile()
 		}

@@ -1,4 +1,4 @@
-package config
+package server
 
 import (
 	"context"
@@ -12,21 +12,21 @@ import (
 // that is written in several steps is not read in between.
 const watchPoll = 500 * time.Millisecond
 
-// Watch reports changes of a configuration file until ctx ends: when it is written, replaced, or
+// WatchFile reports changes of a configuration file until ctx ends: when it is written, replaced, or
 // reached through a symbolic link that now points elsewhere, as Kubernetes does for a ConfigMap.
 // Changes that happen before the last one was received are reported as one. A file that is missing
-// is reported when it is back. Watch does not block.
-func Watch(ctx context.Context, file string) <-chan struct{} {
+// is reported when it is back. WatchFile does not block.
+func WatchFile(ctx context.Context, file string) <-chan struct{} {
 	last, _ := os.Stat(file) // if it is missing, its creation is a change
 	changed := make(chan struct{}, 1)
 	// Goroutines: one that ends with ctx.
-	go watch(ctx, file, last, changed)
+	go pollFile(ctx, file, last, changed)
 	return changed
 }
 
-// watch polls, because the system sends no events for a network file system, or for the target of a link into
-// another folder.
-func watch(ctx context.Context, file string, reported os.FileInfo, changed chan<- struct{}) {
+// pollFile checks the file at intervals, because the system sends no events for a network file system, or for
+// the target of a link into another folder.
+func pollFile(ctx context.Context, file string, reported os.FileInfo, changed chan<- struct{}) {
 	for seen := reported; ; {
 		select {
 		case <-ctx.Done():
@@ -34,7 +34,7 @@ func watch(ctx context.Context, file string, reported os.FileInfo, changed chan<
 		case <-time.After(watchPoll):
 		}
 		now, _ := os.Stat(file) // nil while it is missing
-		if Unchanged(seen, now) && !Unchanged(reported, now) {
+		if sameVersion(seen, now) && !sameVersion(reported, now) {
 			reported = now
 			chans.Notify(changed)
 		}
@@ -42,8 +42,8 @@ func watch(ctx context.Context, file string, reported os.FileInfo, changed chan<
 	}
 }
 
-// Unchanged reports whether two results of os.Stat describe the same version of the same file.
+// sameVersion reports whether two results of os.Stat describe the same version of the same file.
 // It is false if either is nil.
-func Unchanged(before, now os.FileInfo) bool {
+func sameVersion(before, now os.FileInfo) bool {
 	return before != nil && now != nil && os.SameFile(before, now) && before.ModTime().Equal(now.ModTime()) && before.Size() == now.Size()
 }

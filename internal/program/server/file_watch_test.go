@@ -1,4 +1,4 @@
-package config
+package server
 
 import (
 	"os"
@@ -29,7 +29,7 @@ func TestWatchWaitsUntilTheFileIsComplete(t *testing.T) {
 			}
 		}
 		write(1)
-		changed = Watch(t.Context(), file)
+		changed = WatchFile(t.Context(), file)
 		reportedAfter(time.Minute, false, "no change")
 		for size := 2; size < 9; size++ {
 			write(size)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/internal/program/multiproc"
 	"github.com/magne-actors/magne-actors/internal/program/server"
@@ -68,7 +67,7 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 			o.File = workdir.Code(*file)
 		}
 		if *watch { // before the file is read, so that no change is missed
-			o.Changes = config.Watch(ctx, o.File)
+			o.Changes = server.WatchFile(ctx, o.File)
 		}
 		return runInstance(ctx, e, o)
 	})
