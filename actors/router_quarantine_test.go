@@ -19,8 +19,8 @@ import (
 // another task is running. Each later kill waits for a file that the test creates.
 const crowdedWorker = `
 import asyncio, os, signal, sys
-import magne_worker
-app = magne_worker.Worker(concurrency=8)
+import magne_actors
+app = magne_actors.Worker(concurrency=8)
 here = os.environ["RECORD"]
 running = 0
 

@@ -25,8 +25,8 @@ import (
 
 const pythonWorker = `
 import os, signal, sys, time
-import magne_worker
-app = magne_worker.Worker()
+import magne_actors
+app = magne_actors.Worker()
 
 @app.task
 def double(n):

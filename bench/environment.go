@@ -69,7 +69,7 @@ func findSDK() (string, error) {
 	}
 	for {
 		sdk := filepath.Join(dir, "sdk", "python")
-		switch _, err := os.Stat(filepath.Join(sdk, "magne_worker.py")); {
+		switch _, err := os.Stat(filepath.Join(sdk, "magne_actors")); {
 		case err == nil:
 			return sdk, nil
 		case !errors.Is(err, fs.ErrNotExist):

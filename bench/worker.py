@@ -3,9 +3,9 @@
 import os
 import time
 
-import magne_worker
+import magne_actors
 
-worker = magne_worker.Worker(concurrency=int(os.environ.get("CONCURRENCY", "1")))
+worker = magne_actors.Worker(concurrency=int(os.environ.get("CONCURRENCY", "1")))
 
 
 @worker.task

@@ -56,7 +56,7 @@ pools:
 	if i < 0 || !slices.Contains(env, "DJANGO_SETTINGS_MODULE=site.settings") || slices.Contains(env, "MAGNE_LOG=x") {
 		t.Fatalf("the environment is %q", env)
 	}
-	for _, name := range []string{"magne_worker.py", "magne_actors/celery.py"} {
+	for _, name := range []string{"magne_actors/_runtime/worker.py", "magne_actors/celery.py"} {
 		if _, err := os.Stat(filepath.Join(strings.TrimPrefix(env[i], "PYTHONPATH=/srv:"), name)); err != nil {
 			t.Error(err)
 		}

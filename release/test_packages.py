@@ -193,7 +193,7 @@ class Wheel(PackageTest):
             TOOLS.parent / "python-new/bin/python3", "-m", "venv", "--system-site-packages", "--without-pip", venv
         )
         self.call(python, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--editable", source)
-        self.call(python, "-c", "from magne_worker import Worker; from magne_actors import Jobs")
+        self.call(python, "-c", "from magne_actors import Jobs, Worker")
 
 
 class Npm(PackageTest):

@@ -21,9 +21,8 @@ templates=cmd/magne-actors/internal/setupcmd/apps # the templates of `init`, whi
 
 status=0
 scripts/format-scripts.sh --check || status=1
-"$python" sdk/source/generate.py --check || status=1
 files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=1
-files 'sdk/python/magne_*.py' 'sdk/source/*.py' "$templates/*.py" | types --config-file sdk/python/pyproject.toml --cache-dir .build/mypy/strict || status=1
+files 'sdk/python/magne_actors/*.py' "$templates/*.py" | types --config-file sdk/python/pyproject.toml --cache-dir .build/mypy/strict || status=1
 files '*.py' ":!$templates" | types --explicit-package-bases --ignore-missing-imports --cache-dir .build/mypy/rest || status=1
 files '*.js' '*.mjs' | xargs -0 $node/node_modules/.bin/eslint --config $node/eslint.config.js || status=1
 files '*.php' | xargs -0 phpcs --standard=PSR12 || status=1

@@ -128,8 +128,8 @@ if [ "$(id -u)" -eq 0 ]; then find "$top" -type d -exec chown 65534:65534 {} +; 
 readme
 as_user+=("PATH=$home/venv/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
 apps installed python node shell go
-# Without the virtual environment, `init --python` copies the single file.
+# Without the virtual environment, `init --python` copies the package's folder.
 mkdir -m 755 "$top/bin"
 ln -s "$home/venv/bin/magne-actors" "$top/bin"
 as_user+=("PATH=$top/bin:/usr/local/bin:/usr/bin:/bin")
-apps single-file python
+apps copied python

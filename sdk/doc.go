@@ -7,7 +7,7 @@ import "embed"
 // because go:embed cannot reach these files from an internal package.
 //
 //go:embed node/*.js node/worker/*.js node/index.d.ts node/package.json node/README.md node/LICENSE
-//go:embed python/magne_worker.py python/magne_actors/*.py python/magne_actors/py.typed
+//go:embed python/magne_actors/*.py python/magne_actors/py.typed
 //go:embed python/magne_actors/*/*.py python/magne_actors/django/migrations/*.py
 //go:embed sh/magne-worker.sh
 var Files embed.FS

@@ -3,7 +3,7 @@
 import os
 import time
 
-from magne_worker import RateLimited, Retry, Worker
+from magne_actors import RateLimited, Retry, Worker
 
 worker = Worker(concurrency=int(os.environ["CONCURRENCY"]))
 starts = os.open("starts", os.O_WRONLY | os.O_APPEND)

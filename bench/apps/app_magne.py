@@ -2,7 +2,7 @@
 
 import os
 
-from magne_worker import Worker
+from magne_actors import Worker
 
 import tally
 

@@ -10,8 +10,8 @@ import (
 
 func TestSearchPath(t *testing.T) {
 	const (
-		wheel = "../../../bin/magne-actors,sha256=x,1\nmagne_worker.py,sha256=x,1\n"
-		pure  = "magne_worker.py,sha256=x,1\n"
+		wheel = "../../../bin/magne-actors,sha256=x,1\nmagne_actors/__init__.py,sha256=x,1\n"
+		pure  = "magne_actors/__init__.py,sha256=x,1\n"
 		venv  = "bin/python3 pyvenv.cfg"
 	)
 	for _, tt := range []struct{ name, record, files, path, want string }{

@@ -13,11 +13,10 @@ var update = flag.Bool("update", false, "write the version into the SDKs and the
 
 func TestSDKsHaveTheVersion(t *testing.T) {
 	for file, pattern := range map[string]string{
-		"sdk/python/magne_worker.py":     `(?m)^__version__ = "(.*)"$`, // pyproject.toml reads it from there
-		"sdk/source/python/constants.py": `(?m)^__version__ = "(.*)"$`,
-		"sdk/node/worker/constants.js":   `(?m)^const VERSION = '(.*)'$`,
-		"sdk/node/package.json":          `(?m)^  "version": "(.*)",$`,
-		"sdk/sh/magne-worker.sh":         `(?m)^magne_version=(.*)$`,
+		"sdk/python/magne_actors/_runtime/constants.py": `(?m)^__version__ = "(.*)"$`, // pyproject.toml reads it from there
+		"sdk/node/worker/constants.js":                  `(?m)^const VERSION = '(.*)'$`,
+		"sdk/node/package.json":                         `(?m)^  "version": "(.*)",$`,
+		"sdk/sh/magne-worker.sh":                        `(?m)^magne_version=(.*)$`,
 	} {
 		checkVersion(t, file, pattern, Number)
 	}

@@ -137,7 +137,7 @@ func (p Program) pythonCommand() (command []string, unreadable error) {
 		if err != nil {
 			unreadable = &Error{err, "name the file that has the Worker"}
 		}
-		// Programs with the single-file SDK call worker.run() themselves. Only they can be outside the directory.
+		// Programs with a copied magne_worker.py call worker.run() themselves. Only they can be outside the directory.
 		isScript := regexp.MustCompile(`(?m)^(from|import) magne_worker\b`).Match(text) || err != nil && !filepath.IsLocal(module)
 		if isScript && name == "" && len(p.Modules) == 0 {
 			return []string{"python3", "-u", file}, unreadable

@@ -26,7 +26,7 @@ func compilePythonSDK() {
 	cache, _ := os.UserCacheDir()
 	conda, _ := filepath.Glob(filepath.Join(cache, "magne-actors/python-*/bin/python3")) // from scripts/install-deps.sh
 	for _, python := range append(conda, "/usr/bin/python3", "python3") {
-		compile := exec.Command(python, "-m", "compileall", "--invalidation-mode=checked-hash", "magne_worker.py", "magne_actors")
+		compile := exec.Command(python, "-m", "compileall", "--invalidation-mode=checked-hash", "magne_actors")
 		compile.Dir = "sdk/python"
 		_ = compile.Run() // the tests also work without the bytecode
 	}

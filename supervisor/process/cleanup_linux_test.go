@@ -15,7 +15,7 @@ import (
 
 const cleaningWorker = `
 import time
-from magne_worker import Worker
+from magne_actors import Worker
 worker = Worker()
 @worker.task
 def cleans(file):

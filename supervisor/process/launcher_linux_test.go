@@ -79,7 +79,7 @@ func TestNodeWorkerBehindALauncher(t *testing.T) {
 
 const pythonWorker = `
 import pathlib, time
-from magne_worker import Cancelled, Worker
+from magne_actors import Cancelled, Worker
 worker = Worker()
 @worker.task
 def waits():

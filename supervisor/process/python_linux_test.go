@@ -21,7 +21,7 @@ func TestACrashInNativeCodeHasAPythonTraceback(t *testing.T) {
 	testenv.Program(t, "python3")
 	const script = `
 import faulthandler, os, resource, signal, sys
-from magne_worker import Worker
+from magne_actors import Worker
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 exec(sys.argv[1])
 worker = Worker()
@@ -65,7 +65,7 @@ func TestAPythonWorker(t *testing.T) {
 	}
 	script := filepath.Join(t.TempDir(), "worker.py")
 	text := `
-from magne_worker import Discard, Retry, Worker
+from magne_actors import Discard, Retry, Worker
 worker = Worker()
 @worker.task
 def echo(text, repeat=1):
@@ -128,7 +128,7 @@ func TestTakenBack(t *testing.T) {
 	dir := t.TempDir()
 	script, gate := filepath.Join(dir, "worker.py"), filepath.Join(dir, "gate")
 	text := `
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 worker = Worker()
 @worker.task
 def waits(path):

@@ -59,7 +59,7 @@ func newSharedMachine(t *testing.T) *sharedMachine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.share(testenv.File(t, "sdk/python/magne_actors"), testenv.File(t, "sdk/python/magne_worker.py"))
+	m.share(testenv.File(t, "sdk/python/magne_actors"))
 	m.write("tasks.py", payrollTasks)
 	return m
 }

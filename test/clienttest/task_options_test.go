@@ -14,7 +14,7 @@ import (
 const (
 	pythonOptionsWorker = `
 import asyncio, os
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 worker, arrived = Worker(concurrency=30), []
 @worker.task
 async def meet():

@@ -16,7 +16,7 @@ import (
 // that worker from starting. A job "bad" breaks its process.
 const breakableWorker = `
 import os, time
-from magne_worker import RetryPolicy, Worker
+from magne_actors import RetryPolicy, Worker
 
 broken = False
 worker = Worker(concurrency=int(os.environ["CONCURRENCY"]))

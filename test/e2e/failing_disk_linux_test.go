@@ -62,7 +62,7 @@ func TestAJobWhoseChildCannotBeStoredDoesNotDelayTheExit(t *testing.T) {
 	testenv.Program(t, "python3")
 	const program = `
 import os, time
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 worker = Worker()
 
 @worker.task

@@ -60,7 +60,7 @@ func TestPageRestartsWorkersLikeTheCommand(t *testing.T) {
 func TestPageSaysWhatItsButtonsHaveDone(t *testing.T) {
 	t.Parallel()
 	const worker = `
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 worker = Worker()
 @worker.task
 def version(): return 1

@@ -20,7 +20,7 @@ var screenshot = flag.String("screenshot", "", "the `file` for the README's pict
 
 const screenshotWorker = `
 import time
-from magne_worker import Worker
+from magne_actors import Worker
 worker = Worker(concurrency=20)
 
 @worker.task

@@ -261,7 +261,7 @@ func sleeper(t testing.TB) string {
 	file := filepath.Join(t.TempDir(), "sleeper.py")
 	text := fmt.Sprintf(`import sys, time
 sys.path.insert(0, %q)
-from magne_worker import Worker
+from magne_actors import Worker
 worker = Worker()
 
 @worker.task

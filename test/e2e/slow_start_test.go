@@ -15,7 +15,7 @@ import (
 // modelWorker loads for as long as the file slow exists. With EXCLUSIVE, each worker's device takes one process.
 const modelWorker = `
 import fcntl, os, time
-from magne_worker import Worker
+from magne_actors import Worker
 from model import VERSION
 
 if "EXCLUSIVE" in os.environ:

@@ -12,7 +12,7 @@ import (
 )
 
 const pythonStepFails = `
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 worker = Worker()
 
 def find_stock(): raise KeyError("no stock")

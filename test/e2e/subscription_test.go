@@ -14,7 +14,7 @@ import (
 )
 
 const sleepingWorker = `import json, os, time
-from magne_worker import Worker
+from magne_actors import Worker
 worker = Worker(concurrency=4)
 worker.add(lambda seconds: time.sleep(seconds), "sleep", **json.loads(os.environ["POLICY"]))
 worker.run()`

@@ -15,8 +15,8 @@ import (
 const notingWorker = `
 import os, sys
 sys.path.append(sys.argv[1])
-import magne_worker
-worker = magne_worker.Worker(concurrency=2)
+import magne_actors
+worker = magne_actors.Worker(concurrency=2)
 
 @worker.task
 async def note(n):

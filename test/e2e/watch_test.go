@@ -108,7 +108,7 @@ func TestWatchSources(t *testing.T) {
 
 const watchedWorker = `
 import os, time
-from magne_worker import Worker
+from magne_actors import Worker
 from shop import VERSION
 
 worker = Worker()

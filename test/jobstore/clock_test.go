@@ -92,7 +92,7 @@ func testCorrectedClock(t *testing.T, url string) {
 
 const clockTasks = `
 import os
-from magne_worker import Discard, Worker
+from magne_actors import Discard, Worker
 
 worker = Worker()
 

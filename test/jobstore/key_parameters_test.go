@@ -13,7 +13,7 @@ import (
 
 const tasksWithKeys = `
 import asyncio
-from magne_worker import Worker
+from magne_actors import Worker
 
 worker = Worker(concurrency=9)
 

@@ -1,6 +1,7 @@
 package jobstore
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -23,6 +24,16 @@ func extractStored(t *testing.T, archive, dir string) {
 	}
 }
 
+// upgradedApp returns a copy of a stored application that imports magne_actors in place of magne_worker, so that
+// today's SDK continues its jobs.
+func upgradedApp(t *testing.T, file string) string {
+	t.Helper()
+	text := bytes.ReplaceAll(must(os.ReadFile(file))(t), []byte("from magne_worker "), []byte("from magne_actors "))
+	upgraded := filepath.Join(t.TempDir(), "app.py")
+	want(t, "the error of writing the application", os.WriteFile(upgraded, text, 0o600), nil)
+	return upgraded
+}
+
 // TestStoredBackupIsRestored finishes the jobs in a backup by release 0.11.0. A result says "old" for the
 // work of that release, and "new" for that of today's code.
 func TestStoredBackupIsRestored(t *testing.T) {
@@ -30,7 +41,7 @@ func TestStoredBackupIsRestored(t *testing.T) {
 	t.Parallel()
 	folder := testenv.File(t, "test/surface/stored/backup")
 	process := must(json.Marshal(map[string]any{
-		"command": []string{testenv.Program(t, "python3"), "-B", filepath.Join(folder, "app.py")},
+		"command": []string{testenv.Program(t, "python3"), "-B", upgradedApp(t, filepath.Join(folder, "app.py"))},
 		"env":     map[string]string{"CODE": "new", "PYTHONPATH": testenv.File(t, "sdk/python")},
 	}))(t)
 	setup := instance.Setup{

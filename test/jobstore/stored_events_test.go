@@ -43,7 +43,7 @@ func testStoredEvents(t *testing.T, url, name string) {
 	storetest.Age(t, db, time.Minute) // the retry was due when it was exported
 	journal := filepath.Join(t.TempDir(), "journal")
 	process := must(json.Marshal(map[string]any{
-		"command": []string{testenv.Program(t, "python3"), "-B", storedEvents(t, "app.py")},
+		"command": []string{testenv.Program(t, "python3"), "-B", upgradedApp(t, storedEvents(t, "app.py"))},
 		"env":     map[string]string{"JOURNAL": journal, "PYTHONPATH": testenv.File(t, "sdk/python")},
 	}))(t)
 	brokerURL := instance.StartBroker(t).URL

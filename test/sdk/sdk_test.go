@@ -16,11 +16,6 @@ func TestNode(t *testing.T) {
 	run(t, "sdk/node", testenv.Program(t, "node"), "--test")
 }
 
-func TestSingleFileSDKsMatchTheirSource(t *testing.T) {
-	t.Parallel()
-	run(t, "sdk/source", testenv.Program(t, "python3"), "generate.py", "--check")
-}
-
 // needsFramework matches the test modules that use the helpers for Celery and Dramatiq.
 var needsFramework = regexp.MustCompile(`\b(python_with|test_celery|test_dramatiq)\b`)
 

@@ -9,9 +9,9 @@ import os
 import sys
 from typing import List, Optional
 
-import magne_worker
-
 from ._app import Unusable, importing
+from ._runtime.protocol import _connect
+from ._worker import Worker
 
 _WHERE = "name the module and its Worker, as in tasks:worker, and run it in the application's directory (process.cwd in magne.yaml)"
 
@@ -36,7 +36,7 @@ def main() -> None:
         os.environ["DJANGO_SETTINGS_MODULE"] = args.settings
     if not args.worker and not os.environ.get("DJANGO_SETTINGS_MODULE"):
         parser.error("name the module with the Worker, as in tasks:worker, or Django's settings with --settings")
-    magne_worker._connect()  # before the application can print or start processes
+    _connect()  # before the application can print or start processes
     try:
         worker = _load(args.worker, args.modules)
     except Unusable as e:
@@ -48,7 +48,7 @@ def main() -> None:
     worker.run()
 
 
-def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
+def _load(target: Optional[str], modules: List[str]) -> Worker:
     settings = os.environ.get("DJANGO_SETTINGS_MODULE")
     if settings:
         importing(
@@ -57,7 +57,7 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
             lambda: importlib.import_module("django").setup(),
         )
         importing("the module tasks of an installed app", "check its imports", _discover_tasks)
-    worker = _find_worker(target) if target else magne_worker.Worker()
+    worker = _find_worker(target) if target else Worker()
     for other in modules:
         importing(other, "check the module's name and process.cwd", functools.partial(importlib.import_module, other))
     if settings and "django.tasks" in sys.modules:
@@ -84,10 +84,10 @@ def _load(target: Optional[str], modules: List[str]) -> magne_worker.Worker:
     return worker
 
 
-def _find_worker(target: str) -> magne_worker.Worker:
+def _find_worker(target: str) -> Worker:
     module, _, name = target.partition(":")
     worker = getattr(importing(module, _WHERE, lambda: importlib.import_module(module)), name or "worker", None)
-    if not isinstance(worker, magne_worker.Worker):
+    if not isinstance(worker, Worker):
         raise Unusable(f"the module {module} has no Worker named {name or 'worker'}", _WHERE)
     return worker
 

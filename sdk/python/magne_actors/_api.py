@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import Optional, Sequence, Union
 
-from magne_worker import Worker
-
 from ._fake.jobs import BaseFake
 from ._jobs import BaseJobs
+from ._runtime.worker import BaseWorker
 
 
 class Jobs(BaseJobs):
@@ -37,7 +36,7 @@ class Jobs(BaseJobs):
         priorities: int = 0,
         max_body: Optional[int] = None,
         record_queued: bool = False,
-        worker: Union[Worker, Sequence[Worker], None] = None,
+        worker: Union[BaseWorker, Sequence[BaseWorker], None] = None,
     ) -> FakeJobs:
         """Return a fake for tests, which records jobs in `sent` instead of publishing them.
 
@@ -47,7 +46,7 @@ class Jobs(BaseJobs):
             queue=queue, priorities=priorities, max_body=max_body, record_queued=record_queued, worker=worker
         )
 
-    def use_fake(self, *, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
+    def use_fake(self, *, worker: Union[BaseWorker, Sequence[BaseWorker], None] = None) -> FakeJobs:
         """Send the jobs of this object and of its copies to a new fake, wherever it has been imported, and return that
         fake.
 

@@ -8,8 +8,9 @@ import enum
 import uuid
 from typing import Any, Dict, List, Optional, Union
 
-from magne_worker import Seconds, _check_name, _find, _period, _short
-
+from ._runtime.aliases import Seconds
+from ._runtime.options import _check_name, _period, _short
+from ._runtime.tasks import _find
 from ._status import Ask, time_of
 
 Key = Union[str, int, uuid.UUID, enum.Enum]

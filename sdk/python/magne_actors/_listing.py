@@ -6,8 +6,7 @@ import dataclasses
 import datetime
 from typing import Any, Callable, Dict, List, Optional, Union
 
-from magne_worker import _key, _registry
-
+from ._runtime.tasks import _key, _registry
 from ._status import Record, Status, status_of
 
 Task = Union[str, Callable[..., Any], None]

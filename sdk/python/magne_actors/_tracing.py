@@ -8,9 +8,9 @@ from __future__ import annotations
 import sys
 from typing import Any, Dict, Optional
 
-from magne_worker import __version__, _propagator
-
 from ._job import Job, Unknown
+from ._runtime.constants import __version__
+from ._runtime.tracing import _propagator
 
 
 class SendSpan:

@@ -12,7 +12,7 @@ from typing import Any, Callable, List
 
 from magne_actors import Discard, JobFailed, Jobs, RateLimited, Retry, Worker, batched, current
 
-from .test_magne_worker import PATIENCE, Supervisor
+from .test_worker import PATIENCE, Supervisor
 
 
 def batch(size: int, function: Any) -> Any:

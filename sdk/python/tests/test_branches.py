@@ -28,7 +28,8 @@ class Case(unittest.TestCase):
         self.worker = Worker()
         self.jobs = Jobs.fake("q", worker=self.worker)
         self.calls = []
-        grace = mock.patch("magne_worker._GRACE", 3600)  # the job must notice by itself that all branches wait
+        # The job must notice by itself that all branches wait.
+        grace = mock.patch("magne_actors._runtime.scheduler._GRACE", 3600)
         grace.start()
         self.addCleanup(grace.stop)
 
@@ -204,7 +205,7 @@ class Failures(Case):
         async def order():
             await self.refund_on_failure(fail(), asyncio.Event().wait())
 
-        with mock.patch("magne_worker._GRACE", 0.05):
+        with mock.patch("magne_actors._runtime.scheduler._GRACE", 0.05):
             self.start(order)
         self.assertEqual(self.calls, ["refund"])
 
@@ -253,7 +254,7 @@ class Unchanged(Case):
         async def order():
             return await gather(self.fails_at_once(), self.step("other"))
 
-        with mock.patch("magne_worker._GRACE", 0.5):
+        with mock.patch("magne_actors._runtime.scheduler._GRACE", 0.5):
             self.assertEqual(self.jobs.wait(self.start(order)), [True, None])
 
     def test_gather_inside_a_step_fails_at_once(self):

@@ -13,7 +13,7 @@ import unittest
 import uuid
 import zlib
 
-from .test_magne_worker import PATIENCE, SDK_DIR, Supervisor
+from .test_worker import PATIENCE, SDK_DIR, Supervisor
 
 
 def python_with(module, needed=True):

@@ -16,7 +16,7 @@ except ImportError:
 
 from magne_actors import _url
 
-from .test_magne_worker import PATIENCE
+from .test_worker import PATIENCE
 
 
 class FakeConnection:

@@ -4,7 +4,7 @@ import subprocess
 import unittest
 
 from .test_celery import python_with
-from .test_magne_worker import SDK_DIR
+from .test_worker import SDK_DIR
 
 WITHOUT_DECORATOR = """
 from django.conf import settings
@@ -58,6 +58,17 @@ print(after(plain, 23), after(plain, 24), after(plain, 1, keep=3600), after(plai
 print(after(deferred, 71), after(deferred, 72), len(deferred.id) == len(plain.id))
 """
 
+STORED_ERROR = """
+from django.conf import settings
+from magne_actors import Discard, Failure, Status
+
+settings.configure()
+from magne_actors.django.backend import _errors
+
+status = Status("a", "dead", error=Failure("Discard", "magne_worker.Discard: no"))
+print(_errors(status, True)[0].exception_class is Discard)
+"""
+
 # The database "slow" answers only after "last" has been asked.
 UNREACHABLE = """
 import threading, django
@@ -91,6 +102,11 @@ class Backend(unittest.TestCase):
         python = python_with("django.tasks", needed=False)
         run = subprocess.run([python, "-B", "-c", WITHOUT_RECORDS], cwd=SDK_DIR, capture_output=True, text=True)
         self.assertEqual(run.stdout, "READY missing missing READY\nREADY missing True\n", run.stderr)
+
+    def test_an_error_that_was_stored_with_the_module_magne_worker_has_its_class(self) -> None:
+        python = python_with("django.tasks", needed=False)
+        run = subprocess.run([python, "-B", "-c", STORED_ERROR], cwd=SDK_DIR, capture_output=True, text=True)
+        self.assertEqual(run.stdout, "True\n", run.stderr)
 
     def test_a_database_that_does_not_answer_hides_no_other_outbox(self) -> None:
         python = python_with("django.tasks", needed=False)

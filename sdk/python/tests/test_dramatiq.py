@@ -10,7 +10,7 @@ import textwrap
 import unittest
 
 from .test_celery import answer, notes, python_with
-from .test_magne_worker import PATIENCE, SDK_DIR, Supervisor
+from .test_worker import PATIENCE, SDK_DIR, Supervisor
 from .test_outcomes import FREED
 
 APP = """

@@ -202,7 +202,8 @@ class Branches(Case):
 
     def check_parallel(self, function):
         id = self.jobs.send(self.durable(function))
-        with mock.patch("magne_worker._GRACE", 3600):  # the job must notice by itself that all branches wait
+        # The job must notice by itself that all branches wait.
+        with mock.patch("magne_actors._runtime.scheduler._GRACE", 3600):
             self.jobs.advance()
         self.assertEqual((self.calls, self.waits(id)), (["a", "b"], ["a", "b"]))
         self.assertEqual(len(self.jobs.drain()), 1)

@@ -6,8 +6,8 @@ import unittest
 from unittest import mock
 
 from magne_actors import Jobs, Worker, current, job
-from magne_worker import Context
-from .test_magne_worker import Supervisor
+from magne_actors import Context
+from .test_worker import Supervisor
 
 SOURCE = """
     import concurrent.futures, contextvars, logging
@@ -67,7 +67,7 @@ class EndedJob(unittest.TestCase):
 
     def test_a_send_fails_if_the_job_ends_meanwhile(self):
         ctx = Context(channel=mock.Mock(forked=False, send=lambda *_: setattr(ctx, "_ended", True)))
-        with self.assertLogs("magne_worker"), self.assertRaisesRegex(RuntimeError, "has ended"):
+        with self.assertLogs("magne_actors"), self.assertRaisesRegex(RuntimeError, "has ended"):
             ctx.send("mail")
 
     def test_the_fake_refuses_child_jobs_and_chains(self):
@@ -81,7 +81,7 @@ class EndedJob(unittest.TestCase):
         fake = Jobs.fake("q", worker=worker)
         fake.run(keep)
         fake.call(keep)
-        with self.assertLogs("magne_worker") as logs:
+        with self.assertLogs("magne_actors") as logs:
             for t, stale in contexts:
                 self.assertRaisesRegex(RuntimeError, "has ended", t.send, keep)
                 self.assertRaisesRegex(RuntimeError, "has ended", stale.run, fake.chain(job(keep)).on_success)

@@ -1,9 +1,11 @@
 """How the fake and a traceback describe a failure."""
 
+import pickle
 import unittest
 
-from magne_actors import Discard, Failure, JobFailed, Jobs, RetryPolicy, StepFailed, Worker, current
-from magne_worker import _traceback
+from magne_actors import Discard, Failure, JobFailed, Jobs, RetryPolicy, StepFailed, WaitTimeout, Worker, current
+from magne_actors._runtime.durable import _step_failed
+from magne_actors._runtime.errors import _traceback
 
 
 class Failures(unittest.TestCase):
@@ -18,6 +20,14 @@ class Failures(unittest.TestCase):
         self.check_reason(IndexError("no"), RetryPolicy(discard_on=[LookupError]), "discarded")
         self.check_reason(ValueError("no"), RetryPolicy(retry_on=["Index*"]), "discarded")
         self.check_reason(ValueError("no"), RetryPolicy(discard_on=[LookupError]), "max_attempts")
+
+    def test_an_exception_has_its_public_name(self) -> None:
+        self.assertEqual(_traceback(Discard("no")), "magne_actors.Discard: no\n")
+        self.assertIs(pickle.loads(pickle.dumps(WaitTimeout)), WaitTimeout)
+
+    def test_a_step_that_was_stored_with_the_module_magne_worker_fails_with_the_same_class(self) -> None:
+        failure = {"class": "magne_worker.WaitTimeout", "kind": "WaitTimeout", "message": "late"}
+        self.assertIsInstance(_step_failed("ask", failure), WaitTimeout)
 
     def test_a_name_that_no_job_can_have_is_refused(self) -> None:
         worker = Worker()
@@ -50,5 +60,5 @@ class Failures(unittest.TestCase):
 
         text = Jobs.fake("work", worker=worker).call(divide)
         self.assertIn("in <lambda>", text)
-        self.assertNotIn("magne_worker", text)
+        self.assertNotIn("magne_actors", text)
         self.assertEqual(text.splitlines()[-1], "ZeroDivisionError: division by zero")

@@ -10,7 +10,7 @@ import tempfile
 import textwrap
 import unittest
 
-from .test_magne_worker import Supervisor
+from .test_worker import Supervisor
 
 HOOKS = """
     import asyncio, contextvars, sys, threading, time
@@ -129,7 +129,7 @@ class Hooks(unittest.TestCase):
             self.assertIn("connecting", s.end()[1])
 
     def test_hooks_that_cannot_work(self):
-        from magne_worker import Worker
+        from magne_actors import Worker
 
         with self.assertRaisesRegex(TypeError, "needs a yield"):
             Worker().lifespan(lambda: None)

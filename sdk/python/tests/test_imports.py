@@ -6,6 +6,8 @@ import importlib.util
 import pathlib
 import unittest
 
+from .test_worker import Supervisor
+
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 
 
@@ -33,3 +35,15 @@ class Imports(unittest.TestCase):
             graphlib.TopologicalSorter(graph).prepare()
         except graphlib.CycleError as e:
             self.fail("these modules import each other: " + " -> ".join(reversed(e.args[1])))
+
+    def test_a_worker_with_plain_tasks_imports_neither_asyncio_nor_pika(self):
+        source = """
+            import sys
+            worker = Worker(jobs=Jobs(queue="work"))
+            worker.add(lambda: sorted({"asyncio", "concurrent.futures", "pika"} & set(sys.modules)), "imported")
+            worker.run()
+        """
+        with Supervisor(source) as supervisor:
+            supervisor.hello()
+            supervisor.task("imported")
+            self.assertEqual(supervisor.wait("ok")[1], b"[]")

@@ -6,11 +6,11 @@ import os
 import unittest
 from unittest import mock
 
-import magne_worker
+from magne_actors._runtime import encoding, protocol
 from . import test_celery
 from . import test_dramatiq
 from .test_celery import answer
-from .test_magne_worker import ECHO, Supervisor
+from .test_worker import ECHO, Supervisor
 
 LONG = base64.b64encode(bytes(range(256)) * 80).decode()
 NUMBERS = ",".join(["1"] * 20000)
@@ -33,7 +33,7 @@ class LongStrings(unittest.TestCase):
             [list(range(9000)), LONG],
         ):
             loads = mock.Mock(wraps=json.loads)
-            self.assertEqual(magne_worker._load_json(json.dumps(value, ensure_ascii=False).encode(), loads), value)
+            self.assertEqual(encoding._load_json(json.dumps(value, ensure_ascii=False).encode(), loads), value)
             loads.assert_called_once()
             self.assertNotRegex(loads.call_args.args[0], "[A-Za-z0-9+/ä]{1000}")
 
@@ -60,7 +60,7 @@ class LongStrings(unittest.TestCase):
             with self.subTest(name):
                 data = text.replace("LONG", LONG).replace("NUMBERS", NUMBERS).encode(errors="surrogateescape")
                 got, want = (
-                    outcome(magne_worker._load_json, data),
+                    outcome(encoding._load_json, data),
                     outcome(lambda data: json.loads(data.decode()), data),
                 )
                 self.assertTrue(got == want, f"got {got:.80}, want {want:.80}")
@@ -73,7 +73,7 @@ class Frames(unittest.TestCase):
         for size in range(1, len(stream) + 1):
             reading, writing = os.pipe()
             with open(reading), open(writing), mock.patch("os.register_at_fork"):
-                channel = magne_worker._Channel(reading, writing)
+                channel = protocol._Channel(reading, writing)
                 for at in range(0, len(stream), size):
                     os.write(writing, stream[at : at + size])
                     channel.fill()

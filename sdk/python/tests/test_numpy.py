@@ -10,7 +10,7 @@ from typing import Any, Dict, List
 
 from magne_actors import JobFailed, Jobs, Worker, batched, current
 
-from .test_magne_worker import Supervisor
+from .test_worker import Supervisor
 
 try:
     import numpy as np

@@ -98,7 +98,7 @@ class Order(Case):
         async def order(t):
             return (await asyncio.wait_for(t.agather("g", [job("member")], DAY), 60))[0].result
 
-        with self.assertLogs("magne_worker"):
+        with self.assertLogs("magne_actors"):
             self.assertEqual(self.finish(order), 1)
 
     @unittest.skipIf(sys.version_info < (3, 11), "TaskGroup is new in Python 3.11")
@@ -118,7 +118,7 @@ class Order(Case):
         self.assertIn("step step", self.jobs.steps)
 
     def test_a_long_timeout_around_a_wait_is_reported(self):
-        with self.assertLogs("magne_worker") as logs:
+        with self.assertLogs("magne_actors") as logs:
             self.finish(lambda t: asyncio.wait_for(t.asleep("z", 1), DAY))
         self.assertIn("does not run while its job is suspended", logs.output[0])
 
@@ -267,7 +267,7 @@ class Order(Case):
             await asyncio.sleep(0.02)
             step.cancel()
 
-        with mock.patch("magne_worker._NOTICEABLE", -1), self.assertLogs("magne_worker") as logs:
+        with mock.patch("magne_actors._runtime.scheduler._NOTICEABLE", -1), self.assertLogs("magne_actors") as logs:
             self.finish(order)
         self.assertIn("with_timeout", logs.output[0])
 
@@ -307,7 +307,7 @@ class Order(Case):
             for user in "ann", "bob":
                 asyncio.ensure_future(grant(user))
 
-        with self.assertLogs("magne_worker") as logs:
+        with self.assertLogs("magne_actors") as logs:
             self.start(order)
         self.assertIn("the code after signal 'ok ann' never runs", logs.output[0])
 
@@ -322,7 +322,7 @@ class Order(Case):
             asyncio.ensure_future(listen(heard))
             await heard.wait()
 
-        with mock.patch("magne_worker._GRACE", 0):
+        with mock.patch("magne_actors._runtime.scheduler._GRACE", 0):
             id = self.start(order)
         self.jobs.signal(id, "ok")
         with mock.patch("logging.Logger.warning") as warning:
@@ -390,12 +390,15 @@ class Order(Case):
             await self.step("ship")
             deadline.cancel()
 
-        with self.assertLogs("magne_worker") as logs:
+        with self.assertLogs("magne_actors") as logs:
             self.jobs.call(self.worker.add(order, durable=True))
         self.assertEqual(["reminder" in line for line in logs.output], [True])
 
     def test_a_test_can_mock_the_sleep_of_asyncio(self):
-        with mock.patch("asyncio.sleep", mock.AsyncMock()), mock.patch("magne_worker._checked_loops", set()):
+        with (
+            mock.patch("asyncio.sleep", mock.AsyncMock()),
+            mock.patch("magne_actors._runtime.asyncio_check._checked_loops", set()),
+        ):
             self.assertEqual(self.finish(lambda t: t.astep("count", lambda: 7)), 7)
 
     def test_no_task_runs_if_a_private_part_of_asyncio_has_changed(self):
@@ -405,10 +408,10 @@ class Order(Case):
         task = self.worker.add(order, durable=True)
         for change in (
             mock.patch.object(asyncio.tasks, "_GatheringFuture", None),
-            mock.patch("magne_worker._COMBINATORS", ()),
-            mock.patch("magne_worker._reports_to", lambda *_: False),
+            mock.patch("magne_actors._runtime.branches._COMBINATORS", ()),
+            mock.patch("magne_actors._runtime.branches._reports_to", lambda *_: False),
         ):
-            with change, mock.patch("magne_worker._checked_loops", set()):
+            with change, mock.patch("magne_actors._runtime.asyncio_check._checked_loops", set()):
                 self.assertRaisesRegex(JobFailed, "cannot follow asyncio", self.jobs.call, task)
         self.assertEqual(self.calls, [])
 
@@ -474,6 +477,6 @@ class Order(Case):
         id = self.start(order)
         self.jobs.advance(1.5 * DAY)
         self.jobs.signal(id, "ok")
-        with self.assertLogs("magne_worker"):
+        with self.assertLogs("magne_actors"):
             self.jobs.wait(id)
         self.assertEqual(self.calls, ["remind", "ship"])

@@ -5,7 +5,7 @@ import unittest
 from typing import Any, Dict
 
 from .test_hooks import reply, result
-from .test_magne_worker import Supervisor
+from .test_worker import Supervisor
 
 STOPPED = """
     import asyncio, time

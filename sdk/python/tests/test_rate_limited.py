@@ -7,7 +7,7 @@ import pickle
 import unittest
 from unittest import mock
 
-import magne_worker
+from magne_actors._runtime import errors, options
 from magne_actors import Jobs, RateLimited, Retry, Worker
 
 TABLE = json.loads((pathlib.Path(__file__).parents[2] / "testdata/retry-after.json").read_text("utf-8"))
@@ -21,14 +21,14 @@ class RateLimitedTest(unittest.TestCase):
         others = [(30, 30), (datetime.timedelta(minutes=1), 60), (in_30_seconds, 30), (b"30", 30), (None, 0)]
         for after, want in [*TABLE["seconds"].items(), *others]:
             with self.subTest(after), mock.patch("time.time", return_value=NOW), mock.patch(WARNING) as warning:
-                self.assertEqual(magne_worker._milliseconds(RateLimited("429", after=after).after), want * 1000)
+                self.assertEqual(options._milliseconds(RateLimited("429", after=after).after), want * 1000)
                 warning.assert_not_called()
 
     def test_an_invalid_header_means_the_backoff_and_is_logged_once(self) -> None:
         for after in TABLE["invalid"]:
             with (
                 self.subTest(after),
-                mock.patch("magne_worker._warned_of_after", False),
+                mock.patch("magne_actors._runtime.retry_after._warned_of_after", False),
                 mock.patch(WARNING) as warning,
             ):
                 self.assertEqual([RateLimited("429", after=after).after for _ in range(2)], [0, 0])
@@ -43,7 +43,7 @@ class RateLimitedTest(unittest.TestCase):
             RateLimited(30)
 
     def test_retry_accepts_a_delay_as_the_message_and_warns_once(self):
-        magne_worker._warn_of_delay_as_message.cache_clear()
+        errors._warn_of_delay_as_message.cache_clear()
         with mock.patch("logging.Logger.warning") as warning:
             Retry("busy")
             Retry(429, after=30)

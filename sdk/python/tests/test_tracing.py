@@ -5,7 +5,7 @@ import json
 import unittest
 
 from .test_hooks import reply
-from .test_magne_worker import PATIENCE, Supervisor
+from .test_worker import PATIENCE, Supervisor
 
 TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 WORKER = """

@@ -7,7 +7,7 @@ import unittest
 import uuid
 from typing import Any, Dict, List
 
-import magne_worker
+from magne_actors._runtime import tasks
 from magne_actors import JobFailed, Jobs, Worker, current, job
 
 
@@ -61,7 +61,7 @@ class KeysTest(unittest.TestCase):
                     self.assertEqual(call(value, hint, decode), value)
 
     def test_a_worker_without_the_package_refuses_such_keys(self) -> None:
-        task = magne_worker._Task(dict, "a", None)
+        task = tasks._Task(dict, "a", None)
         self.assertEqual(task.encode_result({"17": "a"}), b'{"17":"a"}')
         self.assertRaisesRegex(TypeError, "keys of the result", task.encode_result, {17: "a"})
 

@@ -20,7 +20,7 @@ class Supervisor:
     """A test supervisor, which starts a worker from the given source or command."""
 
     def __init__(self, source="", stdio=False, env=None, command=None, cwd=None):
-        source = "from magne_worker import *\n" + textwrap.dedent(source)
+        source = "from magne_actors import *\n" + textwrap.dedent(source)
         command = command or [sys.executable, "-c", source]
         environ = {**os.environ, "PYTHONPATH": SDK_DIR, "MAGNE_PROTO": "1", **(env or {})}
         if stdio:
@@ -506,7 +506,7 @@ class Running(unittest.TestCase):
                 f.write(
                     textwrap.dedent("""
                     import multiprocessing, subprocess, sys
-                    from magne_worker import Worker
+                    from magne_actors import Worker
                     worker = Worker()
                     worker.step("importing")
                     def double(n): return 2 * n
@@ -553,7 +553,7 @@ class Running(unittest.TestCase):
 
     def test_by_hand(self):
         out = subprocess.run(
-            [sys.executable, "-c", "from magne_worker import *; Worker().run()"],
+            [sys.executable, "-c", "from magne_actors import *; Worker().run()"],
             env={**os.environ, "PYTHONPATH": SDK_DIR, "MAGNE_PROTO": ""},
             stderr=subprocess.PIPE,
         )
@@ -802,21 +802,21 @@ class Deferred(unittest.TestCase):
 class Library(unittest.TestCase):
     def test_a_task_stays_a_function(self):
         sys.path.insert(0, SDK_DIR)
-        import magne_worker
+        import magne_actors
 
-        worker = magne_worker.Worker()
+        worker = magne_actors.Worker()
 
         @worker.task
         def double(n: int) -> int:
-            magne_worker.current().progress(50)
+            magne_actors.current().progress(50)
             return 2 * n
 
         self.assertEqual(double(4), 8)
-        self.assertEqual(magne_worker.current().id, 0)
+        self.assertEqual(magne_actors.current().id, 0)
         with self.assertRaises(ValueError):
             worker.task("double")(print)
         with self.assertRaises(ValueError):
-            magne_worker.Worker(concurrency=0)
+            magne_actors.Worker(concurrency=0)
 
     def test_speed(self):
         """Report the speed without asserting it, because it depends on the machine's load."""

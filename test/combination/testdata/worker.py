@@ -5,7 +5,7 @@ import time
 from typing import Any
 
 from behavior import DIRECTORY, Run
-from magne_worker import Cancelled, Discard, Retry, Worker, current
+from magne_actors import Cancelled, Discard, Retry, Worker, current
 
 
 def finish(run: Run) -> str:

@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from magne_worker import Cancelled, Worker, current
+from magne_actors import Cancelled, Worker, current
 
 worker = Worker(concurrency=int(sys.argv[2]))
 if sys.argv[1] == "threads":  # it must use threads even in the cases that run one job at a time

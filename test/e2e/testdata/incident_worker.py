@@ -5,7 +5,7 @@ import signal
 import sys
 import time
 
-from magne_worker import Retry, Worker, current
+from magne_actors import Retry, Worker, current
 
 worker = Worker(concurrency=int(sys.argv[1])) if sys.argv[1:] else Worker()
 

@@ -5,7 +5,7 @@ import signal
 import sys
 import time
 
-from magne_worker import Retry, Worker, current
+from magne_actors import Retry, Worker, current
 
 # Only the task slow may reach a short timeout of the pool, even on a busy machine.
 LONG_TIMEOUT = 60

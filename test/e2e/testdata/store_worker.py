@@ -1,7 +1,7 @@
 import os
 import time
 
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 
 worker = Worker()
 

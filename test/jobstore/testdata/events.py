@@ -4,7 +4,7 @@ import os
 import time
 from typing import Any
 
-from magne_worker import Worker, current
+from magne_actors import Worker, current
 
 worker = Worker()
 JOURNAL = os.environ["JOURNAL"]

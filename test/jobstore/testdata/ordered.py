@@ -4,7 +4,7 @@ import asyncio
 import os
 from pathlib import Path
 
-from magne_worker import Worker
+from magne_actors import Worker
 
 worker = Worker(concurrency=8)
 starts = Path("starts")

@@ -39,7 +39,7 @@ func languages() []language {
 	return []language{
 		{flag: "go", name: "Go", adapt: addGoMod},
 		{flag: "node", name: "JavaScript", adapt: adaptJavaScript},
-		{flag: "python", name: "Python", adapt: adaptToMissingPackage},
+		{flag: "python", name: "Python", adapt: addPythonPackage},
 		{flag: "shell", name: "shell", adapt: addShellSDK},
 		{flag: "typescript", name: "TypeScript", install: npmInstall, adapt: addTypeScriptProject},
 	}

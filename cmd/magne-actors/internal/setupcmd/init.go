@@ -29,8 +29,8 @@ func NewInitCmd(e *term.Env) *cobra.Command {
 			"If you already have a worker, name it in a pool, as in `work: {program: \"tasks:worker\"}`.\n\n" +
 			"With a language flag it writes an app into FOLDER (default: .): a short magne.yaml, a worker with\n" +
 			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.\n" +
-			"--python uses the package magne_actors if python3 can import it. Otherwise it copies magne_worker.py,\n" +
-			"which needs no installation, but does not decode arguments and has no client for sending jobs.",
+			"--python uses the package magne_actors if python3 can import it. Otherwise it copies the package's\n" +
+			"folder into the app. Workers then need no installation, and sending jobs needs only pika.",
 		Example: "  magne-actors init --python mailer\n  magne-actors init\n  magne-actors init - | less",
 		Args:    cobra.MaximumNArgs(1),
 	}

@@ -6,8 +6,7 @@ import datetime
 import math
 from typing import Dict, List, Optional, Set, Tuple
 
-from magne_worker import _Task
-
+from .._runtime.tasks import _Task
 from .._status import Record
 from .durable import Timeline
 from .keys import limit_key

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from magne_worker import _Task
+from .._runtime.tasks import _Task
 
 # A run covers a unique job only if it began this many seconds after the job was sent.
 CLOCK_MARGIN = 2

@@ -10,7 +10,7 @@ from typing import Any, Optional
 
 from celery import beat, schedules, signals
 
-import magne_worker
+from .._runtime.errors import _text
 
 _log = logging.getLogger("celery.beat")
 _LEASE = 10.0  # seconds for which an assignment holds. The fleet needs longer to replace an instance that hangs
@@ -82,7 +82,7 @@ class Beat:
                 self._schedule()
             except Exception as e:
                 _log.exception("beat has failed, and starts again in %d s", _RETRY)
-                self._error = f"{type(e).__name__}: {magne_worker._text(e)}"
+                self._error = f"{type(e).__name__}: {_text(e)}"
                 self._wait(_RETRY)
         self._error = ""
 

@@ -30,13 +30,16 @@ from kombu.exceptions import ContentDisallowed, DecodeError, OperationalError
 from kombu.serialization import loads, prepare_accept_content, registry
 from kombu.utils import json as kombu_json
 
-import magne_worker
 from magne_actors._frameworks import stored_state
 from magne_actors._frameworks.events import Events
 from magne_actors._frameworks.link import Link, done, failure, later, not_run, retried, traceback_body
 from magne_actors._frameworks.make_pool import make_pool
 from magne_actors._frameworks.pool import HARD_LIMIT, SOFT_LIMIT, Abandoned
 from magne_actors._frameworks.worker_signals import WorkerSignals
+
+from .._runtime.encoding import _LONG_STRING, _load_json
+from .._runtime.errors import _causes, _text
+from .._runtime.forks import _end
 
 _decode = json.JSONDecoder().raw_decode
 _log = logging.getLogger("celery.worker.strategy")  # the logger that Celery uses for "Task received"
@@ -179,7 +182,7 @@ def _watch_publishing(link: Link) -> None:
 
 def _broker_unreachable(error: BaseException) -> bool:
     """Whether kombu's error for an unreachable broker is among the causes of an error."""
-    return any(isinstance(cause, OperationalError) for cause in magne_worker._causes(error))
+    return any(isinstance(cause, OperationalError) for cause in _causes(error))
 
 
 def _is_unsent_retry(info: Any) -> bool:
@@ -203,10 +206,8 @@ def _load_large(body: bytes) -> Any:
     begin like that, even with escapes, the json module alone decodes nested data in a quarter less time.
     """
     if b'"__' not in body and b"\\u005" not in body:
-        return magne_worker._load_json(body)
-    return magne_worker._load_json(
-        body, lambda text, **options: kombu_json.loads(text, functools.partial(json.loads, **options))
-    )
+        return _load_json(body)
+    return _load_json(body, lambda text, **options: kombu_json.loads(text, functools.partial(json.loads, **options)))
 
 
 def _seconds_until(when: Any) -> float:
@@ -361,12 +362,12 @@ class Worker:
             raise
         except BaseException as e:  # such as SystemExit
             if link.channel.forked and not self._alone:
-                magne_worker._end(e)
+                _end(e)
             if self._alone:
                 raise
             return self._terminated(attempt) if attempt.reason else self._lost(id, task, request, repr(e))
         if link.channel.forked:
-            magne_worker._end(None)
+            _end(None)
         # The task has handled the signal from revoke(terminate=True). As in Celery, its own result is kept.
         if attempt.reason == "revoked":
             return self._revoked(id, task, request, "terminated", attempt.signum, store=False)
@@ -399,7 +400,7 @@ class Worker:
         if info.state == "IGNORED" or rejected_after_ack:
             return self._dropped(id, info, result) if self._records else self._ok(id)
         if info.state == "REJECTED" and info.retval.requeue:
-            return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
+            return self._link.channel.frame({"t": "retry", "id": id, "msg": _text(info.retval)})
         acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
         if acks is None:
             acks = task.task.acks_on_failure_or_timeout
@@ -419,7 +420,7 @@ class Worker:
             return failure(self._link, id, kind, message, str(result.traceback), expected=True)
 
         if info.state == "REJECTED":
-            return failed("Reject", magne_worker._text(info.retval))
+            return failed("Reject", _text(info.retval))
         if info.retval.args == ("Replaced by new task",):  # Task.replace has no exception of its own
             return self._ok(id, '{"magne":"replaced"}')
         state, error = stored_state.latest.get()
@@ -428,7 +429,7 @@ class Worker:
         if state != "FAILURE":
             return self._ok(id, f"ignored in the state {state}" if state else "ignored")
         if isinstance(error, BaseException):
-            return failed(type(error).__name__, magne_worker._text(error))
+            return failed(type(error).__name__, _text(error))
         meta = error if isinstance(error, dict) else {}
         message = meta.get("exc_message") or "the task stored the state FAILURE and raised Ignore"
         return failed(str(meta.get("exc_type") or "Ignore"), str(message))
@@ -445,7 +446,7 @@ class Worker:
             self._link,
             id,
             type(error).__name__,
-            magne_worker._text(error),
+            _text(error),
             str(info.traceback),
             reject=reject,
             expected=expected,
@@ -462,7 +463,7 @@ class Worker:
 
                 body = decompress(body, request["compression"])
             decode = self._decoders.get(kind)
-            if len(body) > magne_worker._LONG_STRING and decode is kombu_json.loads:
+            if len(body) > _LONG_STRING and decode is kombu_json.loads:
                 decode = _load_large
             payload = (
                 decode(body) if decode else loads(body, kind, properties.get("content_encoding"), accept=self._accept)

@@ -23,16 +23,20 @@ from dramatiq.common import q_name
 from dramatiq.errors import ConnectionClosed
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 
-import magne_worker
 from magne_actors._frameworks import declarations
 from magne_actors._frameworks.link import Link, done, failure, later, not_run, retried, traceback_body
 from magne_actors._frameworks.make_pool import make_pool
 from magne_actors._frameworks.pool import Pool, Readers, Serial
 
+from .._runtime.encoding import _LONG_STRING, _load_json
+from .._runtime.errors import _causes, _text
+from .._runtime.forks import _end
+
 try:
     from dramatiq.worker import ConsumerThread, WorkerThread
 except ImportError:  # before Dramatiq 2.0
-    from dramatiq.worker import _ConsumerThread as ConsumerThread, _WorkerThread as WorkerThread
+    from dramatiq.worker import _ConsumerThread as ConsumerThread
+    from dramatiq.worker import _WorkerThread as WorkerThread
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -80,8 +84,8 @@ class Decoder:
         return dramatiq.Message.decode(data)
 
     def _load(self, data: bytes) -> Any:
-        if len(data) > magne_worker._LONG_STRING:
-            return magne_worker._load_json(data)
+        if len(data) > _LONG_STRING:
+            return _load_json(data)
         text = data.decode()
         fields, end = self._scan(text)
         return fields if end == len(text) else None
@@ -253,7 +257,7 @@ class Answers:
             )
         if isinstance(error, (dramatiq.Retry, dramatiq.RateLimitExceeded)):
             # The kind Retry marks a snooze, which is not a failed attempt.
-            error = dramatiq.Retry(magne_worker._text(error))
+            error = dramatiq.Retry(_text(error))
         if error is not None:
             body = traceback_body(_traceback(error)) if self._worker.records else b""
             return self._worker.answer(
@@ -265,7 +269,7 @@ class Answers:
     def nack(self, message: Delivered) -> None:
         error = message._exception
         # An async actor sends from another thread.
-        if any(isinstance(cause, ConnectionClosed) for cause in magne_worker._causes(error)):
+        if any(isinstance(cause, ConnectionClosed) for cause in _causes(error)):
             self._link.unconfirmed.add(message.task)
         actor = self._worker.broker.actors.get(message.actor_name)
         expected = False
@@ -278,7 +282,7 @@ class Answers:
             text = "the message was failed by a middleware"
         else:
             kind = type(error).__name__
-            text = magne_worker._text(error)
+            text = _text(error)
             trace = _traceback(error)
             throws = message.options.get("throws") or actor.options.get("throws")
             expected = (
@@ -509,4 +513,4 @@ class Worker(dramatiq.Worker):
                 id, failure(self.link, id, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked))
             )
         if self.link.channel.forked:
-            magne_worker._end(None)
+            _end(None)

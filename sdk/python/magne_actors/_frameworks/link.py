@@ -1,7 +1,7 @@
 """The pipes to magne-actors, shared by the Celery and Dramatiq workers.
 
-Unlike with magne_worker.Worker, messages arrive as they were published, and the framework runs
-them. This module uses private parts of magne_worker, which is in the same distribution.
+Unlike with magne_actors.Worker, messages arrive as they were published, and the framework runs
+them.
 """
 
 from __future__ import annotations
@@ -21,9 +21,13 @@ import threading
 import time
 from typing import Any, Callable, Dict, Iterator, List, Optional, Set
 
-import magne_worker
 from magne_actors._frameworks import native
-from magne_worker import Frame
+
+from .._runtime.aliases import Frame
+from .._runtime.constants import _TEXT, _TRACE
+from .._runtime.errors import _text
+from .._runtime.logs import LogHandler, _console, _mark
+from .._runtime.protocol import _beat, _connect, _hello
 
 _HELLO = 60000  # bytes of task names: a header may have 65,536
 _SHOWN = 4096  # characters of a result or traceback that go into a job's record
@@ -40,12 +44,12 @@ class Link:
     """
 
     def __init__(self) -> None:
-        channel = magne_worker._connect()
+        channel = _connect()
         if channel is None:
             sys.exit(
                 "This program is a worker of magne-actors: start it with `magne-actors celery`, `magne-actors dramatiq` or `magne-actors run`."
             )
-        magne_worker._console()
+        _console()
         self.channel = channel
         self.ready = False  # whether the hello frame has been sent
         self._task = 0  # the id of the task that tasks() has yielded; 0 for none
@@ -66,7 +70,7 @@ class Link:
 
     def step(self, message: str) -> None:
         """Report the current stage of the worker's startup."""
-        self.channel.send({"t": "step", "msg": message[: magne_worker._TEXT]})
+        self.channel.send({"t": "step", "msg": message[:_TEXT]})
 
     def hello(
         self, tasks: List[str], concurrency: int = 1, stopping: Optional[Callable[[], object]] = None, pull: bool = True
@@ -88,7 +92,7 @@ class Link:
             caps += ["cancel", "cancel-signal"]
         if sum(len(json.dumps(name)) + 1 for name in tasks) > _HELLO:
             tasks = []  # the list is only for display, so it can be omitted
-        magne_worker._hello(self.channel, tasks, concurrency, caps)
+        _hello(self.channel, tasks, concurrency, caps)
         self.ready = True
 
     def tasks(self) -> Iterator[Frame]:
@@ -101,15 +105,15 @@ class Link:
             if kind == "task":
                 self._task = head["id"]
                 if "mark" in head:
-                    magne_worker._mark(head["mark"])
+                    _mark(head["mark"])
                 yield frame
                 if "mark" in head:
-                    magne_worker._mark("")
+                    _mark("")
                 self._task = 0
             elif kind == "cancel" and self.on_cancel:
                 self.on_cancel(head)
             elif kind == "welcome":
-                magne_worker._beat(channel, head, self.busy)
+                _beat(channel, head, self.busy)
             elif kind == "drain":
                 self.flush()
                 return
@@ -228,12 +232,12 @@ def failure(
     expected: bool = False,
 ) -> bytes:
     """Return an `error` reply frame."""
-    head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
+    head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[:_TEXT], "permanent": permanent}
     if reject:
         head["reject"] = True
     if expected:
         head["expected"] = True
-    return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
+    return link.channel.frame(head, trace[-_TRACE:].encode(errors="replace")[-link.channel.max_body :])
 
 
 def done(id: int, result: Optional[str]) -> bytes:
@@ -256,7 +260,7 @@ def traceback_body(trace: str) -> bytes:
 def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:
     """Return the reply for a failed attempt whose retry the framework has already published."""
     kind = type(error).__name__[:256]
-    text = magne_worker._text(error)[: magne_worker._TEXT]
+    text = _text(error)[:_TEXT]
     return link.channel.frame(
         {"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body
     )
@@ -304,14 +308,14 @@ def later(link: Link, id: int, seconds: float) -> bytes:
     )
 
 
-class Log(magne_worker.LogHandler):
+class Log(LogHandler):
     """Replaces a framework's default log handler. Like that handler, it shortens no record.
 
     It writes to the original stderr where it cannot send frames: before the hello frame, in a process
     that a task has forked, and in a signal handler that has interrupted a write.
     """
 
-    _standard = magne_worker.LogHandler._standard | {"data"}  # Celery's message already includes this field
+    _standard = LogHandler._standard | {"data"}  # Celery's message already includes this field
 
     def __init__(self, link: Link, task: Callable[[], int]) -> None:
         super().__init__(link.channel, task)
@@ -334,7 +338,7 @@ class Log(magne_worker.LogHandler):
 def _parts(record: logging.LogRecord) -> Iterator[logging.LogRecord]:
     """Split a record that is too long for a log frame, at the ends of lines if possible."""
     text = _PLAIN.format(record)
-    most = magne_worker._TEXT
+    most = _TEXT
     if len(text) <= most:
         yield record
         return

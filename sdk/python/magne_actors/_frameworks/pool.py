@@ -36,7 +36,8 @@ from typing import (
 from magne_actors._app import Unusable
 from magne_actors._frameworks import native
 from magne_actors._frameworks.link import Alarm, Link, current_task
-from magne_worker import Frame
+
+from .._runtime.aliases import Frame
 
 T = TypeVar("T")
 # Takes the id, headers and body of a task frame, and returns the reply.

@@ -8,14 +8,10 @@ from typing import TYPE_CHECKING, Any, Callable, Dict, Tuple, TypeVar, Union
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec  # type checkers include this module
 
-    from .context import Context
-
     P = ParamSpec("P")
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 F = TypeVar("F", bound=Callable[..., Any])
-Hook = TypeVar("Hook", bound=Callable[["Context", Callable[[], Any]], Any])
-Lifespan = TypeVar("Lifespan", bound=Callable[[], Any])
 Frame = Tuple[Dict[str, Any], bytes]
 Seconds = Union[float, datetime.timedelta]

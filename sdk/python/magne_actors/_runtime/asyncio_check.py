@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import sys
-from typing import TYPE_CHECKING, Any, Set
+from typing import Any, Set
 
 from .branches import _Branches, _wakeups, _watch_gather
-
-if TYPE_CHECKING:
-    import asyncio
 
 _checked_loops: Set[type] = set()
 

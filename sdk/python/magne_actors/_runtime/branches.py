@@ -7,15 +7,13 @@ It also lets a durable run delay the failure of asyncio.gather. asyncio_check.py
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 import math
 import sys
-from typing import TYPE_CHECKING, Any, Callable, Collection, Dict, List, NamedTuple, Optional, Set, Tuple
+from typing import Any, Callable, Collection, Dict, List, NamedTuple, Optional, Set, Tuple
 
-from .steps import _Unstarted, _step
-
-if TYPE_CHECKING:
-    import asyncio
+from .steps import _step, _Unstarted
 
 # Set only in a durable task.
 _branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)

@@ -9,39 +9,42 @@ import json
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, List, NoReturn, Optional, Sequence, Tuple
 
 from .aliases import Seconds
-from .asyncio_check import _check_asyncio
 from .constants import _TEXT
 from .encoding import _encode_job
-from .errors import Discard, RateLimited, Retry, StepError, StepFailed, Suspended, WaitTimeout, _text
+from .errors import (
+    Discard,
+    RateLimited,
+    Retry,
+    StepError,
+    StepFailed,
+    Suspended,
+    WaitTimeout,
+    _stored_class_name,
+    _text,
+    _traceback,
+)
 from .executor import _unpack
-from .history import _History, _Operation, _checksum, _occurrence
+from .history import _checksum, _occurrence, _Operation
 from .options import _milliseconds, _sent_id
 from .policies import _bases, _class_name
-from .replies import _traceback
-from .scheduler import _Scheduler
-from .steps import _Steps, _block, _check_function, _check_outside_step
-from .stopped import _StoppedOperations
+from .recorded import _RecordedSteps
+from .steps import _block, _check_function, _check_outside_step, _Steps
 from .threads import _Threads
-from .timeouts import _call_with_timeout
 
 if TYPE_CHECKING:
-    import asyncio
+    from .scheduler import _Scheduler
 
 _AFTER = "x-magne-after"  # the header that names the last wait before a child job
 
 
-class _DurableSteps(_Steps):
+class _DurableSteps(_RecordedSteps):
     """The steps of one run of a durable job. start has what earlier runs have recorded."""
 
     def __init__(self, plain: _Steps, start: Dict[str, Any]) -> None:
-        super().__init__(plain.ctx, plain.task, plain.ask)
-        self.history = _History(start)
+        super().__init__(plain, start)
         self.round: int = start.get("round", 0)
         self.has_children: bool = start.get("children", False)
         self.last_wait = ""
-        # Suspended, or the error for a misuse. The task may catch it, so it is kept to prevent further operations.
-        self.stop: Optional[BaseException] = None
-        self.stopped = _StoppedOperations(self.history.values)
         self.threads = _Threads(self)
         self.scheduler: Optional[_Scheduler] = None  # only an async task has one
 
@@ -54,6 +57,9 @@ class _DurableSteps(_Steps):
         return self.run_async(result) if inspect.isawaitable(result) else _block(self.end((result, None), True))
 
     async def run_async(self, awaitable: Awaitable[Any]) -> Any:
+        from .asyncio_check import _check_asyncio
+        from .scheduler import _Scheduler
+
         try:
             await _check_asyncio()
         except BaseException:
@@ -71,18 +77,10 @@ class _DurableSteps(_Steps):
         self.stop = StepError("the task has ended, so it cannot run further steps")
         return _unpack(outcome)
 
-    async def until_retry(self, blocking: bool) -> Optional[float]:
-        """Return the seconds until a step is retried in this run, or None if the job should be suspended."""
-        milliseconds = await self.request("idle", "", blocking)
-        return int(milliseconds) / 1000 if milliseconds else None
-
-    def is_on_loop(self) -> bool:
-        return self.scheduler is not None and asyncio._get_running_loop() is self.scheduler.loop
-
     def is_outside_branches(self) -> bool:
         if self.scheduler is None:
             return self.threads.is_own()
-        return self.is_on_loop() and asyncio.current_task() is self.scheduler.branches.root
+        return self.scheduler.is_outside_branches()
 
     async def perform(
         self,
@@ -99,7 +97,7 @@ class _DurableSteps(_Steps):
         operation = _Operation(kind, name, self.history.count(f"{kind}:{name}"), signals)
         self.history.unused_waits.pop(operation.key, None)
         try:
-            if self.scheduler is not None and not blocking and self.is_on_loop():
+            if self.scheduler is not None and not blocking and self.scheduler.is_on_loop():
                 return await self.scheduler.carry_out(operation, attempt)
             with self.running():
                 await self.stopped.save(self, blocking)
@@ -146,6 +144,8 @@ class _DurableSteps(_Steps):
             if not value:
                 call = functools.partial(function, *args, **kwargs)
                 if timeout is not None:
+                    from .timeouts import _call_with_timeout
+
                     call = functools.partial(_call_with_timeout, operation.name, call, timeout, blocking)
                 value, problem = await self.call_step(operation, call, hint, blocking, retry)
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
@@ -258,9 +258,10 @@ def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
 
     It is the same in every run, so that the task takes the same path.
     """
-    original = _find_class(Exception, failure.get("class", ""))
+    name = _stored_class_name(failure.get("class", ""))
+    original = _find_class(Exception, name)
     # A traceback prints the class with its module.
-    attributes: dict[str, Any] = {"__module__": failure.get("class", "").rpartition(".")[0] or "builtins"}
+    attributes: dict[str, Any] = {"__module__": name.rpartition(".")[0] or "builtins"}
     error = None
     if original is not None and not issubclass(original, (Retry, StepError)):
         with contextlib.suppress(Exception):  # the class may forbid subclasses, or need arguments for __new__

@@ -5,6 +5,8 @@ from __future__ import annotations
 import datetime
 import functools
 import logging
+import os
+import traceback
 from typing import Iterator, List, Optional, Union
 
 from .constants import _TEXT
@@ -47,7 +49,7 @@ def _is_delay(value: object) -> bool:
 @functools.lru_cache(maxsize=None)  # once in each process
 def _warn_of_delay_as_message() -> None:
     advice = "the first argument of Retry is a message, so the backoff applies: for a delay, write Retry(after=SECONDS)"
-    logging.getLogger("magne_worker").warning(advice)
+    logging.getLogger("magne_actors").warning(advice)
 
 
 class Discard(Exception):
@@ -100,6 +102,17 @@ class StepFailed(Discard):
         return f"{type(self).__name__}({str(self)!r})"
 
 
+# Tracebacks, pickles, retry policies and recorded failures name these classes by their module.
+for _class in Retry, RateLimited, Discard, Cancelled, Suspended, WaitTimeout, StepError, StepFailed:
+    _class.__module__ = "magne_actors"
+
+
+def _stored_class_name(name: str) -> str:
+    """Return today's name of an error class. Stored failures may name those above with the module magne_worker."""
+    module, _, own = name.partition(".")
+    return f"magne_actors.{own}" if module == "magne_worker" else name
+
+
 def _is_permanent(error: BaseException) -> bool:
     """Whether a retry would not help."""
     return isinstance(error, Discard) or _is_recorded_timeout(error)
@@ -148,3 +161,19 @@ def _text(error: BaseException) -> str:
         return _clip(str(error))
     except Exception:
         return "an error whose message cannot be read"
+
+
+def _traceback(error: BaseException) -> str:
+    """Format an error with its causes. The frames of this SDK are left out, unless there are no others."""
+    try:
+        report = traceback.TracebackException.from_exception(error)
+    except Exception:  # it reads attributes of the errors, which may raise; the task must still get its reply
+        return "".join(traceback.format_tb(error.__traceback__)) + f"{type(error).__name__}: {_text(error)}\n"
+    ours = os.path.join(os.path.dirname(os.path.dirname(__file__)), "")
+    parts = [report]
+    while parts:
+        part = parts.pop()
+        part.stack[:] = [frame for frame in part.stack if not frame.filename.startswith(ours)] or part.stack
+        members = getattr(part, "exceptions", None) or []  # of an ExceptionGroup
+        parts += filter(None, [part.__cause__, part.__context__, *members])
+    return "".join(report.format())

@@ -4,21 +4,34 @@ from __future__ import annotations
 
 import contextvars
 import sys
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional, Tuple
+from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, List, Optional, Protocol, Tuple
 
 if TYPE_CHECKING:
     import asyncio
     import concurrent.futures
 
-    from .context import Context
-    from .worker import Worker
+    from .protocol import _Channel
+    from .tasks import _Task
 
 
-def _import_asyncio() -> None:
-    """Import asyncio on demand, because it takes as much memory as the rest of the worker."""
-    global asyncio, concurrent
-    import asyncio
-    import concurrent.futures
+class _TaskSet(Protocol):
+    """What a running task needs of its Worker."""
+
+    concurrency: int
+    _channel: Optional[_Channel]
+    _tasks: Dict[str, _Task]
+    _hooks: List[Tuple[Callable[..., Any], bool]]
+
+    @property
+    def _load_task(self) -> Callable[[str], None]: ...
+
+    def bye(self, reason: str) -> None: ...
+
+
+class _Interruptible(Protocol):
+    """What an executor needs of a Context."""
+
+    _interrupt: Optional[Callable[[], object]]
 
 
 class _Executor:
@@ -29,7 +42,7 @@ class _Executor:
     """
 
     def __init__(
-        self, worker: Worker, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
+        self, worker: _TaskSet, loop: Optional[asyncio.AbstractEventLoop] = None, manage_django: bool = True
     ) -> None:
         self.worker = worker
         self.loop = loop
@@ -37,9 +50,10 @@ class _Executor:
         self.context = contextvars.copy_context()  # has what the lifespans have set, and nothing of any job
         self.threads: Optional[concurrent.futures.ThreadPoolExecutor] = None
 
-    def wait(self, ctx: Context, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    def wait(self, ctx: _Interruptible, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Block until the coroutine has finished on the event loop."""
-        _import_asyncio()
+        import asyncio
+
         self.loop = self.loop or asyncio.new_event_loop()
         if not self.loop.is_running():
             ctx._interrupt = lambda: None  # an exception from the signal handler would break the loop
@@ -51,6 +65,8 @@ class _Executor:
 
     def pool(self) -> concurrent.futures.ThreadPoolExecutor:
         """Return the threads for blocking functions. Call it on the event loop."""
+        import concurrent.futures
+
         if self.threads is None:  # each plain hook of a running task can occupy a thread of its own
             self.threads = concurrent.futures.ThreadPoolExecutor(
                 self.worker.concurrency * (1 + len(self.worker._hooks)), "task"
@@ -59,6 +75,7 @@ class _Executor:
 
     async def thread(self, function: Callable[..., Any], *args: Any) -> Any:
         """Call a blocking function in a thread."""
+        import asyncio
 
         def call() -> Tuple[Any, Optional[BaseException]]:
             try:

@@ -15,8 +15,6 @@ from .policies import _signature
 from .steps import _block
 
 if TYPE_CHECKING:
-    import asyncio
-
     from .context import Context
     from .executor import _Executor
     from .tasks import _Task
@@ -153,6 +151,8 @@ class _Run:
 
     async def _finish(self, result: Any) -> Any:
         """Await what a task has returned, until it is a plain value. Raises Cancelled if the task is."""
+        import asyncio
+
         ctx = self.ctx
         interrupt = _Interrupt()
         before, ctx._interrupt = ctx._interrupt, interrupt
@@ -241,7 +241,7 @@ def _close_connections(close: Callable[[], None]) -> None:
     try:
         close()
     except Exception:  # the task has finished, and must not run again because of this
-        logging.getLogger("magne_worker").warning("cannot close Django's database connections", exc_info=True)
+        logging.getLogger("magne_actors").warning("cannot close Django's database connections", exc_info=True)
 
 
 class _Interrupt:
@@ -250,6 +250,8 @@ class _Interrupt:
     __slots__ = ("task",)
 
     def __init__(self) -> None:
+        import asyncio
+
         self.task = asyncio.current_task()  # None once the job's function has returned
 
     def __call__(self) -> None:

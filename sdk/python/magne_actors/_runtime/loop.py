@@ -2,33 +2,39 @@
 
 from __future__ import annotations
 
+import asyncio
 import collections
+import concurrent.futures
 import inspect
-from typing import TYPE_CHECKING, Any, Callable, Coroutine, Deque, Dict, Optional, Set, Tuple
+from typing import Any, AsyncContextManager, Callable, Coroutine, Deque, Dict, List, Optional, Protocol, Set, Tuple
 
 from .aliases import Frame
 from .context import Context, _current
 from .errors import Cancelled, _drop_tracebacks
-from .executor import _Executor
-from .hooks import _Run, _raise_if_cancelled
+from .executor import _Executor, _TaskSet
+from .hooks import _raise_if_cancelled, _Run
 from .logs import _mark
 from .protocol import _TASK_ENDED, _Channel
 from .replies import _reply
 from .tracing import _attach_trace
 
-if TYPE_CHECKING:
-    import asyncio
-    import concurrent.futures
-
-    from .worker import Worker
-
 _RECORD_GRACE = 2.0  # seconds for which the reply to a task that has timed out waits for the job store
+
+
+class _LoopWorker(_TaskSet, Protocol):
+    """What the loop needs of its Worker."""
+
+    heartbeat: bool
+
+    def _started_on_loop(self) -> AsyncContextManager[None]: ...
+
+    def _ready(self, channel: _Channel, caps: List[str]) -> None: ...
 
 
 class _Loop:
     """Several tasks at a time, or async ones, on an asyncio loop."""
 
-    def __init__(self, worker: Worker, channel: _Channel) -> None:
+    def __init__(self, worker: _LoopWorker, channel: _Channel) -> None:
         self.worker = worker
         self.channel = channel
         self.concurrency = worker.concurrency

@@ -8,7 +8,7 @@ import os
 import select
 import signal
 import threading
-from typing import TYPE_CHECKING, Any, Callable, Deque, Dict, List, Optional, Tuple
+from typing import TYPE_CHECKING, Any, Callable, Deque, Dict, List, Optional, Protocol, Tuple
 
 from .aliases import Frame
 from .constants import _PROTO, __version__
@@ -16,15 +16,19 @@ from .encoding import _decode, _encode, _encode_job
 from .errors import StepError
 
 if TYPE_CHECKING:
-    import asyncio
     import concurrent.futures
-
-    from .context import Context
 
 _TASK_ENDED: Frame = {"kind": "failed", "msg": "the task has ended, so it cannot run further steps"}, b""
 
 
 _MAX_HELLO = 4 << 20  # bytes in the header of the hello frame, which lists all tasks
+
+
+class _Asker(Protocol):
+    """What a channel needs of the Context that sends a request."""
+
+    id: int
+    _replied: bool
 
 
 class _Channel:
@@ -73,7 +77,7 @@ class _Channel:
                 return head.get("reason") or "cancelled"
         return None
 
-    async def ask(self, ctx: Context, head: Dict[str, Any], body: bytes, blocking: bool) -> Frame:
+    async def ask(self, ctx: _Asker, head: Dict[str, Any], body: bytes, blocking: bool) -> Frame:
         """Send a task's request, and return the response."""
         head["n"] = n = next(self._requests)
         try:
@@ -88,6 +92,9 @@ class _Channel:
             )
         if ctx._replied or self._ended:
             return _TASK_ENDED
+        import asyncio
+        import concurrent.futures
+
         response = self.responses[n] = concurrent.futures.Future()
         response.set_running_or_notify_cancel()  # from now on, cancelling the task does not cancel the future
         if head["kind"] == "record":
@@ -96,7 +103,7 @@ class _Channel:
         self.write(request)
         return response.result() if blocking else await asyncio.wrap_future(response)
 
-    def _exchange(self, ctx: Context, n: int, request: bytes) -> Frame:
+    def _exchange(self, ctx: _Asker, n: int, request: bytes) -> Frame:
         """Write a request, and read frames until its response.
 
         Tasks that were queued in the pipe go to other workers.

@@ -51,6 +51,6 @@ def _warn_of_after(after: object) -> None:
     global _warned_of_after
     if not _warned_of_after:
         _warned_of_after = True
-        logging.getLogger("magne_worker").warning(
+        logging.getLogger("magne_actors").warning(
             "RateLimited(after=%.40r) is not a delay or a date, so the backoff applies: pass seconds", after
         )

@@ -6,23 +6,20 @@ of the requests that have recorded them. The order is given up only if the task 
 
 from __future__ import annotations
 
+import asyncio
 import heapq
 import itertools
 import json
 import logging
 import math
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, List, Optional, Set, Tuple
+from typing import Any, Awaitable, Callable, Dict, List, Optional, Set, Tuple
 
 from .branches import _Branches, _Race
 from .errors import StepError, StepFailed, Suspended, WaitTimeout
 from .executor import _outcome, _unpack
 from .history import _Operation
+from .recorded import _RecordedSteps
 from .stopped import _STOPPED_STEP
-
-if TYPE_CHECKING:
-    import asyncio
-
-    from .durable import _DurableSteps
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
 _LONGEST_RECHECK = 0.05  # seconds between two checks of those branches
@@ -39,7 +36,7 @@ _STOPPED = "stopped"  # it never ends
 class _Scheduler:
     """Dictionaries without values are sets that keep their order."""
 
-    def __init__(self, steps: _DurableSteps) -> None:
+    def __init__(self, steps: _RecordedSteps) -> None:
         self.steps = steps
         self.history = steps.history
         self.stopped = steps.stopped
@@ -66,6 +63,12 @@ class _Scheduler:
         self.has_failed = False  # the task has got an error, after which it may abandon other branches
         self.began = self.active = self.loop.time()
         self.changed: asyncio.Future[None] = self.loop.create_future()
+
+    def is_on_loop(self) -> bool:
+        return asyncio._get_running_loop() is self.loop
+
+    def is_outside_branches(self) -> bool:
+        return self.is_on_loop() and asyncio.current_task() is self.branches.root
 
     # These methods run in the branches.
 
@@ -195,7 +198,7 @@ class _Scheduler:
 
     def warn_of_repeated_timer(self, operation: _Operation) -> None:
         if self.loop.time() - self.active > _NOTICEABLE:
-            logging.getLogger("magne_worker").warning(
+            logging.getLogger("magne_actors").warning(
                 "each run waits again for the timer that has expired around %s: give the step its own timeout with "
                 "current().with_timeout(seconds), or use the timeout of the wait",
                 operation.title,
@@ -264,7 +267,7 @@ class _Scheduler:
                 f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`. "
                 "If an asyncio timeout has cancelled it, use current().with_timeout instead"
             )
-        log = logging.getLogger("magne_worker")
+        log = logging.getLogger("magne_actors")
         if not self.all_wait():
             log.warning(
                 "the job is suspended although one of its branches is not at a step or a wait: put slow work into a step"
@@ -289,7 +292,7 @@ class _Scheduler:
                 )
         forgotten = [operation.title for operation in dropped if not self.is_listener(operation)]
         if forgotten:
-            logging.getLogger("magne_worker").warning(
+            logging.getLogger("magne_actors").warning(
                 "the task has returned, so the code after %s never runs: await that branch, or cancel it",
                 forgotten[0],
             )

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from typing import Any, Dict, List
 
-from .steps import _Steps, _numbering
+from .steps import _numbering, _Steps
 
 _STOPPED_STEP = "(stopped branches)"  # magne-actors knows this name
 _ENTRIES_IN_STEP = 100  # keeps the value small

@@ -14,7 +14,7 @@ from .policies import _key_parameters, _policy_json
 
 
 class _Task:
-    """A registered function. The package magne_actors has a subclass that decodes arguments."""
+    """A registered function. A subclass decodes arguments."""
 
     decodes = False
 

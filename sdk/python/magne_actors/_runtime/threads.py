@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Set
+from typing import Any, Awaitable, Callable, Set
 
 from .errors import StepError, Suspended
 from .history import _Operation
+from .recorded import _RecordedSteps
 from .steps import _numbering
-
-if TYPE_CHECKING:
-    from .durable import _DurableSteps
 
 _RECHECK = 0.05  # seconds between the requests of a thread that waits. The others have as long to begin their next step
 
 
 class _Threads:
-    def __init__(self, steps: _DurableSteps) -> None:
+    def __init__(self, steps: _RecordedSteps) -> None:
         self.steps = steps
         self.own = threading.get_ident()
         self.in_use: Set[str] = set()

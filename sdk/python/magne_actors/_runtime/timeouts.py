@@ -5,22 +5,19 @@ A coroutine is cancelled. A plain function cannot be interrupted, so it runs in 
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import contextvars
 import inspect
 import sys
 import threading
-from typing import TYPE_CHECKING, Any, Callable
+from typing import Any, Callable
 
-from .executor import _import_asyncio, _outcome, _unpack
-
-if TYPE_CHECKING:
-    import asyncio
-    import concurrent.futures
+from .executor import _outcome, _unpack
 
 
 def _call_with_timeout(name: str, function: Callable[[], Any], seconds: float, blocking: bool) -> Any:
     """Return the function's result, or without blocking a coroutine for it."""
-    _import_asyncio()
     expired = TimeoutError(f"the step {name!r} has reached its timeout of {seconds:g} s")
     if not blocking:
         return _await_with_timeout(function, seconds, expired)

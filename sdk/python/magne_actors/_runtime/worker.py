@@ -1,4 +1,4 @@
-"""The class Worker, and the main loop that runs one task at a time."""
+"""The base class of Worker, and the main loop that runs one task at a time."""
 
 from __future__ import annotations
 
@@ -10,36 +10,29 @@ import logging
 import os
 import signal
 import sys
-from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Tuple, Union, overload
+from typing import Any, AsyncIterator, Callable, Dict, Iterator, List, Optional, Tuple, TypeVar, Union
 
-from .aliases import F, Hook, Lifespan, Seconds
-from .batches import _Batched
+from .aliases import Seconds
 from .constants import _HOOK
 from .context import Context, _current, _idle
 from .errors import _clip, _drop_tracebacks
-from .executor import _Executor, _import_asyncio
-from .hooks import _Run, _raise_if_cancelled
+from .executor import _Executor
+from .hooks import _raise_if_cancelled, _Run
 from .logs import _capture_logging, _console, _mark
-from .loop import _Loop
 from .mistakes import _creator, _explain_celery_calls, _hook_mistakes, _is_handling_request, _is_loading
 from .options import _check_name
-from .policies import RetryPolicy
-from .protocol import _Channel, _beat, _connect, _hello
+from .protocol import _beat, _Channel, _connect, _hello
 from .replies import _reply
 from .schedules import _check_schedule_args, _schedule_json
-from .tasks import _Task, _find, _json, _key, _registry
+from .tasks import _json, _key, _registry, _Task
 from .tracing import _attach_trace, _flushing_spans
 
-if TYPE_CHECKING:
-    import asyncio
+Hook = TypeVar("Hook", bound=Callable[[Context, Callable[[], Any]], Any])
+Lifespan = TypeVar("Lifespan", bound=Callable[[], Any])
 
 
-class Worker:
-    """A set of tasks, and the loop that runs them.
-
-    concurrency: how many tasks at a time. heartbeat: tell the watchdog of the
-    pool that the process is alive while a task runs.
-    """
+class BaseWorker:
+    """The part of Worker that runs tasks. It knows nothing of Jobs and of decoding."""
 
     def __init__(self, concurrency: int = 1, heartbeat: bool = True) -> None:
         if concurrency < 1:
@@ -60,69 +53,8 @@ class Worker:
         self._draining = False
         self._channel = _connect()
 
-    @overload
-    def task(self, name: F) -> F: ...
-
-    @overload
-    def task(
-        self,
-        name: Optional[str] = None,
-        *,
-        queue: Optional[str] = None,
-        timeout: Union[Seconds, str, None] = None,
-        retry: Union[int, RetryPolicy, None] = None,
-        unique: Optional[str] = None,
-        rate_limit: Optional[str] = None,
-        burst: Optional[int] = None,
-        max_running: Optional[int] = None,
-        per: Optional[str] = None,
-        durable: bool = False,
-    ) -> Callable[[F], F]: ...
-
-    def task(
-        self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any
-    ) -> Any:
-        """Register a function as a task, under its own name or the given one.
-
-        queue is where jobs go that are sent by this function, unless their options name a queue.
-        timeout limits each attempt, and replaces the pool's timeout. It may be a string such as "5m".
-
-        durable lets the task use steps; see docs/steps.md.
-
-        retry is the number of attempts, or a RetryPolicy. unique is a key such as "kwarg:user": jobs with
-        the same value never run at the same time. rate_limit, such as "10/s" with an optional burst, and
-        max_running limit the task's jobs on all instances together. With per, which is a key like unique,
-        each value gets the whole limit. With max_running=1 and job records, the jobs also run in order, but
-        only if a single instance runs them. A setting for this task in magne.yaml takes precedence.
-        """
-        if callable(name):
-            return self.add(name, queue=queue, timeout=timeout, **policy)
-        return lambda function: self.add(function, name, queue=queue, timeout=timeout, **policy)
-
-    def add(
-        self,
-        function: F,
-        name: Optional[str] = None,
-        *,
-        queue: Optional[str] = None,
-        timeout: Union[Seconds, str, None] = None,
-        **policy: Any,
-    ) -> F:
-        """Register a function as a task, like `task` but without a decorator."""
-        self._register(_Task(function, name or function.__name__, queue, timeout, policy))
-        return function
-
-    def on_failure(self, task: Union[str, Callable[..., Any]]) -> Callable[[F], F]:
-        """Register a function that runs, as a job with the same arguments, when a job of task has become a dead letter.
-
-        It runs at least once, also after a timeout or a crash. current().failure says what has happened.
-        """
-        name = _find(task).name if callable(task) else task
-        _check_name(name)
-        return lambda function: self.add(function, name + _HOOK)
-
     def _register(self, task: _Task) -> None:
-        if isinstance(task.function, _Batched):
+        if hasattr(type(task.function), "_is_batched"):
             raise TypeError(f"{task.name} is batched, so it cannot be a task: write a task that calls it with one item")
         if task.name in self._tasks:
             raise ValueError(f"two tasks {task.name!r}")
@@ -261,7 +193,10 @@ class Worker:
         with _flushing_spans(), self._started():
             _capture_logging(channel)  # a lifespan may have configured logging
             if self._needs_loop():
-                _import_asyncio()
+                import asyncio
+
+                from .loop import _Loop
+
                 asyncio.run(_Loop(self, channel).serve())
             else:
                 signal.signal(signal.SIGUSR1, self._cancel_signal)

@@ -16,10 +16,11 @@ from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 
-from magne_worker import Retry, Worker, _Task, _text, current
-
+from .._runtime.context import current
+from .._runtime.errors import Retry, _text
+from .._runtime.tasks import _Task
 from .._status import Status
-from .._worker import Worker as JobsWorker
+from .._worker import Worker
 from .backend import Backend, loaded_tasks
 
 _MESSAGE = 500  # bytes of an error's kind and message that fit into a job's record
@@ -59,7 +60,7 @@ def description(worker: Worker) -> Dict[str, Any]:
     backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
     if not backends:
         return {}
-    described = JobsWorker(jobs=backends[0].jobs)._description()
+    described = Worker(jobs=backends[0].jobs)._description()
     queues = [task.queue for task in worker._tasks.values()] + [
         queue for backend in backends for queue in backend.queues
     ]
@@ -73,7 +74,7 @@ def description(worker: Worker) -> Dict[str, Any]:
 def reported_settings() -> Dict[str, Any]:
     """Return the limits of the first backend, for the hello frame of a project that has no Worker of its own."""
     backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
-    return JobsWorker(jobs=backends[0].jobs)._reported_settings() if backends else {}
+    return Worker(jobs=backends[0].jobs)._reported_settings() if backends else {}
 
 
 class _DjangoTask(_Task):

@@ -5,7 +5,7 @@ import os
 import urllib.error
 import urllib.request
 
-from magne_worker import RateLimited, Worker, current
+from magne_actors import RateLimited, Worker, current
 
 worker = Worker(concurrency=4)
 

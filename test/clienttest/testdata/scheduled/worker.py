@@ -1,6 +1,6 @@
 import sys
 
-from magne_worker import Worker
+from magne_actors import Worker
 
 worker = Worker()
 
