@@ -23,7 +23,7 @@ paths:
         "503": {$ref: "#/components/responses/Problem"}
   /v1/nodes/{id}:
     get:
-      summary: A node and those below it, with stacks.
+      summary: A node and those below it, with stack traces and the last exits of worker processes. It is 503 for a node of a replica that does not respond.
       parameters: [{$ref: "#/components/parameters/id"}]
       responses:
         "200": {$ref: "#/components/responses/Node"}
@@ -31,7 +31,7 @@ paths:
         "503": {$ref: "#/components/responses/Problem"}
   /v1/events:
     get:
-      summary: What happened to the nodes, oldest first.
+      summary: The last 1024 events of the nodes, oldest first.
       parameters:
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/wait"}
@@ -44,7 +44,7 @@ paths:
         "429": {$ref: "#/components/responses/Problem"}
   /v1/logs:
     get:
-      summary: What was logged, oldest first.
+      summary: The last 4096 log records, up to 4 MiB, oldest first.
       parameters:
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/wait"}
@@ -136,7 +136,7 @@ paths:
         "503": {$ref: "#/components/responses/Problem"}
   /v1/restart/{id}:
     post:
-      summary: Restart a node, and answer when it is up.
+      summary: Restart any node except the root, and answer when it is up.
       parameters: [{$ref: "#/components/parameters/id"}, {$ref: "#/components/parameters/untilDone"}]
       responses:
         "200": {description: It is up., content: {application/json: {schema: {type: object}}}}
@@ -193,11 +193,12 @@ paths:
         "501": {$ref: "#/components/responses/Problem"}
   /v1/recycle/{id}:
     post:
-      summary: Put another process in the place of that of a slot, once its jobs have ended.
+      summary: Replace the process of a slot with one that starts after the request.
+      description: A caller who disconnects cancels the replacement, unless the old process has already been told to exit.
       parameters:
         - {$ref: "#/components/parameters/id"}
         - {$ref: "#/components/parameters/untilDone"}
-        - {name: since, in: query, schema: {type: string, format: date-time}, description: "The new process is not forked from one that has loaded the code before this time."}
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: "The start of your deployment. A Celery or Dramatiq worker is not forked from a process that has loaded the code before this time."}
       responses:
         "400": {$ref: "#/components/responses/Problem"}
         "200": {$ref: "#/components/responses/Done"}
@@ -226,6 +227,7 @@ paths:
   /v1/reload:
     post:
       summary: Read the configuration again, and change what is different.
+      description: Without wait, it waits 45 seconds for pools to start, or 59 seconds with replicas.
       parameters:
         - {name: wait, in: query, schema: {type: boolean}, description: "Respond when the reload has ended and its pools have started, without the limit of 59 seconds."}
       responses:
@@ -236,6 +238,7 @@ paths:
   /v1/stop:
     post:
       summary: Start a graceful shutdown, unless one has begun. Not available over TCP.
+      description: It responds at once. A Go program gets SIGTERM.
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "501": {$ref: "#/components/responses/Problem"}
@@ -322,7 +325,7 @@ components:
   parameters:
     pool: {name: pool, in: path, required: true, description: The name of a pool., schema: {type: string}}
     after: {name: after, in: query, description: Only those with higher numbers., schema: {type: integer, minimum: 0}}
-    wait: {name: wait, in: query, description: "How long to wait for one, as 30s; at most 1m.", schema: {type: string}}
+    wait: {name: wait, in: query, description: "With after, how long to wait for a new entry, such as 30s; at most 1m.", schema: {type: string}}
     untilDone: {name: wait, in: query, description: "Respond when the change has ended, without the limit of 59 seconds.", schema: {type: boolean}}
     tail: {name: tail, in: query, description: "Only so many, the newest.", schema: {type: integer, minimum: 1}}
     node: {name: node, in: query, description: Only those of this node and of those below it., schema: {type: string}}
@@ -454,7 +457,7 @@ components:
       type: object
       required: [kind, name, cause, remedy]
       properties:
-        kind: {type: string, description: One of the kinds in liveness.md. Later releases may add more.}
+        kind: {type: string, description: One of the kinds in reference/health.md. Later releases may add more.}
         name: {type: string, description: "The pool, schedule, throttle or outbox that it is about."}
         cause: {type: string, description: What is wrong.}
         remedy: {type: string, description: What to do.}

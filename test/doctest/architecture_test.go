@@ -161,10 +161,11 @@ func testFunctions(t *testing.T) map[string]bool {
 	return names
 }
 
-// The tables of headers and reasons in docs/reference/dead-letters.md are the
-// constants in the code.
+// The tables of headers and reasons in docs/reference/dead-letters.md, together with the
+// table of internal headers, are the constants in the code.
 func TestTablesOfHeadersAndReasons(t *testing.T) {
 	doc := read(t, "docs/reference/dead-letters.md")
+	internal := map[string][]string{"## Headers": firstColumn(t, read(t, "docs/internals/retries.md"), "## Internal headers")}
 	for section, want := range map[string][]string{
 		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header"),
 			constants(t, "internal/job/origin.go", "Header"), []string{eventmark.Header}),
@@ -172,7 +173,9 @@ func TestTablesOfHeadersAndReasons(t *testing.T) {
 			[]string{jobrecord.ReasonExpected}),
 	} {
 		slices.Sort(want)
-		if diff := cmp.Diff(want, firstColumn(t, doc, section)); diff != "" {
+		got := slices.Concat(firstColumn(t, doc, section), internal[section])
+		slices.Sort(got)
+		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("docs/reference/dead-letters.md, %s (-code +document):\n%s", section, diff)
 		}
 	}
