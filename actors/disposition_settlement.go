@@ -78,14 +78,14 @@ func deadLettersToUs(p *pool) bool {
 	return dead.Exchange != "" || !hasKey || key == any(dead.Name)
 }
 
-// checkUnconfirmed reports whether the outcome of x is void, because the connection was lost while its task
+// isOutcomeVoid reports whether the outcome of x is void, because the connection was lost while its task
 // had published a message without a confirm.
-func (r *router) checkUnconfirmed(x *run) bool {
+func (r *router) isOutcomeVoid(x *run, lost bool) bool {
 	if !x.disposition.unconfirmed {
 		return false
 	}
 	reconnected := x.lease != nil && x.lease.reconnects != r.pool.status.reconnects.Load() // a lease outlasts the connection
-	return x.adopted || reconnected || r.dropLostDeliveries(x)
+	return x.adopted || reconnected || lost
 }
 
 // afterEarlyAck returns the disposition for the task m, which acked its message before it ended. That

@@ -32,8 +32,11 @@ func (r *router) onRefused(m *published) {
 	case x.disposition.reason == reasonSuspect && !delayRefused:
 		r.onMarkRefused(x, m.err)
 		return
-	case r.limiter.takeFailure(x, m.err):
+	}
+	if wasForStore := r.limiter.takeFailure(x, m.err); wasForStore {
 		return
+	}
+	switch {
 	case x.disposition.excess:
 		r.onExcessRefused(x, m.err)
 		return

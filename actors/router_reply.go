@@ -186,7 +186,10 @@ func (r *router) checkReplies() {
 }
 
 func (r *router) ackBeforeReply(x *run) {
-	if x.completion != nil && x.completion.Doing == completion.Reply && !r.endLost(x) {
+	if x.completion == nil || x.completion.Doing != completion.Reply {
+		return
+	}
+	if ended := r.endLost(x); !ended {
 		r.replies.late++
 		r.tellCompletion(x, completion.Blocked)
 	}
@@ -213,15 +216,22 @@ func (r *router) onReplied(m *published) {
 	case errors.Is(err, broker.ErrUnroutable):
 		r.pool.log.Debug("dropping the reply to a call: its reply queue does not exist", r.pool.logAttrs(x, "reply_to", queue, "err", err)...)
 		r.pool.counters.unanswered.Add(1)
-	case !late && r.endLost(x):
-		return // the reply is sent when the call is delivered again
-	case late, isUndeliverable(err), errors.Is(err, broker.ErrInvalid), r.draining, r.refusedFor(queue, time.Now()) >= replyPatience:
+	case late:
 		x.dropReply(err)
 	default:
-		e.tries++
-		e.after = replyBackoff.Delay(e.tries, 0.5)
-		r.tellCompletion(x, completion.Refused)
-		return
+		if ended := r.endLost(x); ended {
+			return // the reply is sent when the call is delivered again
+		}
+		mayTryAgain := !isUndeliverable(err) && !errors.Is(err, broker.ErrInvalid) && !r.draining
+		if mayTryAgain {
+			if refusedFor := r.noteReplyRefused(queue, time.Now()); refusedFor < replyPatience {
+				e.tries++
+				e.after = replyBackoff.Delay(e.tries, 0.5)
+				r.tellCompletion(x, completion.Refused)
+				return
+			}
+		}
+		x.dropReply(err)
 	}
 	r.pool.unconfirmed.touch()
 	e.reply = nil
@@ -229,8 +239,8 @@ func (r *router) onReplied(m *published) {
 	r.advance(x, completion.Confirmed)
 }
 
-// refusedFor records a refusal, and returns how long the queue has been refusing replies.
-func (r *router) refusedFor(queue string, now time.Time) time.Duration {
+// noteReplyRefused records a refusal, and returns how long the queue has been refusing replies.
+func (r *router) noteReplyRefused(queue string, now time.Time) time.Duration {
 	all := r.replies.refusals
 	period, known := all[queue]
 	if !known || now.Sub(period.last) > replyPatience {

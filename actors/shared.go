@@ -100,8 +100,10 @@ func (b *sharingWorker) countCrash(err error) {
 	case !crashed:
 		b.worked.Store(true)
 	case lost.Company > 0, slices.Contains([]string{process.WhyTimeout, process.WhyNeighbour, process.WhyOperator, process.WhyShutdown}, lost.Why):
-	case !b.worked.Swap(false):
-		b.pool.system.Send(b.self, &keepsCrashing{err})
+	default:
+		if hadWorked := b.worked.Swap(false); !hadWorked {
+			b.pool.system.Send(b.self, &keepsCrashing{err})
+		}
 	}
 }
 

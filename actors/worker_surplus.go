@@ -250,8 +250,11 @@ func falseFirst(a, b bool) int {
 }
 
 func (d *dispatcher) setSurplus(i int, surplus bool) {
-	switch w := d.worker(i); {
-	case w.surplus.Swap(surplus) == surplus:
+	w := d.worker(i)
+	if was := w.surplus.Swap(surplus); was == surplus {
+		return
+	}
+	switch {
 	case surplus:
 		d.close(i)
 	case w.pid != nil && w.capacity().Running > 0:

@@ -91,11 +91,12 @@ func (w *worker) checkLiveness() {
 	switch {
 	case w.due(w.watchdogAt()):
 		w.force(WhyWatchdog, fmt.Errorf("the worker sent no heartbeat or other frame for %v", w.opts.Watchdog))
-	case !w.due(w.pingAt()):
-	case w.liveness.ping(w.now):
-		w.do(effPing{w.key, w.liveness.pings})
-	default:
-		w.force(WhyHung, errNoPong)
+	case w.due(w.pingAt()):
+		if isAlive := w.liveness.ping(w.now); isAlive {
+			w.do(effPing{w.key, w.liveness.pings})
+		} else {
+			w.force(WhyHung, errNoPong)
+		}
 	}
 }
 
