@@ -121,7 +121,7 @@ func requestRatios() []report.Ratio {
 	}
 }
 
-// readmeSystems returns the rows of the README's table.
+// readmeSystems returns the set-ups in the README's table, and their peers.
 func readmeSystems() []string {
 	return []string{"io-python", "io-huey", "io-dramatiq", "io-celery", "io-node", "io-bullmq", "io-go", "io-go-postgres", "io-river"}
 }

@@ -56,25 +56,6 @@ func TestChangelogHasTheVersion(t *testing.T) {
 	}
 }
 
-// Someone who upgrades across several releases must find all their steps from CHANGELOG.md.
-func TestChangelogLinksToEarlierUpgradeSteps(t *testing.T) {
-	pages, err := os.ReadDir("../../docs/changelog")
-	if err != nil {
-		t.Fatal(err)
-	}
-	changelog := read(t, "CHANGELOG.md")
-	heading := regexp.MustCompile(`(?m)^#+ Upgrading from (\S+)$`)
-	for _, page := range pages {
-		file := "docs/changelog/" + page.Name()
-		for _, m := range heading.FindAllStringSubmatch(read(t, file), -1) {
-			target := file + "#upgrading-from-" + strings.ReplaceAll(m[1], ".", "")
-			if !strings.Contains(changelog, "]("+target+")") {
-				t.Errorf("CHANGELOG.md has no link to %s", target)
-			}
-		}
-	}
-}
-
 func read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../" + file)

@@ -34,15 +34,21 @@ func (r *Report) checkHeadline() error {
 		LeastRuns, strings.Join(slices.Compact(missing), ", "))
 }
 
-// headlineTable returns a table of the README's systems, which has one median in each cell.
-func (r *Report) headlineTable(columns []series) string {
+// readmeTable returns the rows of magne-actors. Those of the other systems are in docs/benchmarks.md.
+func (r *Report) readmeTable() string {
+	isPeer := func(name string) bool { return r.target(name).Against != "" }
+	return r.headlineTable(slices.DeleteFunc(slices.Clone(r.Headline), isPeer), headlineColumns())
+}
+
+// headlineTable returns a table of the named targets, which has one median in each cell.
+func (r *Report) headlineTable(names []string, columns []series) string {
 	var b strings.Builder
 	b.WriteString("| | concurrency |")
 	for _, s := range columns {
 		b.WriteString(" " + s.title + " |")
 	}
 	b.WriteString("\n|---|--:|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, name := range r.Headline {
+	for _, name := range names {
 		fmt.Fprintf(&b, "| %s | %s |", r.target(name).rowLabel(), r.concurrency(name))
 		for _, s := range columns {
 			text := "–"

@@ -71,7 +71,7 @@ func (r *Report) write(root, omitted string) error {
 	}
 	files := map[string]string{headlinePlot: r.headlineChart()}
 	files[detailsFile] = r.details(files, omitted)
-	for name, part := range map[string]string{"docs/benchmarks.md": r.summary() + omitted, "README.md": r.headlineTable(headlineColumns())} {
+	for name, part := range map[string]string{"docs/benchmarks.md": r.summary() + omitted, "README.md": r.readmeTable()} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			return err
@@ -171,7 +171,7 @@ func (r *Report) summary() string {
 		"The [full results](../%s) have more figures, the spread of each, the measured commits, and the command line of each system.\n\n", LeastRuns, detailsFile)
 	ratios := slices.DeleteFunc(slices.Clone(r.Ratios), func(q Ratio) bool { return !q.Summary })
 	columns := slices.Insert(headlineColumns(), 2, series{"of which anonymous", IO, 0, anonymousMemory()})
-	return r.origin("on "+r.machines()) + r.headlineTable(r.recorded(columns)) + chart + link + r.ratioTable(ratios)
+	return r.origin("on "+r.machines()) + r.headlineTable(r.Headline, r.recorded(columns)) + chart + link + r.ratioTable(ratios)
 }
 
 // details returns the text of detailsFile, and adds its plots to files.

@@ -80,8 +80,8 @@ func TestPublishedTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, wants := range map[string][]string{
-		"README.md":                {"| **Ours** | 2,000 | 5,000 | 150 | 70.0 |\n| B & B | 2,000 | 50.0 | 150 | 70.0 |\n"},
-		"docs/benchmarks.md":       {"`go run ./bench compare` on ", "| **Ours** | 2,000 | 5,000 |", "**100**"},
+		"README.md":                {"| **Ours** | 2,000 | 5,000 | 150 | 70.0 |\n\n<!-- end"},
+		"docs/benchmarks.md":       {"`go run ./bench compare` on ", "| **Ours** | 2,000 | 5,000 |", "| B & B | 2,000 | 50.0 |", "**100**"},
 		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "2 × `work fast` (io)"},
 	} {
 		for _, want := range wants {

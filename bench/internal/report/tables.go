@@ -34,7 +34,7 @@ type Report struct {
 	Targets  []Target
 	Runs     []Run
 	Ratios   []Ratio
-	Headline []string // the names of the targets in the README
+	Headline []string // the names of the targets in the first table of docs/benchmarks.md
 }
 
 // section is a table with its heading.
