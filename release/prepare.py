@@ -63,9 +63,8 @@ def add_help() -> None:
 
 
 def full_changelog() -> bytes:
-    """Returns the text of all releases, newest first. The Debian package has no docs/changelog to link to."""
-    earlier = sorted(Path("docs/changelog").glob("*.md"), key=lambda page: [int(n) for n in page.stem.split(".")])
-    return b"\n".join(page.read_bytes() for page in [Path("CHANGELOG.md"), *reversed(earlier)])
+    """Returns the changelog with the older upgrade steps, because the Debian package has no docs to link to."""
+    return b"\n".join(Path(page).read_bytes() for page in ["CHANGELOG.md", "docs/upgrading.md"])
 
 
 def add_debian_files() -> None:

@@ -260,7 +260,7 @@ class Debian(PackageTest):
         ):
             self.assertTrue((root / "usr/share" / file).is_file(), file)
         changelog = gzip.decompress((root / "usr/share/doc/magne-actors/changelog.gz").read_bytes()).decode()
-        self.assertEqual(re.findall(r"^#+ \[(\d.*?)\]", changelog, re.M)[-2:], ["0.2.0", "0.1.0"])
+        self.assertEqual(re.findall(r"^# (.*)$", changelog, re.M), ["Changelog", "Upgrading from earlier releases"])
 
         # Run the unit's command with its environment, below the private root.
         unit = (root / "usr/lib/systemd/system/magne-actors.service").read_text()
