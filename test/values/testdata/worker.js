@@ -1,7 +1,7 @@
 'use strict'
 // Tasks that pass on a value. With JSON texts as arguments, it prints what they return on the fake.
 const { Jobs, Worker, current, job } = require(process.env.SDK)
-const { internal } = require(`${process.env.SDK}/magne-worker`)
+const { decode, stringify } = require(`${process.env.SDK}/worker/encoding.js`)
 
 const worker = new Worker()
 
@@ -24,12 +24,10 @@ worker.task('event', ({ id, value }) => current().options({ id }).send('echo', v
 async function runOnFake(texts) {
   for (const text of texts) {
     const jobs = Jobs.fake({ queue: 'node', worker })
-    const value = internal.decode(text)
+    const value = decode(text)
     const waiting = await jobs.send('signal')
     await jobs.signal(waiting, 'value', value)
-    console.log(
-      internal.stringify([await jobs.call('echo', value), await jobs.call('step', value), await jobs.wait(waiting)]),
-    )
+    console.log(stringify([await jobs.call('echo', value), await jobs.call('step', value), await jobs.wait(waiting)]))
   }
 }
 
