@@ -4,8 +4,11 @@ import ast
 import graphlib
 import importlib.util
 import pathlib
+import shutil
+import tempfile
 import unittest
 
+from .test_steps import respond
 from .test_worker import Supervisor
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
@@ -47,3 +50,28 @@ class Imports(unittest.TestCase):
             supervisor.hello()
             supervisor.task("imported")
             self.assertEqual(supervisor.wait("ok")[1], b"[]")
+
+    def test_durable_tasks_run_after_a_deployment_has_deleted_the_runtime_modules(self):
+        source = """
+            worker = Worker(decode=False)
+            def plain():
+                current().with_timeout(600).step("a", int)
+            async def on_loop():
+                await current().with_timeout(600).astep("a", int)
+            def wrapped():
+                return on_loop()
+            %s
+            worker.add(%s, "order", durable=True)
+            worker.run()
+        """
+        for imports, function in ("", "plain"), ("", "on_loop"), ("import asyncio", "wrapped"):
+            with self.subTest(function), tempfile.TemporaryDirectory() as folder:
+                package = shutil.copytree(ROOT / "magne_actors", pathlib.Path(folder, "magne_actors"))
+                with Supervisor(source % (imports, function), env={"PYTHONPATH": ""}, cwd=folder) as supervisor:
+                    supervisor.hello()
+                    shutil.rmtree(package / "_runtime")
+                    supervisor.task("order")
+                    while (frame := supervisor.read())[0]["t"] == "request":
+                        values = {"start": b'{"durable":true,"order":[]}', "record": b"0"}
+                        respond(supervisor, frame[0], "ok", values.get(frame[0]["kind"], b""))
+                    self.assertEqual(frame[0]["t"], "ok", frame)

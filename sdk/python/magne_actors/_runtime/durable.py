@@ -30,11 +30,14 @@ from .policies import _bases, _class_name
 from .recorded import _RecordedSteps
 from .steps import _block, _check_function, _check_outside_step, _Steps
 from .threads import _Threads
+from .timeouts import _call_with_timeout
 
 if TYPE_CHECKING:
     from .scheduler import _Scheduler
 
 _AFTER = "x-magne-after"  # the header that names the last wait before a child job
+# Any worker may continue a job, also one with a copied magne_worker.py, which knows the class only by this name.
+_STORED_WAIT_TIMEOUT = "magne_worker.WaitTimeout"
 
 
 class _DurableSteps(_RecordedSteps):
@@ -144,8 +147,6 @@ class _DurableSteps(_RecordedSteps):
             if not value:
                 call = functools.partial(function, *args, **kwargs)
                 if timeout is not None:
-                    from .timeouts import _call_with_timeout
-
                     call = functools.partial(_call_with_timeout, operation.name, call, timeout, blocking)
                 value, problem = await self.call_step(operation, call, hint, blocking, retry)
                 value = await self.record(operation.name, value, problem, blocking, str(checksum))
@@ -164,7 +165,7 @@ class _DurableSteps(_RecordedSteps):
         except Exception as e:
             attempt = {
                 "kind": type(e).__name__[:256],
-                "class": _class_name(type(e))[:256],
+                "class": _STORED_WAIT_TIMEOUT if type(e) is WaitTimeout else _class_name(type(e))[:256],
                 "bases": _bases(e),
                 "permanent": isinstance(e, Discard),
                 "snooze": isinstance(e, Retry),

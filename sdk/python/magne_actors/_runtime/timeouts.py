@@ -5,19 +5,22 @@ A coroutine is cancelled. A plain function cannot be interrupted, so it runs in 
 
 from __future__ import annotations
 
-import asyncio
-import concurrent.futures
 import contextvars
 import inspect
 import sys
 import threading
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from .executor import _outcome, _unpack
+
+if TYPE_CHECKING:
+    import concurrent.futures
 
 
 def _call_with_timeout(name: str, function: Callable[[], Any], seconds: float, blocking: bool) -> Any:
     """Return the function's result, or without blocking a coroutine for it."""
+    import concurrent.futures
+
     expired = TimeoutError(f"the step {name!r} has reached its timeout of {seconds:g} s")
     if not blocking:
         return _await_with_timeout(function, seconds, expired)
@@ -28,6 +31,8 @@ def _call_with_timeout(name: str, function: Callable[[], Any], seconds: float, b
 
 
 async def _await_with_timeout(function: Callable[[], Any], seconds: float, expired: Exception) -> Any:
+    import asyncio
+
     async def call() -> Any:
         is_async = inspect.iscoroutinefunction(function)
         result = function() if is_async else _unpack(await asyncio.wrap_future(_start_thread(function)))
@@ -49,6 +54,8 @@ async def _await_with_timeout(function: Callable[[], Any], seconds: float, expir
 
 def _start_thread(function: Callable[[], Any]) -> concurrent.futures.Future[Any]:
     """A thread of a pool would keep the process from exiting while the function hangs."""
+    import concurrent.futures
+
     outcome: concurrent.futures.Future[Any] = concurrent.futures.Future()
     outcome.set_running_or_notify_cancel()
 

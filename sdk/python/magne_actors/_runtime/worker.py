@@ -197,12 +197,19 @@ class BaseWorker:
 
                 from .loop import _Loop
 
+                self._import_scheduler()
                 asyncio.run(_Loop(self, channel).serve())
             else:
+                self._import_scheduler()
                 signal.signal(signal.SIGUSR1, self._cancel_signal)
                 self._ready(channel, ["cancel", "cancel-signal", "pull"])
                 self._serve(channel)
         gc.freeze()  # skips the garbage collection at exit, which takes longer than the rest of the shutdown
+
+    def _import_scheduler(self) -> None:
+        """Import what async durable tasks need, because a deployment may replace the files before their first job."""
+        if "asyncio" in sys.modules and any(task.durable for task in self._tasks.values()):
+            from . import asyncio_check, scheduler  # noqa: F401
 
     def _describe_if_asked(self) -> None:
         """Tell `magne-actors run FILE` which queues the tasks need, and exit without waiting for the application's
