@@ -5,15 +5,30 @@ from __future__ import annotations
 import argparse
 import functools
 import importlib
+import importlib.machinery
 import os
 import sys
-from typing import List, Optional
+from types import ModuleType
+from typing import List, NoReturn, Optional
 
 from ._app import Unusable, importing
+from ._conflicts import SingleFileRefused
+from ._runtime.constants import _PROTO
 from ._runtime.protocol import _connect
 from ._worker import Worker
 
 _WHERE = "name the module and its Worker, as in tasks:worker, and run it in the application's directory (process.cwd in magne.yaml)"
+
+# The program that runs the Worker of a copied magne_worker.py. Its arguments are MODULE, NAME and further modules.
+_RUN_WITHOUT_PACKAGE = """
+import importlib, os, sys
+sys.path[:] = [entry or os.getcwd() for entry in sys.path]
+_, module, name, *others = sys.argv
+worker = getattr(importlib.import_module(module), name)
+for other in others:
+    importlib.import_module(other)
+worker.run()
+"""
 
 
 def main() -> None:
@@ -57,7 +72,7 @@ def _load(target: Optional[str], modules: List[str]) -> Worker:
             lambda: importlib.import_module("django").setup(),
         )
         importing("the module tasks of an installed app", "check its imports", _discover_tasks)
-    worker = _find_worker(target) if target else Worker()
+    worker = _find_worker(target, modules) if target else Worker()
     for other in modules:
         importing(other, "check the module's name and process.cwd", functools.partial(importlib.import_module, other))
     if settings and "django.tasks" in sys.modules:
@@ -84,12 +99,42 @@ def _load(target: Optional[str], modules: List[str]) -> Worker:
     return worker
 
 
-def _find_worker(target: str) -> Worker:
+def _find_worker(target: str, others: List[str]) -> Worker:
     module, _, name = target.partition(":")
-    worker = getattr(importing(module, _WHERE, lambda: importlib.import_module(module)), name or "worker", None)
+
+    def load() -> ModuleType:
+        try:
+            return importlib.import_module(module)
+        except SingleFileRefused:
+            if os.environ.get("DJANGO_SETTINGS_MODULE") or not importlib.machinery.PathFinder.find_spec("magne_worker"):
+                raise
+            _restart_without_package([module, name or "worker", *others])
+
+    worker = getattr(importing(module, _WHERE, load), name or "worker", None)
     if not isinstance(worker, Worker):
         raise Unusable(f"the module {module} has no Worker named {name or 'worker'}", _WHERE)
     return worker
+
+
+def _restart_without_package(arguments: List[str]) -> NoReturn:
+    """Replace this process, in which only this launcher may have imported the package.
+
+    An application that imports both the package and magne_worker.py fails in the new process.
+    """
+    import subprocess
+
+    channel = _connect()
+    if channel is not None:
+        os.set_inheritable(channel.fd_in, True)
+        os.set_inheritable(channel.fd_out, True)
+        os.environ.update(
+            MAGNE_PROTO=str(_PROTO),
+            MAGNE_FD_IN=str(channel.fd_in),
+            MAGNE_FD_OUT=str(channel.fd_out),
+            MAGNE_FD_INODE=str(os.fstat(channel.fd_in).st_ino),
+        )
+    flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]  # multiprocessing uses it too
+    os.execv(sys.executable, [sys.executable, *flags, "-u", "-c", _RUN_WITHOUT_PACKAGE, *arguments])
 
 
 def _discover_tasks() -> None:
