@@ -35,7 +35,6 @@ type Record struct {
 	Queue   string `json:"queue,omitempty"`
 	Attempt int    `json:"attempt,omitempty"` // the latest attempt, counted from 1
 	Node    string `json:"node,omitempty"`    // the host name of the instance that ran it
-	Args    string `json:"args,omitempty"`    // empty, because an instance does not reveal a job's arguments to a caller
 
 	Progress *Progress       `json:"progress,omitempty"`
 	Result   json.RawMessage `json:"result,omitempty"`

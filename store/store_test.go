@@ -18,7 +18,7 @@ func TestTypesMatchThoseOfJobstore(t *testing.T) {
 
 func compare(t *testing.T, public, internal reflect.Type) {
 	t.Helper()
-	notInReplies := []string{"Now", "KeepSeconds", "Steps"} // to the requests of package magne
+	notInReplies := []string{"Args", "Now", "KeepSeconds", "Steps"} // to the requests of package magne
 	switch {
 	case public == internal:
 	case public.Kind() != internal.Kind():

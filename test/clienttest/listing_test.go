@@ -89,8 +89,8 @@ func listAll(t *testing.T, to magne.Caller, f store.Filter) (ids []string) {
 		}
 		for _, r := range page.Jobs {
 			ids = append(ids, r.ID)
-			if r.Args != "" || r.Result != nil {
-				t.Errorf("got %+v, want no arguments and no result", r)
+			if r.Result != nil {
+				t.Errorf("got %+v, want no result", r)
 			}
 		}
 		if f.After = page.Next; f.After == "" {

@@ -107,7 +107,6 @@ func testResults(t *testing.T, db *sql.DB) {
 	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, jobstore.Unknown)
 	must(repeat.Send(ctx, m, 3, magne.ID("a")))(t)
 	want(t, "result", must(repeat.Wait(ctx, m, "a"))(t), "aaa")
-	want(t, "arguments in a reply", must(magne.Status(ctx, m, "a"))(t).Args, "")
 	want(t, "result of a duplicate", must(repeat.Call(ctx, m, 3, magne.ID("a")))(t), "aaa")
 	want(t, "result with other spacing", string(must(m.Call(ctx, "repeat", &task.Message{Name: "repeat", ID: "a", Args: []byte("[ 3 ]")}))(t)), `"aaa"`)
 	_, err := repeat.Call(ctx, m, 4, magne.ID("a"))
