@@ -79,7 +79,7 @@ func TestPostgres(t *testing.T) {
 	t.Run("the server crashes", func(t *testing.T) { testCrashWithoutSynchronousCommit(t, server) })
 }
 
-// ownCases returns the cases of this package. The tests of package store run those of storetest.
+// ownCases returns the cases of this package. The tests of internal/jobstore run those of storetest.
 func ownCases() []storetest.Case {
 	return slices.Concat(queuedCases(), runtimeCases(), stepCases())
 }
