@@ -151,6 +151,7 @@ def install_the_sdk_in_a_virtual_environment(g: Guest) -> None:
     # As in the README, the SDK comes from pip, and the program is put beside it.
     g.run("""
         install -m 644 shop/*.* /srv/shop/releases/1
+        cp -R shop/node_modules /srv/shop/releases/1
         ln -s releases/1 /srv/shop/current
         /srv/shop/current/.venv/bin/pip install --no-index dist/*.whl
         ln /usr/bin/magne-actors /srv/shop/current/.venv/bin
