@@ -24,12 +24,13 @@ func extractStored(t *testing.T, archive, dir string) {
 	}
 }
 
-// upgradedApp returns a copy of a stored application that imports magne_actors in place of magne_worker, so that
-// today's SDK continues its jobs.
+// upgradedApp returns a copy of a stored application that imports today's package in place of its release's single
+// file, so that today's SDK continues its jobs.
 func upgradedApp(t *testing.T, file string) string {
 	t.Helper()
 	text := bytes.ReplaceAll(must(os.ReadFile(file))(t), []byte("from magne_worker "), []byte("from magne_actors "))
-	upgraded := filepath.Join(t.TempDir(), "app.py")
+	text = bytes.ReplaceAll(text, []byte("/magne-worker.js"), nil)
+	upgraded := filepath.Join(t.TempDir(), filepath.Base(file))
 	want(t, "the error of writing the application", os.WriteFile(upgraded, text, 0o600), nil)
 	return upgraded
 }

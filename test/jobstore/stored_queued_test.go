@@ -40,7 +40,7 @@ func testStoredQueuedJobsInPostgres(t *testing.T, url string) {
 func testStoredQueuedJobs(t *testing.T, url, name string) {
 	moveAndCompare(t, storetest.Open(t, url), must(os.ReadFile(storedQueued(t, name+".jsonl")))(t))
 	process := must(json.Marshal(map[string]any{
-		"command": []string{testenv.Program(t, "node"), storedQueued(t, "app.js")},
+		"command": []string{testenv.Program(t, "node"), upgradedApp(t, storedQueued(t, "app.js"))},
 		"env":     map[string]string{"CODE": "new", "SDK": testenv.File(t, "sdk/node")},
 	}))(t)
 	brokerURL := instance.StartBroker(t).URL
