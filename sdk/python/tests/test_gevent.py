@@ -4,7 +4,7 @@ import subprocess
 import unittest
 
 from .test_pools import python_with_gevent
-from .test_worker import PATIENCE
+from .test_worker import PATIENCE, SDK_DIR
 
 # Anonymous ciphers need no certificate.
 FILLS_A_TLS_SOCKET = """
@@ -54,4 +54,4 @@ print(received == [data])
 class Gevent(unittest.TestCase):
     def test_a_write_to_a_full_tls_socket_returns_and_is_finished_later(self) -> None:
         command = [python_with_gevent("pika"), "-B", "-c", FILLS_A_TLS_SOCKET]
-        self.assertEqual(subprocess.check_output(command, timeout=PATIENCE), b"True\n")
+        self.assertEqual(subprocess.check_output(command, cwd=SDK_DIR, timeout=PATIENCE), b"True\n")
