@@ -41,7 +41,7 @@ var scenarios = []scenario{
 	{name: "cancel-replace", run: cancelAndReplace, cutOff: true, until: 3},
 	{name: "cancel-replay", run: cancelAndReplay, cutOff: true, until: 3},
 	{name: "replace-queued", run: replaceQueued},
-	{name: "early-claims", run: earlyClaims, cutOff: true, varies: true, only: `(INTO|UPDATE|FROM) magne_job`},
+	{name: "early-claims", run: earlyClaims, cutOff: true, varies: true, only: `(INTO|UPDATE|FROM) magne_job|magne\.cancel`},
 	{name: "gather", run: gather, cutOff: true},
 	{name: "quota", run: quota},
 	{name: "purge", run: purge},
