@@ -41,14 +41,14 @@ var scenarios = []scenario{
 	{name: "cancel-replace", run: cancelAndReplace, cutOff: true, until: 3},
 	{name: "cancel-replay", run: cancelAndReplay, cutOff: true, until: 3},
 	{name: "replace-queued", run: replaceQueued},
-	{name: "early-claims", run: earlyClaims, cutOff: true, varies: true, only: `(INTO|UPDATE|FROM) magne_job|magne\.cancel`},
+	{name: "early-claims", run: earlyClaims, cutOff: true, varies: true, only: `(INTO|UPDATE|FROM) magne_job|magne\.cancel|reply`},
 	{name: "gather", run: gather, cutOff: true},
 	{name: "quota", run: quota},
 	{name: "purge", run: purge},
 	{name: "retry", run: retryAndReplay, cutOff: true},
 	{name: "spool", run: retryAndReplay, spool: true},
 	{name: "celery", run: celery},
-	{name: "hold", run: hold, cutOff: true, only: `INTO magne_hold|ack magne\.hold$`},
+	{name: "hold", run: hold, cutOff: true, only: `INTO magne_hold|ack magne\.hold$|reply`},
 	{name: "schedule", run: schedule, cutOff: true, varies: true, only: `(INTO|UPDATE) magne_schedule|ack magne\.schedule$|publish to work`},
 }
 
