@@ -123,7 +123,7 @@ func (g *together) run(name string, f func(*testing.T)) { g.Go(func() { g.t.Run(
 
 func TestEachRequest(t *testing.T) {
 	if !*sweep {
-		return // it takes minutes, so it belongs to `make request-faults`
+		return // it takes half an hour, so it belongs to `make request-faults`
 	}
 	testenv.Require4(t)
 	sites := newPool(t)
