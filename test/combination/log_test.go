@@ -63,8 +63,6 @@ func explanations() []explanation {
 	)
 	return []explanation{
 		{[]string{cutConnection, restartBroker, killBroker}, needsConnection + `.*(connection (for publishing )?(was )?lost|session closed|unreachable|closed during the handshake)`},
-		// A consumer can see the network error of its channel before the session reports the lost connection.
-		{[]string{cutConnection, restartBroker, killBroker}, needsConnection + `.*channel closed: (.*EOF|(read|write) tcp )`},
 		// RabbitMQ answers with many different errors while its queues stop and recover, and can forget a consumer.
 		{[]string{restartBroker + onRabbitMQ, killBroker + onRabbitMQ}, needsConnection + `|^cannot declare the queues again|` + starved},
 		{[]string{ackTimeout}, needsConnection + `.*delivery acknowledgement on channel \d+ timed out`},
@@ -178,9 +176,8 @@ func TestLogChecker(t *testing.T) {
 		{"an error before its fault", "log", func(e *example) { e.log("ERROR", unavailable, "", ""); e.fault(outage) }},
 		{"a cancellation after a fault", "log", logs(unavailable, "context canceled", after(outage))},
 		{"a lost connection after a cut", "", logs("not consuming", "amqp: connection lost: EOF", after(cutConnection))},
+		{"that error without a cut", "log", logs("not consuming", "amqp: connection lost: EOF")},
 		{"a lost publisher after a cut", "", logs("cannot publish a retry", "the connection for publishing was lost", after(cutConnection))},
-		{"a network error of a channel after a cut", "", logs("not consuming", "channel closed: EOF", after(cutConnection))},
-		{"that error without a cut", "log", logs("not consuming", "channel closed: EOF")},
 		{"a refusal after a cut", "log", logs("not consuming", "404 NOT_FOUND", after(cutConnection))},
 		{"a refusal after a restart of RabbitMQ", "", logs("not consuming", "404 NOT_FOUND", rabbit, after(restartBroker))},
 		{"a timeout on an idle machine", "log", logs(unavailable, "the database has not answered within 10s")},

@@ -1,0 +1,48 @@
+package amqp
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+func TestAConsumerThatNoticesTheShutdownFirstReportsALostConnection(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := embedded.Open(embedded.Options{})
+	check(err)
+	t.Cleanup(func() { b.Close() })
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(err)
+	go b.Serve(context.WithoutCancel(t.Context()), listener)
+
+	d, conn, err := Dialer{URL: "amqp://guest:guest@" + listener.Addr().String() + "/"}.withDefaults().open(t.Context(), "consume", true)
+	check(err)
+	early, late := conn.closed, make(chan *amqp091.Error, 1)
+	conn.closed = late // the session learns of the shutdown only when the test tells it
+	s := newSession(d, conn)
+	defer s.Close(t.Context())
+	defer close(late)
+	c, err := s.consume(broker.Source{Queue: broker.Queue{Name: testenv.Name(t)}, Credit: 1})
+	check(err)
+
+	check(b.Close())
+	reply := <-early
+	c.onChannelClosed(c.channels[0], reply) // its watcher does the same, but the test cannot wait for that
+	late <- reply
+
+	<-c.Done()
+	if err := c.Err(); broker.FaultOf(err) != broker.FaultLost || broker.ErrorCode(err) != amqp091.ConnectionForced {
+		t.Errorf("got %v, want a lost connection with the broker's reply", err)
+	}
+}
