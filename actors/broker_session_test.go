@@ -127,3 +127,24 @@ func TestRefusedLoginIsRetriedAfterASuccessfulOne(t *testing.T) {
 		r.finish()
 	})
 }
+
+// endingSession has ended its consumers, but is not done yet.
+type endingSession struct{ broker.Session }
+
+func (endingSession) Done() <-chan struct{} { return nil }
+
+func TestALostConnectionIsNotReportedAsAClosedChannel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Slots: 1, High: 1, Mux: handlers(map[string]task.HandlerFunc{"ok": sleeper(0)})}, func(o *Options) {
+			o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return endingSession{s} }}
+		})
+		wait(time.Second)
+		r.broker.CutSessionsFor(&broker.ReplyError{Code: 320, Text: "CONNECTION_FORCED"})
+		synctest.Wait()
+		if got := r.system.Stats()[0].Liveness.State; got != LiveConnecting {
+			t.Errorf("got the state %s, want %s", got, LiveConnecting)
+		}
+		r.system.Abort()
+		<-r.result
+	})
+}

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"testing"
@@ -12,7 +13,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-func TestAConsumerThatNoticesTheShutdownFirstReportsALostConnection(t *testing.T) {
+// noticeShutdownFirst returns the error of a consumer whose channel reports the broker's shutdown, or own if that is not
+// nil, before the session does.
+func noticeShutdownFirst(t *testing.T, own *amqp091.Error) error {
+	t.Helper()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -38,11 +42,25 @@ func TestAConsumerThatNoticesTheShutdownFirstReportsALostConnection(t *testing.T
 
 	check(b.Close())
 	reply := <-early
-	c.onChannelClosed(c.channels[0], reply) // its watcher does the same, but the test cannot wait for that
+	c.onChannelClosed(c.channels[0], cmp.Or(own, reply)) // its watcher does the same, but the test cannot wait for that
 	late <- reply
 
 	<-c.Done()
-	if err := c.Err(); broker.FaultOf(err) != broker.FaultLost || broker.ErrorCode(err) != amqp091.ConnectionForced {
-		t.Errorf("got %v, want a lost connection with the broker's reply", err)
+	return c.Err()
+}
+
+func TestAShutdownIsALostConnection(t *testing.T) {
+	pending := classify(newOperation(needsRead, "consume"), &amqp091.Error{Code: amqp091.ConnectionForced, Server: true})
+	for _, err := range []error{noticeShutdownFirst(t, nil), pending} {
+		if broker.FaultOf(err) != broker.FaultLost || broker.ErrorCode(err) != amqp091.ConnectionForced {
+			t.Errorf("got %v, want a lost connection with the broker's reply", err)
+		}
+	}
+}
+
+func TestAShutdownDoesNotHideAnEarlierAckTimeout(t *testing.T) {
+	own := &amqp091.Error{Code: 406, Reason: precondition + "delivery acknowledgement on channel 1 timed out", Server: true, Recover: true}
+	if err := noticeShutdownFirst(t, own); broker.FaultOf(err) != broker.FaultAckTimeout {
+		t.Errorf("got %v, want the ack timeout", err)
 	}
 }

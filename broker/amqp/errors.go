@@ -68,6 +68,8 @@ func classify(what operation, err error) error {
 	sentinel := error(nil)
 	advice := ""
 	switch {
+	case reply.Code == amqp091.ConnectionForced:
+		return fmt.Errorf("amqp: %s: connection lost: %w", what, toReplyError(reply))
 	case deniesFeature(reply):
 		return featureDenied(what, reply)
 	case isQueueLimit(reply):

@@ -227,8 +227,8 @@ func (s *settler) batch() int {
 	return max(1, min(prefixBatch, s.channels[0].prefetch/2))
 }
 
-// send writes f. An error means that the channel is closed. In that case consumer.watch reports the
-// reason, and the broker redelivers the messages.
+// send writes f. An error means that the channel is closed. In that case consumer.watch or the session
+// reports the reason, and the broker redelivers the messages.
 func (l *consumerChannel) send(f frame) {
 	if l.broken {
 		return
