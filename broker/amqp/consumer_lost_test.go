@@ -3,8 +3,10 @@ package amqp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
@@ -50,8 +52,8 @@ func noticeShutdownFirst(t *testing.T, own *amqp091.Error) error {
 }
 
 func TestAShutdownIsALostConnection(t *testing.T) {
-	pending := classify(newOperation(needsRead, "consume"), &amqp091.Error{Code: amqp091.ConnectionForced, Server: true})
-	for _, err := range []error{noticeShutdownFirst(t, nil), pending} {
+	what, reply := declaring(aQueue, "q"), &amqp091.Error{Code: amqp091.ConnectionForced, Server: true}
+	for _, err := range []error{noticeShutdownFirst(t, nil), classify(what, reply), notCreated(what, reply)} {
 		if broker.FaultOf(err) != broker.FaultLost || broker.ErrorCode(err) != amqp091.ConnectionForced {
 			t.Errorf("got %v, want a lost connection with the broker's reply", err)
 		}
@@ -63,4 +65,17 @@ func TestAShutdownDoesNotHideAnEarlierAckTimeout(t *testing.T) {
 	if err := noticeShutdownFirst(t, own); broker.FaultOf(err) != broker.FaultAckTimeout {
 		t.Errorf("got %v, want the ack timeout", err)
 	}
+}
+
+func TestAShutdownEndsTheSessionBeforeAPendingCallReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, result := &session{done: make(chan struct{})}, make(chan error, 1)
+		go func() { result <- s.explain(&broker.ReplyError{Code: amqp091.ConnectionForced}) }()
+		synctest.Wait()
+		s.dead, s.err = true, net.ErrClosed
+		close(s.done)
+		if err := <-result; !errors.Is(err, s.err) {
+			t.Errorf("got %v, want the session's error", err)
+		}
+	})
 }

@@ -69,7 +69,7 @@ func classify(what operation, err error) error {
 	advice := ""
 	switch {
 	case reply.Code == amqp091.ConnectionForced:
-		return fmt.Errorf("amqp: %s: connection lost: %w", what, toReplyError(reply))
+		return forcedClose(what, reply)
 	case deniesFeature(reply):
 		return featureDenied(what, reply)
 	case isQueueLimit(reply):
@@ -90,6 +90,12 @@ func classify(what operation, err error) error {
 		return &taggedError{fmt.Errorf("amqp: %s: %w", what, toReplyError(reply)), broker.ErrChannelClosed}
 	}
 	return &taggedError{fmt.Errorf("amqp: %s: %w: %w%s", what, sentinel, toReplyError(reply), advice), broker.ErrChannelClosed}
+}
+
+// forcedClose returns the error for a call that a shutdown or an operator has interrupted. It is not a refusal, so the
+// call may be repeated on a new connection.
+func forcedClose(what operation, reply *amqp091.Error) error {
+	return fmt.Errorf("amqp: %s: connection lost: %w", what, toReplyError(reply))
 }
 
 // useExisting names the setting for a queue that another application has declared.
@@ -149,6 +155,9 @@ func mayBeClusterNotFormed(reply *amqp091.Error) bool {
 // notCreated returns the error for a missing queue that the broker does not create, although the
 // declaration is valid and permitted.
 func notCreated(what operation, reply *amqp091.Error) error {
+	if reply.Code == amqp091.ConnectionForced {
+		return forcedClose(what, reply)
+	}
 	advice := "see the broker's log"
 	switch {
 	case isQueueLimit(reply):

@@ -309,15 +309,15 @@ func unanswered(ctx context.Context, what, queue string) error {
 		what, queue, ctx.Err(), queue)
 }
 
-// explain improves two errors of amqp091-go. It adds advice to ErrChannelMax, and replaces ErrClosed
-// with the reason why the session ended. It waits briefly for that reason, because amqp091-go fails
-// pending calls before it notifies the session.
+// explain improves errors of amqp091-go. It adds advice to ErrChannelMax, and replaces ErrClosed or a
+// forced close with the reason why the session ended. It waits briefly for that reason, because
+// amqp091-go fails pending calls before it notifies the session.
 func (s *session) explain(err error) error {
 	if errors.Is(err, amqp091.ErrChannelMax) {
 		return fmt.Errorf("%w: all pools consume on one connection, and the broker allows it %d channels (channel_max): raise that in rabbitmq.conf, "+
 			"lower watermarks.high, or spread the pools over several instances", err, s.connection.Config.ChannelMax)
 	}
-	if !errors.Is(err, amqp091.ErrClosed) {
+	if !errors.Is(err, amqp091.ErrClosed) && broker.ErrorCode(err) != amqp091.ConnectionForced {
 		return err
 	}
 	moment := time.NewTimer(time.Second)
